@@ -8,6 +8,7 @@ use etcd_sync_benches::measure::{most_memory, own_memory, usage};
 use etcd_sync_integration::link::Link;
 use futures_util::stream;
 
+use crate::distance::{url, way_to};
 use crate::report::Section;
 use crate::report::Target::AtMost;
 use crate::{Args, WAIT, peers, real};
@@ -18,11 +19,12 @@ const WRITERS: usize = 128;
 
 /// One change a revision, as API servers make them.
 pub async fn measure(args: &Args) -> Result<Section> {
-    let mut section = Section::new("Backlog of 1,000,000 changes to 50,000 keys", "loopback");
+    let mut section = Section::new("Backlog of 1,000,000 changes to 50,000 keys, over 100 Mbit/s and 100 ms", "links");
     let (link, items) = (Link::start(real(), real()).await?, data::items(KEYS, 300, Layout::USUAL));
     peers::fill(&link.primary, &items).await?;
+    let way = way_to(&link.primary, 100).await?;
     let catch_up = async || {
-        let daemon = args.daemon(&link.primary.endpoint(0), &link.standby, &[])?;
+        let daemon = args.daemon(&url(&way), &link.standby, &[])?;
         link.await_caught_up(WAIT).await?;
         Ok(daemon)
     };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use bytes::Bytes;
 use etcd_sync_benches::data;
 use etcd_sync_benches::measure::percentile;
@@ -13,7 +13,7 @@ use etcd_sync_integration::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_store::Side;
 
 use crate::check::{MONITOR, check};
-use crate::first_sync::{Run, etcd_sync};
+use crate::first_sync::{Run, copy, etcd_sync};
 use crate::report::Section;
 use crate::report::Target::{AtLeast, AtMost};
 use crate::{Args, WAIT, objects, peers, real, steady};
@@ -44,13 +44,27 @@ pub async fn measure(args: &Args) -> Result<Section> {
             .beside("the wire", wire);
         if flags.is_empty() {
             figure.target(AtLeast(2.5));
+            let raw = pipe(args, &primary, &items, round_trip_ms).await?;
+            let bound = format!("the pipe {}: {:.2} times the wire", raw.profile(), KEYS as f64 / raw.wall / wire);
+            section
+                .add("… beside a raw pipe with gzip", KEYS as f64 / run.wall, "keys/s", bound)
+                .beside("raw pipe", KEYS as f64 / raw.wall);
         }
         rss_bytes = rss_bytes.max(run.rss_bytes);
     }
+    // The same values again, all over the keys.
+    let changes: Vec<_> = (0..KEYS).map(|number| items[number * 7_919 % KEYS].clone()).collect();
+    let (busy, _) = tokio::select! {
+     run = first_sync(args, &primary, 100, &[]) => run?,
+     ended = steady::paced(&primary, &changes, 100) => bail!("the changes ended first: {:?}", ended.err()),
+    };
+    section
+        .add("first sync of 100,000 at 100 ms and 100 changes/s", KEYS as f64 / busy.wall, "keys/s", busy.profile())
+        .beside("the wire", wire);
     section
         .add("first sync of 1,000 at 100 ms", first_sync(args, &few, 100, &[]).await?.0.wall, "s", "round trips")
         .target(AtMost(2.0));
-    section.add_memory("synchronizer", rss_bytes);
+    section.add_memory("synchronizer", rss_bytes.max(busy.rss_bytes));
 
     let (now, plain) = (costs(args, &items, &[]).await?, costs(args, &items, &[PLAIN]).await?);
     section.add("put to visible at 100 ms, p50", now.lag_ms, "ms", "50 ms on the way");
@@ -77,9 +91,17 @@ pub async fn measure(args: &Args) -> Result<Section> {
 async fn first_sync(args: &Args, primary: &Cluster, round_trip_ms: u64, flags: &[&str]) -> Result<(Run, f64)> {
     let (way, mut runs) = (way_to(primary, round_trip_ms).await?, Vec::new());
     for _ in 0..args.rounds {
-        runs.push(etcd_sync(args, primary, &format!("http://127.0.0.1:{}", way.port()), flags).await?);
+        runs.push(etcd_sync(args, primary, &url(&way), flags).await?);
     }
     Ok((Run::median(runs), way.carried()? as f64 / f64::from(args.rounds)))
+}
+
+async fn pipe(args: &Args, primary: &Cluster, items: &[(Bytes, Bytes)], round_trip_ms: u64) -> Result<Run> {
+    let (way, pages, mut runs) = (way_to(primary, round_trip_ms).await?, peers::pages(items, false), Vec::new());
+    for _ in 0..args.rounds {
+        runs.push(copy(primary, async |standby| peers::far_pipe(&url(&way), standby, &pages).await).await?);
+    }
+    Ok(Run::median(runs))
 }
 
 /// Bytes over the link for each.
@@ -96,7 +118,7 @@ async fn costs(args: &Args, items: &[(Bytes, Bytes)], flags: &[&str]) -> Result<
     let (stored, changes) = items.split_at(items.len() - CHANGES);
     peers::fill(&link.primary, stored).await?;
     let way = way_to(&link.primary, 100).await?;
-    let daemon = args.daemon(&format!("http://127.0.0.1:{}", way.port()), &link.standby, flags)?;
+    let daemon = args.daemon(&url(&way), &link.standby, flags)?;
     daemon.wait_line("Start Sync update", WAIT).await?;
     let monitor = Daemon::start_monitor(
         "127.0.0.1",
@@ -116,10 +138,16 @@ async fn costs(args: &Args, items: &[(Bytes, Bytes)], flags: &[&str]) -> Result<
     Ok(Costs { change: (way.carried()? - before) as f64 / CHANGES as f64, check, keys, values, lag_ms })
 }
 
-async fn way_to(primary: &Cluster, round_trip_ms: u64) -> Result<Toxiproxy> {
+/// A link of 100 Mbit/s.
+pub async fn way_to(primary: &Cluster, round_trip_ms: u64) -> Result<Toxiproxy> {
     Toxiproxy::before(
         primary,
         NetworkProfile { round_trip: Duration::from_millis(round_trip_ms), bytes_per_second: BYTES_PER_SECOND },
     )
     .await
+}
+
+/// Where the primary is reached over it.
+pub fn url(way: &Toxiproxy) -> String {
+    format!("http://127.0.0.1:{}", way.port())
 }

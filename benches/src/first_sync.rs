@@ -12,6 +12,7 @@ use etcd_sync_integration::etcd::Cluster;
 use etcd_sync_integration::link::registry;
 use futures_util::stream;
 
+use crate::profile::Profile;
 use crate::report::Section;
 use crate::report::Target::{AtLeast, AtMost};
 use crate::{Args, WAIT, peers, real};
@@ -28,8 +29,8 @@ pub struct Run {
     /// Of the primary's etcd, of the standby's, and of what copies.
     pub cpu: [f64; 3],
     pub rss_bytes: u64,
-    /// The part of `wall` after the last value was written.
-    pub sweep: Option<f64>,
+    /// The parts of `wall` before the copy began, and after its last value was written.
+    pub start_and_sweep: Option<(f64, f64)>,
 }
 
 impl Run {
@@ -42,8 +43,11 @@ impl Run {
     /// Where the cycles went.
     pub fn profile(&self) -> String {
         let [primary, standby, own] = self.cpu;
-        let sweep = self.sweep.map(|sweep| format!(" (the sweep {sweep:.1})")).unwrap_or_default();
-        format!("{primary:.1} + {standby:.1} + {own:.1} s of CPU in {:.1} s{sweep}", self.wall)
+        let parts = self
+            .start_and_sweep
+            .map(|(start, sweep)| format!(" (start {start:.2}, sweep {sweep:.2})"))
+            .unwrap_or_default();
+        format!("{primary:.1} + {standby:.1} + {own:.1} s of CPU in {:.2} s{parts}", self.wall)
     }
 }
 
@@ -54,7 +58,7 @@ pub async fn measure(args: &Args) -> Result<Section> {
         [(10_000, 256), (10_000, 1_024), (10_000, 8_192), (100_000, 1_024), (100_000, 8_192), (1_000_000, 1_024)];
     let small = LAYOUTS.into_iter().flat_map(|layout| [(100_000, 256, layout), (1_000_000, 256, layout)]);
     let cases = sizes.into_iter().map(|(keys, bytes)| (keys, bytes, Layout::USUAL)).chain(small);
-    let (mut before, mut rss_bytes) = (Run::default(), 0);
+    let (mut before, mut rss_bytes) = ([Run::default(); 2], 0);
     for (keys, value_bytes, layout) in cases.filter(|(keys, bytes, _)| args.full || keys * bytes < DEFAULT_BYTES_MAX) {
         let (ours, raw) = beside_the_pipe(args, &data::items(keys, value_bytes, layout)).await?;
         let what = format!(
@@ -66,19 +70,30 @@ pub async fn measure(args: &Args) -> Result<Section> {
         let (keys, bound) = (keys as f64, format!("{}; the pipe {}", ours.profile(), raw.profile()));
         section.add(what, keys / ours.wall, "keys/s", bound).beside("raw pipe", keys / raw.wall).target(AtLeast(0.9));
         if (keys, value_bytes) == (1e5, 1_024) {
-            section.add("… its CPU time", ours.cpu[2], "s", "decoding and copying").target(AtMost(0.6));
+            section
+                .add(
+                    "… its CPU time",
+                    ours.cpu[2],
+                    "s",
+                    format!("the pipe, which decodes nothing, takes {:.2} s", raw.cpu[2]),
+                )
+                .target(AtMost(0.6));
         }
         if (keys, value_bytes) == (1e6, 256) {
-            for (what, now, then) in
-                [("… time a key", ours.wall, before.wall), ("… the primary's CPU a key", ours.cpu[0], before.cpu[0])]
-            {
+            let mut add = |what, of: fn(&Run) -> f64| {
+                let bound = format!(
+                    "etcd's index and database: for the pipe the ratio is {:.2}",
+                    of(&raw) / of(&before[1]) / 10.0
+                );
                 section
-                    .add(what, now, "µs", "etcd's index and database")
-                    .beside("at 100,000", then * 10.0)
+                    .add(what, of(&ours), "µs", bound)
+                    .beside("at 100,000", of(&before[0]) * 10.0)
                     .target(AtMost(1.15));
-            }
+            };
+            add("… time a key", |run| run.wall);
+            add("… the primary's CPU a key", |run| run.cpu[0]);
         }
-        (before, rss_bytes) = (ours, rss_bytes.max(ours.rss_bytes));
+        (before, rss_bytes) = ([ours, raw], rss_bytes.max(ours.rss_bytes));
     }
     section.add_memory("synchronizer", rss_bytes);
     Ok(section)
@@ -119,6 +134,23 @@ pub async fn beside_others(args: &Args) -> Result<Section> {
     Ok(section)
 }
 
+/// Prints where the cycles of the three processes go.
+pub async fn profile(args: &Args, keys: usize) -> Result<()> {
+    let (primary, standby) = tokio::try_join!(Cluster::start(real()), Cluster::start(real()))?;
+    peers::fill(&primary, &data::items(keys, 256, Layout::USUAL)).await?;
+    let (folder, daemon) = (tempfile::tempdir()?, args.daemon(&primary.endpoint(0), &standby, &[])?);
+    let profiles = [
+        Profile::begin("the primary's etcd", primary.process_id(0)?, folder.path())?,
+        Profile::begin("the standby's etcd", standby.process_id(0)?, folder.path())?,
+        Profile::begin("etcd-sync", daemon.id(), folder.path())?,
+    ];
+    daemon.wait_line("Start Sync update", WAIT).await?;
+    for profile in profiles {
+        profile.print().await?;
+    }
+    Ok(())
+}
+
 async fn beside_the_pipe(args: &Args, items: &[(Bytes, Bytes)]) -> Result<(Run, Run)> {
     let (primary, pages) = (Cluster::start(real()).await?, peers::pages(items, false));
     peers::fill(&primary, items).await?;
@@ -132,23 +164,22 @@ async fn beside_the_pipe(args: &Args, items: &[(Bytes, Bytes)]) -> Result<(Run, 
 
 /// From the start of the process to `Start Sync update`. `url` leads to the primary.
 pub async fn etcd_sync(args: &Args, primary: &Cluster, url: &str, flags: &[&str]) -> Result<Run> {
-    let (mut cpu, mut rss_bytes, mut sweep) = (0.0, 0, None);
+    let (mut cpu, mut rss_bytes, mut start_and_sweep) = (0.0, 0, None);
     let run = copy(primary, async |standby| {
-        let daemon = args.daemon(url, standby, flags)?;
-        daemon.wait_line("all values are copied", WAIT).await?;
-        let copied = Instant::now();
-        daemon.wait_line("Start Sync update", WAIT).await?;
-        sweep = Some(copied.elapsed().as_secs_f64());
+        let (began, daemon) = (Instant::now(), args.daemon(url, standby, flags)?);
+        let at = async |line| daemon.wait_line(line, WAIT).await.map(|_| began.elapsed().as_secs_f64());
+        let (start, copied) = (at("first sync begins").await?, at("all values are copied").await?);
+        start_and_sweep = Some((start, at("Start Sync update").await? - copied));
         let used = usage(daemon.id())?;
         (cpu, rss_bytes) = (used.cpu.as_secs_f64(), used.rss_bytes);
         Ok(())
     })
     .await?;
-    Ok(Run { cpu: [run.cpu[0], run.cpu[1], cpu], rss_bytes, sweep, ..run })
+    Ok(Run { cpu: [run.cpu[0], run.cpu[1], cpu], rss_bytes, start_and_sweep, ..run })
 }
 
 /// Measures what fills a new standby.
-async fn copy(primary: &Cluster, work: impl AsyncFnOnce(&Cluster) -> Result<()>) -> Result<Run> {
+pub async fn copy(primary: &Cluster, work: impl AsyncFnOnce(&Cluster) -> Result<()>) -> Result<Run> {
     let standby = Cluster::start(real()).await?;
     let run = timed([primary.process_id(0)?, standby.process_id(0)?, std::process::id()], work(&standby)).await?;
     let (there, here) = (primary.client().count(&registry()).await?, standby.client().count(&registry()).await?);

@@ -6,17 +6,21 @@ use anyhow::Result;
 use bytes::Bytes;
 use etcd_sync_benches::data;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
-use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
+use etcd_sync_core::etcd::request::{Op, Page, ReadRange, Txn};
 use etcd_sync_integration::client::Client;
 use etcd_sync_integration::etcd::Cluster;
 use etcd_sync_integration::process::Process;
 use etcd_sync_integration::tools::EtcdVersion;
+use etcd_sync_store::{Compression, Etcd, Options, Side};
 use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 
 /// As etcd-sync has them.
 pub const TXN_PUTS: usize = 127;
 pub const IN_FLIGHT: usize = 8;
+
+/// Enough that the standby does not wait for a page, on loopback and over a link.
 const PAGES_AT_ONCE: usize = 3;
+const FAR_PAGES_AT_ONCE: usize = 12;
 
 /// Starts it; it never ends by itself.
 pub fn make_mirror(primary: &str, standby: &Cluster) -> Result<Process> {
@@ -58,7 +62,18 @@ pub fn pages(items: &[(Bytes, Bytes)], keys_only: bool) -> Vec<ReadRange> {
 /// Reads these pages, and writes what they hold.
 pub async fn raw_pipe(primary: &Cluster, standby: &Cluster, pages: &[ReadRange]) -> Result<()> {
     let from = primary.client();
-    let read = stream::iter(pages).map(|page| from.read(page.clone())).buffered(PAGES_AT_ONCE);
+    write_pages(standby, stream::iter(pages).map(|page| from.read(page.clone())).buffered(PAGES_AT_ONCE)).await
+}
+
+/// The same over a link, with gzip, which the client of the tests does not have.
+pub async fn far_pipe(primary: &str, standby: &Cluster, pages: &[ReadRange]) -> Result<()> {
+    let from =
+        Etcd::new(Options { compression: Compression::Gzip, ..Options::new(Side::Primary, vec![primary.to_owned()]) })?;
+    write_pages(standby, stream::iter(pages).map(|page| from.read(page.clone())).buffered(FAR_PAGES_AT_ONCE).err_into())
+        .await
+}
+
+async fn write_pages(standby: &Cluster, read: impl Stream<Item = Result<Page>>) -> Result<()> {
     let items = read.map_ok(|page| stream::iter(page.kvs).map(|KeyValue { key, value, .. }| Ok((key, value))));
     write(&standby.client(), items.try_flatten(), TXN_PUTS, IN_FLIGHT).await
 }

@@ -149,6 +149,7 @@ impl Report {
                 y += 8;
             }
         }
+        let shapes = shapes.replace('`', "");
         let frame =
             format!("xmlns='http://www.w3.org/2000/svg' viewBox='0 0 980 {y}' font-family='sans-serif' font-size='12'");
         format!("<svg {frame}>\n<rect width='100%' height='100%' fill='white'/>\n{shapes}</svg>\n")

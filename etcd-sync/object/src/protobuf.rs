@@ -4,7 +4,7 @@
 //! is merged and a plain field that comes twice counts last, as protobuf has it.
 
 use super::{Form, Header, Owner, Undecodable, is_kept};
-use crate::wire::{Broken, Field, fields};
+use crate::wire::{Broken, Field, fields, lossy};
 
 /// Reads what follows the magic bytes.
 pub(super) fn header(envelope: &[u8]) -> Result<Header, Undecodable> {
@@ -122,8 +122,4 @@ fn owner(message: Field) -> Result<Owner, Broken> {
         }
     }
     Ok(owner)
-}
-
-fn lossy(text: &[u8]) -> String {
-    String::from_utf8_lossy(text).into_owned()
 }

@@ -29,7 +29,7 @@ impl<'a> Field<'a> {
 
     /// The text of a string field. What is no UTF-8 is replaced, as nothing else in Kubernetes refuses it.
     pub fn text(self) -> Result<String, Broken> {
-        Ok(String::from_utf8_lossy(self.bytes()?).into_owned())
+        self.bytes().map(lossy)
     }
 
     /// The number of a varint field.
@@ -39,6 +39,11 @@ impl<'a> Field<'a> {
             _ => Err(Broken),
         }
     }
+}
+
+/// Text with what is no UTF-8 replaced. The strict check first: it is several times faster.
+pub(crate) fn lossy(text: &[u8]) -> String {
+    std::str::from_utf8(text).map_or_else(|_| String::from_utf8_lossy(text).into_owned(), str::to_owned)
 }
 
 /// The fields of a message in the order they were written, each with its tag. Ends after the first [`Broken`].

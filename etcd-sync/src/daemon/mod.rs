@@ -38,7 +38,8 @@ use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::session::batch::BatchLimits;
 use etcd_sync_core::session::{
-    BACKLOG_LEAST, BUFFERED_BYTES_MAX, Carried, DeletionGuard, Ended, PIPELINE_FROM_MS, Refusal, SessionConfig,
+    BACKLOG_LEAST, BUFFERED_BYTES_MAX, Carried, DeletionGuard, Ended, PART_KEYS_MAX, PIPELINE_FROM_MS, Refusal,
+    SessionConfig,
 };
 use etcd_sync_kms::{self, Encryption};
 use etcd_sync_operations::api_server::ApiServers;
@@ -157,6 +158,7 @@ fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Stop) -> Re
         in_flight_max: run.transactions_in_flight,
         copy_bytes_per_second: run.copy_bytes_per_second,
         copy_writes_per_second: run.copy_writes_per_second,
+        part_keys_max: PART_KEYS_MAX,
         buffered_bytes_max: BUFFERED_BYTES_MAX,
         keyring: Arc::clone(&encryption.keyring),
         accept_undecryptable: run.allow_unproved_encryption,

@@ -128,7 +128,7 @@ impl Daemon {
             if Instant::now() >= deadline {
                 bail!("no line {text:?} within {timeout:?}:\n{}", self.tail());
             }
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 

@@ -71,6 +71,34 @@ async fn after_any_changes_of_both_sides_the_verdict_is_that_of_a_comparison() -
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_deleted_namespace_leaves_is_found_without_a_comparison() -> Result<()> {
+    const NAMESPACE: &str = "/registry/namespaces/apps";
+    let [lease, pod] = ["/registry/leases/apps/made-later", "/registry/pods/apps/made-before"];
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    link.primary.put(NAMESPACE, "apps").await?;
+    link.standby.put("/registry/namespaces/kube-system", "own").await?;
+    let _daemon = streaming(&link).await?;
+    link.standby.put(pod, "own").await?;
+    let monitor = link.monitor(&WHEN_ASKED)?;
+    await_following(&monitor).await?;
+    let since = check(&monitor).await?["followedSinceMs"].take();
+    let must_leave = async |keys: &[&str]| {
+        link.await_passed(link.primary.revision().await?, PATIENCE).await?;
+        let report = check(&monitor).await?;
+        ensure!(report["localSurplusKeys"] == json!(keys) && report["followedSinceMs"] == since, "{report}");
+        Ok(())
+    };
+    link.standby.put(lease, "own").await?;
+    must_leave(&[]).await?;
+    link.primary.delete(NAMESPACE).await?;
+    must_leave(&[lease, pod]).await?;
+    link.standby.delete(lease).await?;
+    must_leave(&[pod]).await?;
+    link.primary.put(NAMESPACE, "again").await?;
+    must_leave(&[]).await
+}
+
 /// Of objects, of volumes that wait, of locks that their content filters, and of pods without their namespace.
 async fn change(link: &Link, random: &mut Random) -> Result<()> {
     for _ in 0..16 {

@@ -1,5 +1,6 @@
 //! What etcd stores and what it tells its watchers, in the words the whole project uses.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use bytes::Bytes;
@@ -114,6 +115,24 @@ impl KeyRange {
     /// Whether `key` lies in the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         key >= &self.start[..] && (self.end.is_empty() || key < &self.end[..])
+    }
+
+    /// The same keys in parts, cut at those of the sorted `cuts` that lie inside.
+    pub fn cut<'a>(&self, cuts: impl IntoIterator<Item = &'a Bytes>) -> Vec<KeyRange> {
+        let (mut parts, mut rest) = (Vec::new(), self.clone());
+        for at in cuts {
+            if rest.contains(at) && *at > rest.start {
+                parts.push(KeyRange { start: std::mem::replace(&mut rest.start, at.clone()), end: at.clone() });
+            }
+        }
+        parts.push(rest);
+        parts
+    }
+
+    /// What is left beside `holes`, in order.
+    pub fn without(&self, holes: &[KeyRange]) -> Vec<KeyRange> {
+        let edges: BTreeSet<&Bytes> = holes.iter().flat_map(|hole| [&hole.start, &hole.end]).collect();
+        self.cut(edges).into_iter().filter(|part| !holes.iter().any(|hole| hole.contains(&part.start))).collect()
     }
 
     /// The part of the range from `start` on.

@@ -1,8 +1,9 @@
 //! The record of keys that are not as the primary has them, and what of it is not written to the standby yet.
 
-use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use foldhash::HashSet;
 
 use crate::etcd::kv::Revision;
 

@@ -199,6 +199,15 @@ impl Scope {
         &self.ranges
     }
 
+    /// Where Events and pods are kept, unless a rule may include some: often most of an etcd, and not worth reading.
+    pub fn bulk_out_of_scope(&self) -> Vec<KeyRange> {
+        let overriding = self.rules.iter().filter(|rule| rule.includes() && rule.names(Names::Resource));
+        let included: Vec<KeyRange> = overriding.flat_map(|rule| self.ranges_of(rule)).collect();
+        let is_out =
+            |bulk: &KeyRange| !included.iter().any(|range| range.contains(&bulk.start) || bulk.contains(&range.start));
+        ["events/", "pods/"].into_iter().flat_map(|directory| self.ranges_below(directory)).filter(is_out).collect()
+    }
+
     /// One range over all of [`Scope::ranges`]: what to watch. It may hold keys below no prefix.
     pub fn covering_range(&self) -> KeyRange {
         // Sorted and disjoint: the last range also ends last. A prefix is text, so none is without an end.

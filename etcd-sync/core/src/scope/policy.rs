@@ -1,8 +1,7 @@
 //! The cluster-local policy: which keys belong to one cluster and must not reach another. Its lines are data
 //! (`cluster-local.yaml`); this is their shape and how they match.
 
-use std::collections::BTreeMap;
-
+use foldhash::HashMap;
 use memchr::memmem::Finder;
 use serde::Deserialize;
 use thiserror::Error;
@@ -55,7 +54,7 @@ pub(crate) enum Names {
 /// Lines made ready for matching: found by first segment, tried in the order given.
 #[derive(Debug, Default)]
 pub(crate) struct Policy {
-    by_first_segment: BTreeMap<Box<[u8]>, Vec<Compiled>>,
+    by_first_segment: HashMap<Box<[u8]>, Vec<Compiled>>,
     /// Lines whose first segment holds a `*`; tried after those above.
     others: Vec<Compiled>,
     /// Of each of these a text that every key has which it matches. Few keys have any, and then none of these lines is tried.

@@ -359,8 +359,11 @@ impl Session {
                 Next::Stay
             }
         };
+        if matches!(next, Next::Stay) {
+            return Ok(());
+        }
         self.enter(next);
-        Ok(())
+        self.advance()
     }
 
     fn enter(&mut self, next: Next) {
@@ -372,7 +375,7 @@ impl Session {
             Next::Stay => return,
             Next::Plan => Stage::Planning(Box::new(Planning::new(shared))),
             Next::Copy => Stage::Copying(Box::new(Copying::begin(shared))),
-            Next::Sweep(trail) => Stage::Sweeping(Box::new(Sweeping::new(shared.scope.ranges(), trail))),
+            Next::Sweep(trail) => Stage::Sweeping(Box::new(Sweeping::new(&shared.ranges(), trail))),
             Next::Stream { audit_due, watching } => {
                 Stage::Streaming(Box::new(Streaming::after_copy(shared, audit_due, watching)))
             }

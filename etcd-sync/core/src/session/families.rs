@@ -2,9 +2,10 @@
 //! collector deletes a dependent whose owner it does not find, and its controllers make dependents of their own for an owner
 //! that seems to have none. Bounded by the caller, who takes families out when too much is buffered.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use foldhash::{HashMap, HashSet};
 
 use crate::etcd::kv::Revision;
 use crate::object::Owner;
@@ -130,9 +131,32 @@ impl Families {
     /// Takes out the family of the object buffered longest, owners before dependents.
     pub fn take_oldest(&mut self) -> Option<Vec<Member>> {
         let oldest = *self.members.keys().next()?;
-        let family = self.family(oldest);
-        let members: Vec<_> = family.into_iter().filter_map(|number| self.take_out(number)).collect();
-        Some(owners_first(members))
+        Some(self.take_family(self.family(oldest)))
+    }
+
+    /// Takes out families, those buffered longest first, until less than `bytes_max` is left. One is passed over unless each of its members
+    /// `is_ready`, which is told the member's owners that are not buffered.
+    pub fn take_ready(&mut self, bytes_max: usize, is_ready: impl Fn(&Member, &[&Owner]) -> bool) -> Vec<Vec<Member>> {
+        let (mut taken, mut passed, mut from) = (Vec::new(), BTreeSet::new(), 0);
+        while self.bytes >= bytes_max
+            && let Some((&oldest, _)) = self.members.range(from..).find(|(number, _)| !passed.contains(*number))
+        {
+            let family = self.family(oldest);
+            let is_ready = family.iter().filter_map(|number| self.members.get(number)).all(|member| {
+                is_ready(member, &member.owners.iter().filter(|owner| !self.contains(&owner.uid)).collect::<Vec<_>>())
+            });
+            if is_ready {
+                taken.push(self.take_family(family))
+            } else {
+                passed.extend(family)
+            }
+            from = oldest + 1;
+        }
+        taken
+    }
+
+    fn take_family(&mut self, family: BTreeSet<u64>) -> Vec<Member> {
+        owners_first(family.into_iter().filter_map(|number| self.take_out(number)).collect())
     }
 
     /// Everything tied to an object by ownership, in the order of coming.
@@ -168,6 +192,9 @@ impl Families {
 /// Sorts a family so that every owner in it comes before its dependents; otherwise the order stays. Objects that own each
 /// other in a circle come last, in the order given.
 pub fn owners_first(members: Vec<Member>) -> Vec<Member> {
+    if members.len() == 1 {
+        return members;
+    }
     let place: HashMap<&str, usize> = members.iter().enumerate().map(|(i, member)| (&member.uid[..], i)).collect();
     let mut waits_for = vec![0usize; members.len()];
     let mut dependents = vec![Vec::new(); members.len()];
@@ -360,7 +387,7 @@ mod tests {
                 families.buffer(member(&name(i), &of.iter().map(String::as_str).collect::<Vec<_>>()));
             }
             let all = std::iter::from_fn(|| families.take_oldest()).collect();
-            let (mut time, mut when) = (0, HashMap::new());
+            let (mut time, mut when) = (0, HashMap::default());
             for step in steps(all, |members| members.len() <= most) {
                 match step {
                     Step::Wait => time += 1,

@@ -13,7 +13,7 @@ use crate::etcd::request::Page;
 use crate::link::provenance::Origin;
 use crate::link::question::Losses;
 use crate::link::side::Side;
-use crate::scope::{Scope, content};
+use crate::scope::content;
 use crate::session::sweep;
 use crate::session::walk::{Ask, Chunk, Joined, Walk, WalkOptions, join};
 
@@ -35,7 +35,7 @@ impl Planning {
     pub(super) fn new(shared: &Shared) -> Self {
         // What is proved up to some revision is compared by the copy itself: an ordinary long outage is read once.
         let deep = shared.trust.proved == 0;
-        let walk = if deep { deep_walk(&shared.scope) } else { sweep::walk(shared.scope.ranges()) };
+        let walk = if deep { deep_walk(shared) } else { sweep::walk(&shared.ranges()) };
         Planning { walk, deep, losses: Losses::default(), to_save: (0, 0), mirrored: 0, newest_page: 0 }
     }
 
@@ -130,8 +130,8 @@ impl Planning {
 }
 
 /// With values, and what defines kinds before what is of them, as the copy itself.
-fn deep_walk(scope: &Scope) -> Walk {
-    let (ranges, alone) = copy::ranges(scope);
+fn deep_walk(shared: &Shared) -> Walk {
+    let (ranges, alone) = copy::ranges(shared);
     Walk::new(&ranges, WalkOptions { alone, ..WalkOptions::new(Side::Standby) })
 }
 

@@ -1,10 +1,11 @@
 //! What every stage of a session needs: the decisions of the operator, the record as the standby holds it, and the ways to
 //! have something done.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use foldhash::HashMap;
 
 use super::catch_up::CatchUp;
 use super::flight::{Behind, Flight};
@@ -200,7 +201,7 @@ impl Shared {
             losses: Losses::default(),
             mirrored: 0,
             saved,
-            saves: HashMap::new(),
+            saves: HashMap::default(),
             fence: start.fence,
             batcher: Batcher::resume(checkpoint.revision, checkpoint.offset),
             checkpoint,
@@ -219,9 +220,9 @@ impl Shared {
             last_commit_revision: start.standby_revision,
             stats: Stats::default(),
             telling: Telling::default(),
-            in_flight: HashMap::new(),
+            in_flight: HashMap::default(),
             behind: VecDeque::new(),
-            reads: HashMap::new(),
+            reads: HashMap::default(),
             page_budget: start.carried.page_budget,
             catch_up: start.carried.catch_up,
             effects: VecDeque::new(),
@@ -232,6 +233,13 @@ impl Shared {
     /// Whether the standby has run the Job of this UID, and removed it.
     pub(super) fn is_finished(&self, key: &Bytes, uid: &str) -> bool {
         self.finished.get(key).is_some_and(|finished| finished.finished_uid == uid)
+    }
+
+    /// What a walk has to read, sorted: not the bulk of what is out of scope, unless something of an earlier scope waits there.
+    pub(super) fn ranges(&self) -> Vec<KeyRange> {
+        let mut bulk = self.scope.bulk_out_of_scope();
+        bulk.retain(|range| self.waiting.within(range).next().is_none());
+        self.scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect()
     }
 
     pub(super) fn next_effect(&mut self) -> Option<Effect> {

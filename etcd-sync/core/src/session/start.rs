@@ -41,6 +41,8 @@ pub struct SessionConfig {
     pub copy_writes_per_second: u64,
     /// Bytes of objects that a copy buffers for their families, see [`super::BUFFERED_BYTES_MAX`].
     pub buffered_bytes_max: usize,
+    /// A copy reads a range with more keys in parts.
+    pub part_keys_max: u64,
     /// Whether to copy is only considered with so many changes to follow, [`super::BACKLOG_LEAST`].
     pub backlog_least: u64,
     /// How often the checkpoint of an idle link is moved, in milliseconds.

@@ -91,8 +91,8 @@ enum Saving {
 impl Sweeping {
     pub(super) fn new(ranges: &[KeyRange], trail: Trail) -> Self {
         Sweeping {
+            walk: walk(&trail.key_sets.cut(ranges)),
             trail,
-            walk: walk(ranges),
             round: 0,
             batches: 0,
             seen: None,
@@ -113,7 +113,7 @@ impl Sweeping {
             return Err(Ended::Again { force_copy: true, why: "surplus keys kept changing while they were deleted" });
         }
         shared.mirrored = 0;
-        let again = Sweeping::new(shared.scope.ranges(), std::mem::take(&mut self.trail));
+        let again = Sweeping::new(&shared.ranges(), std::mem::take(&mut self.trail));
         *self = Sweeping { round, ..again };
         Ok(())
     }
@@ -155,7 +155,7 @@ impl Sweeping {
         for event in events {
             let (revision, decision) = (event.revision(), decide(&scope, &event));
             if is_key_in_scope(decision) {
-                self.trail.update_newest(event.key(), revision, event.value());
+                self.trail.on_change(&event);
                 shared.update_recent(&event, 0);
             }
             let write = self.write_for(shared, event, decision)?;
@@ -242,7 +242,11 @@ impl Sweeping {
         ask: Ask,
         result: Result<Page, ReadFailure>,
     ) -> Result<(), Ended> {
-        match shared.take_page(&mut self.walk, ask, result)? {
+        let alike = |range: &KeyRange, standby: &[KeyValue]| {
+            let in_scope = standby.iter().filter(|kv| shared.scope.decide_kv(kv) == Decision::InScope);
+            Some(in_scope.cloned().collect::<Vec<_>>()).filter(|kvs| self.trail.key_sets.holds(range, kvs))
+        };
+        match shared.take_page(&mut self.walk, ask, result)?.or_else(|| self.walk.take_alike(alike)) {
             Some(chunk) => self.on_chunk(shared, chunk),
             None => Ok(()),
         }

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 
-use crate::etcd::kv::Revision;
+use super::key_sets::KeySets;
+use crate::etcd::kv::{Event, Revision};
 use crate::link::history::Witness;
 
 /// Carried from the copy into the sweep, and from one round of the sweep into the next.
@@ -17,11 +18,18 @@ pub(super) struct Trail {
     /// Keys on the standby whose object on the primary is out of scope by its content: the sweep decides whose they are, and
     /// counts them as surplus.
     pub(super) leaving_scope: HashSet<Bytes>,
+    pub(super) key_sets: KeySets,
     /// Keys were met that the replay must check.
     pub(super) audit_due: bool,
 }
 
 impl Trail {
+    /// The watch has brought a change whose key is in scope.
+    pub(super) fn on_change(&mut self, event: &Event) {
+        self.update_newest(event.key(), event.revision(), event.value());
+        self.key_sets.on_change(event);
+    }
+
     /// A change whose key is in scope was met, in a page or on the watch.
     pub(super) fn update_newest(&mut self, key: &Bytes, revision: Revision, value: Option<&[u8]>) {
         let newest = self.newest_change.as_ref().map_or(0, |newest| newest.revision);

@@ -24,13 +24,16 @@ pub struct Pair {
 }
 
 impl Pair {
+    /// Two empty clusters; nothing has run yet.
+    pub fn new(scope: &ScopeConfig) -> Pair {
+        let daemon = Daemon::new(0, Arc::new(Scope::new(scope).expect("the scope is valid")));
+        Pair { primary: Model::new(1), standby: Model::new(2), daemon, now_ms: 1_000, part_max: usize::MAX }
+    }
+
     /// A standby that has caught up with a primary that holds these objects.
     pub fn with(limits: BrakeLimits, objects: impl IntoIterator<Item = String>) -> Pair {
-        let scope = Arc::new(Scope::new(&ScopeConfig::default()).expect("the default scope is valid"));
-        let mut daemon = Daemon::new(0, scope);
-        daemon.brake = limits;
-        let mut pair =
-            Pair { primary: Model::new(1), standby: Model::new(2), daemon, now_ms: 1_000, part_max: usize::MAX };
+        let mut pair = Pair::new(&ScopeConfig::default());
+        pair.daemon.brake = limits;
         for key in objects {
             pair.put(&key, false);
         }

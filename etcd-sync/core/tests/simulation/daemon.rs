@@ -19,7 +19,8 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::session::batch::BatchLimits;
 use etcd_sync_core::session::{
     BACKLOG_LEAST, BUFFERED_BYTES_MAX, BrakeLimits, Carried, DeletionGuard, Diverged, Effect, Ended, HistoryFacts,
-    Input, Note, Now, RaftFacts, ReadFailure, Refusal, RequestId, Session, SessionConfig, Start, init_role,
+    Input, Note, Now, PART_KEYS_MAX, RaftFacts, ReadFailure, Refusal, RequestId, Session, SessionConfig, Start,
+    init_role,
 };
 
 use crate::model::Model;
@@ -109,6 +110,8 @@ pub struct Daemon {
     pub carried: Carried,
     pub brake: BrakeLimits,
     pub backlog_least: u64,
+    /// For families, in the sessions that have little room.
+    pub small_buffer_bytes: usize,
     /// Comparisons of all keys beside live updates.
     pub audits: u64,
 }
@@ -133,6 +136,7 @@ impl Daemon {
             terms: 0,
             carried: Carried::first(),
             brake: BrakeLimits::OFF,
+            small_buffer_bytes: 2_000,
             backlog_least: BACKLOG_LEAST,
             audits: 0,
         }
@@ -212,8 +216,14 @@ impl Daemon {
             // Some have limits.
             copy_bytes_per_second: if in_flight_max == 3 { 20_000 } else { 0 },
             copy_writes_per_second: if in_flight_max == 3 { 100 } else { 0 },
+            // Some cut their few keys into parts.
+            part_keys_max: if in_flight_max >= 3 { 12 } else { PART_KEYS_MAX },
             // Some hold whole families, some have to let go of them and ask for their owners.
-            buffered_bytes_max: if in_flight_max.is_multiple_of(2) { 2_000 } else { BUFFERED_BYTES_MAX },
+            buffered_bytes_max: if in_flight_max.is_multiple_of(2) {
+                self.small_buffer_bytes
+            } else {
+                BUFFERED_BYTES_MAX
+            },
             // Some find short backlogs long.
             backlog_least: self.backlog_least,
             checkpoint_interval_ms: 2_000,

@@ -354,10 +354,13 @@ impl Histories {
             return;
         }
         self.counts.hit("restored: from a member that lagged");
-        let revision = model.revision;
+        let (revision, head) = (model.revision, self.primary().revision);
         self.generations.push(Generation { model, parent: Some((generation, revision)) });
         self.drop_session();
         self.beat();
+        if self.random.below(2) == 0 {
+            self.write_recorded_keys(head);
+        }
     }
 
     /// All that the standby had is gone, the record with it.
@@ -460,6 +463,11 @@ impl Histories {
         let record = record.and_then(Result::ok);
         let keys: Vec<Bytes> =
             record.iter().flat_map(|record| record.keys()).map(|key| key.to_owned().into()).collect();
+        // At revisions that were followed in the other life.
+        for key in (0..NAMES).map(key).filter(|key| !keys.contains(key)).take(self.random.below(8) as usize) {
+            let value = self.value();
+            self.write(vec![Op::Put { key, value, lease: 0 }]);
+        }
         let model = self.primary();
         model.revision = model.revision.max(head) + 1;
         model.applied_index += 200;

@@ -12,7 +12,7 @@ use crate::client::options::{Auth, Side};
 use crate::client::proto;
 
 const AUTHENTICATE: Method =
-    Method { path: "/etcdserverpb.Auth/Authenticate", call: "the authentication", needs_leader: true };
+    Method { path: "/etcdserverpb.Auth/Authenticate", call: "the authentication", needs_leader: true, is_bulky: false };
 
 pub(crate) struct Authenticator {
     side: Side,

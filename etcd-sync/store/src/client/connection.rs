@@ -93,13 +93,8 @@ pub(crate) struct Method {
     pub call: &'static str,
     /// Ask a member that has lost its leader to refuse at once.
     pub needs_leader: bool,
-}
-
-impl Method {
-    /// Whether its answers hold values.
-    fn is_bulky(self) -> bool {
-        self.path.ends_with("/Range") || self.path.ends_with("/Watch")
-    }
+    /// Its answers may be long enough for gzip.
+    pub is_bulky: bool,
 }
 
 /// One connection, made at its first use.
@@ -206,7 +201,7 @@ impl Connection {
         Q: prost::Message + Clone + 'static,
         A: Answer,
     {
-        if method.is_bulky() && self.dial.wire.compresses() {
+        if method.is_bulky && self.dial.wire.compresses() {
             match self.ask(method, request.clone(), token.clone(), true).await {
                 Err(status) if status.code() == Code::Unimplemented => self.dial.wire.on_refusal(),
                 answer => return answer.map_err(|status| self.explain(status)),
@@ -247,7 +242,7 @@ impl Connection {
         A: Answer,
         S: futures_util::Stream<Item = Q> + Send + 'static,
     {
-        let gzip = method.is_bulky() && self.dial.wire.compresses();
+        let gzip = method.is_bulky && self.dial.wire.compresses();
         let mut grpc = self.grpc(gzip);
         grpc.ready().await.map_err(closed)?;
         let codec: ProstCodec<Q, A> = ProstCodec::default();

@@ -15,8 +15,12 @@ use crate::client::pool::Member;
 use crate::client::proto::{HashKvRequest, HashKvResponse, ListedMember, RangeRequest, RangeResponse};
 use crate::client::read::{IDENTITY_KEY, RANGE};
 
-const HASH_KV: Method =
-    Method { path: "/etcdserverpb.Maintenance/HashKV", call: "the hash of its keys", needs_leader: false };
+const HASH_KV: Method = Method {
+    path: "/etcdserverpb.Maintenance/HashKV",
+    call: "the hash of its keys",
+    needs_leader: false,
+    is_bulky: false,
+};
 
 /// A member reads all of its keys for it, old revisions too.
 const HASH_TIMEOUT: Duration = Duration::from_secs(60);

@@ -11,7 +11,8 @@ use crate::client::error::Error;
 use crate::client::patience::Patience;
 use crate::client::proto::{RangeRequest, RangeResponse};
 
-pub(crate) const RANGE: Method = Method { path: "/etcdserverpb.KV/Range", call: "a read", needs_leader: true };
+pub(crate) const RANGE: Method =
+    Method { path: "/etcdserverpb.KV/Range", call: "a read", needs_leader: true, is_bulky: true };
 
 /// What [`Etcd::identity`] looks for. It lies under the prefix every user of etcd-sync may read; it need not exist.
 pub(crate) const IDENTITY_KEY: Bytes = Bytes::from_static(b"/etcd-sync/");
@@ -94,7 +95,8 @@ impl Etcd {
 
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let patience = Patience::while_it_comes(self.inner.request_timeout);
-        let answer: RangeResponse = self.inner.call(RANGE, request, patience).await?;
+        let method = Method { is_bulky: !(request.keys_only && request.limit == 1), ..RANGE };
+        let answer: RangeResponse = self.inner.call(method, request, patience).await?;
         self.inner.note_head(answer.header.as_ref());
         Ok(answer)
     }

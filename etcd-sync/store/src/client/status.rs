@@ -11,7 +11,8 @@ use crate::client::error::Error;
 use crate::client::pool::Member;
 use crate::client::proto::{ALARM_NOSPACE, AlarmRequest, AlarmResponse, StatusRequest, StatusResponse};
 
-const ALARM: Method = Method { path: "/etcdserverpb.Maintenance/Alarm", call: "the alarm list", needs_leader: true };
+const ALARM: Method =
+    Method { path: "/etcdserverpb.Maintenance/Alarm", call: "the alarm list", needs_leader: true, is_bulky: false };
 
 /// What one member reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -19,7 +19,8 @@ use crate::client::proto::{WatchProgressRequest, WatchRequest, WatchResponse};
 use crate::client::watch_health::WatchHealth;
 
 /// The method.
-pub(crate) const WATCH: Method = Method { path: "/etcdserverpb.Watch/Watch", call: "a watch", needs_leader: true };
+pub(crate) const WATCH: Method =
+    Method { path: "/etcdserverpb.Watch/Watch", call: "a watch", needs_leader: true, is_bulky: true };
 
 /// How often progress is requested while a silent watch is kept. An answer comes only when the watch has caught up.
 const PROGRESS_REQUESTS: u32 = 15;

@@ -127,13 +127,12 @@ impl Run<'_> {
         );
         let mut suspects = Vec::new();
         loop {
-            let judge = self.judge();
             let each = |chunk: Chunk, (done, total)| {
                 found.add(&chunk.lead);
                 standing.chunk(scope, &chunk, &self.known.waiting);
                 let orphans = self.known.namespaces.orphans(scope, &chunk.follow);
                 for suspect in comparison
-                    .chunk(chunk, scope, |kv| judge.is_local(kv), &self.known.waiting)
+                    .chunk(chunk, scope, |kv| self.known.is_local(&self.moment, kv), &self.known.waiting)
                     .into_iter()
                     .chain(orphans)
                 {

@@ -33,15 +33,6 @@ impl Cuts {
     /// The same keys, in parts of one page.
     pub(super) fn of(&self, ranges: &[KeyRange], keys_only: bool) -> Vec<KeyRange> {
         let every = if keys_only { KEYS / VALUES } else { 1 };
-        let mut parts = Vec::new();
-        for mut rest in ranges.iter().cloned() {
-            for at in self.at.iter().step_by(every as usize) {
-                if rest.contains(at) && *at > rest.start {
-                    parts.push(KeyRange { start: std::mem::replace(&mut rest.start, at.clone()), end: at.clone() });
-                }
-            }
-            parts.push(rest);
-        }
-        parts
+        ranges.iter().flat_map(|range| range.cut(self.at.iter().step_by(every as usize))).collect()
     }
 }

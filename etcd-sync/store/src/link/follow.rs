@@ -80,8 +80,10 @@ enum Note {
     Local(bool),
     Waiting,
     Edited,
-    Namespace,
-    Orphan,
+    /// It is a namespace that is there since, or no longer.
+    Namespace(bool),
+    /// It is the standby's own by its kind: an orphan, if its namespace is gone by then.
+    Own,
 }
 
 impl Follower {
@@ -231,8 +233,7 @@ impl Follower {
             if change != 0
                 && self.scope.split(key).is_some_and(|(_, relative)| relative.starts_with(NAMESPACES.as_bytes()))
             {
-                lost_if(change < 0, "a namespace was deleted, and may have left keys behind")?;
-                note(key, Note::Namespace);
+                note(key, Note::Namespace(change > 0));
             }
         } else if *key == keys.checkpoint {
             // Another primary and another scope begin with a copy.
@@ -247,8 +248,8 @@ impl Follower {
             if now.into_iter().chain(previous).any(|entry| !entry.value.is_empty()) {
                 note(key, Note::Edited);
             }
-        } else if now.or(previous).is_some_and(|kv| self.base.known.namespaces.may_be_orphan(&self.scope, kv)) {
-            note(key, Note::Orphan);
+        } else if now.or(previous).is_some_and(|kv| self.base.known.namespaces.note_own(&self.scope, kv)) {
+            note(key, Note::Own);
         }
         Ok(())
     }
@@ -260,17 +261,22 @@ impl Follower {
         while let Some((_, key, note)) = self.notes.pop_front_if(|(revision, ..)| *revision <= moment.standby) {
             match note {
                 Note::Counted(change) => standing.count(&self.scope, &key, change),
-                Note::Namespace => {
+                Note::Namespace(is_there) => {
                     let inside =
                         standing.others().filter(|other| namespace_key(&self.scope, other).as_ref() == Some(&key));
                     self.doubtful.extend(inside.cloned());
-                    known.namespaces.add(key.clone());
+                    match is_there {
+                        true => known.namespaces.add(key.clone()),
+                        false => self.doubtful.extend(
+                            known.namespaces.remove(&self.pair.standby, &self.scope, &key, moment.standby).await?,
+                        ),
+                    }
                 }
                 Note::Local(true) => drop(known.local.insert(key.clone())),
                 Note::Local(false) => drop(known.local.remove(&key)),
                 Note::Waiting => waiting_changed = true,
                 Note::Edited => edited_changed = true,
-                Note::Orphan => drop(self.doubtful.insert(key.clone())),
+                Note::Own => self.doubtful.extend(known.namespaces.absent(&self.scope, &key).map(|_| key.clone())),
             }
             if matches!(note, Note::Local(_) | Note::Waiting | Note::Edited) && self.scope.in_scope(&key) {
                 self.doubtful.insert(key);

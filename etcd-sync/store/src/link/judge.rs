@@ -61,6 +61,11 @@ impl Known {
         Ok(known)
     }
 
+    /// On record, or made while no synchronizer wrote.
+    pub(super) fn is_local(&self, moment: &Moment, kv: &KeyValue) -> bool {
+        moment.moments.origin(self.local.contains(&kv.key), kv.create_revision, kv.mod_revision) == Origin::Local
+    }
+
     /// Reads the record of edited keys again.
     pub(super) async fn read_edited(&mut self, Pair { standby, keys, .. }: &Pair) -> Result<(), Error> {
         let damaged;
@@ -99,12 +104,6 @@ impl Judge<'_> {
         Ok(Judged { on_primary, is_live, waits, verdict: self.values(key, primary, waiting.or(live)).await? })
     }
 
-    /// On record, or made while no synchronizer wrote.
-    pub(super) fn is_local(&self, kv: &KeyValue) -> bool {
-        let known = self.known.local.contains(&kv.key);
-        self.moment.moments.origin(known, kv.create_revision, kv.mod_revision) == Origin::Local
-    }
-
     async fn values(
         &self,
         key: &Bytes,
@@ -112,7 +111,7 @@ impl Judge<'_> {
         standby: Option<KeyValue>,
     ) -> Result<Verdict, Error> {
         let Judge { scope, encryption, deep, .. } = *self;
-        let found = difference(primary.as_ref(), standby.as_ref(), deep, |kv| self.is_local(kv));
+        let found = difference(primary.as_ref(), standby.as_ref(), deep, |kv| self.known.is_local(self.moment, kv));
         let (Some(mut found), Some(kv)) = (found, primary.as_ref().or(standby.as_ref())) else {
             return Ok(Verdict::Same);
         };

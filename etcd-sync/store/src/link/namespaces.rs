@@ -1,12 +1,13 @@
 //! What a deleted namespace leaves on the standby. Its key goes when the primary is done with it, and the standby's own controller may not be:
 //! then pods, Leases and the like stay forever.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
 use etcd_sync_compare::check::{Difference, SurplusReason, Suspect};
-use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::object::object_key::{namespace_of, resource_of};
 use etcd_sync_core::scope::content::{NAMESPACES, namespace_key};
 use etcd_sync_core::scope::{Decision, Reason, Scope};
 
@@ -14,9 +15,13 @@ use crate::client::{Error, Etcd};
 
 const PAGE: i64 = 5_000;
 
-/// The keys of the standby's namespaces.
+/// The standby's namespaces.
 #[derive(Debug, Default)]
-pub(super) struct Namespaces(HashSet<Bytes>);
+pub(super) struct Namespaces {
+    keys: HashSet<Bytes>,
+    /// The directories of the resources of which it has keys of its own: `/registry/pods/`.
+    own_resources: BTreeSet<Vec<u8>>,
+}
 
 impl Namespaces {
     pub(super) async fn read(standby: &Etcd, scope: &Scope) -> Result<Namespaces, Error> {
@@ -27,31 +32,57 @@ impl Namespaces {
                 keys.extend(page.kvs.into_iter().map(|kv| kv.key));
             }
         }
-        Ok(Namespaces(keys))
+        Ok(Namespaces { keys, ..Namespaces::default() })
     }
 
     /// The standby has one more.
     pub(super) fn add(&mut self, key: Bytes) {
-        self.0.insert(key);
+        self.keys.insert(key);
+    }
+
+    /// The standby has one less. Gives the keys of its own that are left in it at `revision`.
+    pub(super) async fn remove(
+        &mut self,
+        standby: &Etcd,
+        scope: &Scope,
+        key: &Bytes,
+        revision: Revision,
+    ) -> Result<Vec<Bytes>, Error> {
+        self.keys.remove(key);
+        let name = scope.split(key).and_then(|(_, relative)| namespace_of(relative)).unwrap_or_default();
+        let mut left = Vec::new();
+        for directory in self.own_resources.clone() {
+            let range = KeyRange::prefix(&[&directory, name, b"/"].concat());
+            let mut pages = standby.pages(ReadRange { range, limit: PAGE, keys_only: true, revision });
+            while let Some(page) = pages.next().await? {
+                left.extend(self.orphans(scope, &page.kvs).into_iter().map(|orphan| orphan.key));
+            }
+        }
+        Ok(left)
     }
 
     /// The key of an object's namespace, if that is synchronized and was not there.
     pub(super) fn absent(&self, scope: &Scope, key: &[u8]) -> Option<Bytes> {
-        let namespace = namespace_key(scope, key).filter(|key| !self.0.contains(key) && scope.in_scope(key))?;
+        let namespace = namespace_key(scope, key).filter(|key| !self.keys.contains(key) && scope.in_scope(key))?;
         // An API server that keeps its namespaces below this prefix has that one.
         let always = format!("{}{NAMESPACES}kube-system", scope.split(key)?.0);
-        self.0.contains(always.as_bytes()).then_some(namespace)
+        self.keys.contains(always.as_bytes()).then_some(namespace)
     }
 
-    /// Whether a key of the standby is its own by its kind, and lies in such a namespace. What has a lease goes by itself.
-    pub(super) fn may_be_orphan(&self, scope: &Scope, kv: &KeyValue) -> bool {
+    /// Whether a key of the standby is its own by its kind. What has a lease goes by itself.
+    /// Its resource is remembered for [`Namespaces::remove`].
+    pub(super) fn note_own(&mut self, scope: &Scope, kv: &KeyValue) -> bool {
         let is_own = kv.lease == 0 && matches!(scope.decide(&kv.key), Decision::Out(Reason::ClusterLocal { .. }));
-        is_own && self.absent(scope, &kv.key).is_some()
+        if is_own && let Some((prefix, relative)) = scope.split(&kv.key) {
+            self.own_resources
+                .extend(resource_of(relative).map(|resource| [prefix.as_bytes(), resource, b"/"].concat()));
+        }
+        is_own
     }
 
-    /// Those of the standby's keys that may be.
-    pub(super) fn orphans(&self, scope: &Scope, standby: &[KeyValue]) -> Vec<Suspect> {
-        let orphans = standby.iter().filter(|kv| self.may_be_orphan(scope, kv));
+    /// Those of the standby's keys that are its own, and lie in a namespace that it does not have.
+    pub(super) fn orphans(&mut self, scope: &Scope, standby: &[KeyValue]) -> Vec<Suspect> {
+        let orphans = standby.iter().filter(|kv| self.note_own(scope, kv) && self.absent(scope, &kv.key).is_some());
         let difference = Difference::Surplus(SurplusReason::Orphan);
         orphans.map(|kv| Suspect { key: Bytes::copy_from_slice(&kv.key), difference }).collect()
     }

@@ -16,6 +16,7 @@ mod settle;
 use bytes::Bytes;
 
 use self::kept::KeptChanges;
+pub(super) use self::order::ranges;
 use self::pages::Pages;
 use self::release::OwnerReads;
 use self::send::Outbox;
@@ -23,7 +24,7 @@ use super::examine::Verdict;
 use super::shared::{ReadFor, Shared};
 use super::trail::{Next, Trail};
 use super::{Ended, ReadFailure};
-use crate::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use crate::etcd::kv::{Event, KeyValue, Revision};
 use crate::etcd::request::Page;
 use crate::link::history::Recent;
 use crate::link::provenance::Origin;
@@ -34,20 +35,18 @@ use crate::session::batch::{Batcher, Live, Write};
 use crate::session::families::Families;
 use crate::session::walk::{Ask, Chunk, Joined, PageBudget, Walk, WalkOptions, join};
 
-/// Pages of the primary under way at once: over a slow link one leaves it idle for a round trip each.
-const LANES: usize = 3;
+/// Pages of the primary under way at once, and the size of each: together what a standby takes in while a page is on its way.
+const LANES: usize = 8;
+const PAGE_BYTES: usize = 1024 * 1024;
 
 /// Values read but not sent yet, at most.
 const PUTS_QUEUED_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// Objects buffered at most, unless the configuration says otherwise; when it is reached, the families buffered longest are
-/// written until half is left.
+/// Objects buffered at most, unless the configuration says otherwise; beyond it the families buffered longest are written.
 pub const BUFFERED_BYTES_MAX: usize = 12 * 1024 * 1024;
 
-/// The ranges in the order of a copy, and how many of them come alone, one after the other.
-pub(super) fn ranges(scope: &Scope) -> (Vec<KeyRange>, usize) {
-    (order::ranges(scope), order::barriers(scope).len())
-}
+/// A range with more keys is copied in parts, unless the configuration says otherwise. So many make one page of the sweep.
+pub const PART_KEYS_MAX: u64 = 5_000;
 
 /// The stage that copies values, the primary's watch running beside.
 #[derive(Debug)]
@@ -60,6 +59,8 @@ pub(super) struct Copying {
     /// Ends of the ranges that must be on the standby before the next is begun.
     barriers: Vec<Bytes>,
     newest_page: Revision,
+    /// The changes up to here are applied, or buffered.
+    settled: Revision,
     /// While changes are applied between pages: everything up to here is among them.
     settling: Option<Revision>,
     outbox: Outbox,
@@ -81,10 +82,10 @@ impl Copying {
         shared.batcher = Batcher::resume(from - 1, 0);
         shared.stats.received_revision = from - 1;
         shared.watch(Side::Primary, from);
-        Copying::new(&shared.scope)
+        Copying::new(&shared.scope, from - 1)
     }
 
-    fn new(scope: &Scope) -> Self {
+    fn new(scope: &Scope, settled: Revision) -> Self {
         Copying {
             trail: Trail::default(),
             walk: None,
@@ -92,6 +93,7 @@ impl Copying {
             pages: Pages::default(),
             barriers: order::barriers(scope).into_iter().map(|range| range.end).collect(),
             newest_page: 0,
+            settled,
             settling: None,
             outbox: Outbox::default(),
             late_puts: false,
@@ -109,19 +111,20 @@ impl Copying {
 
     /// The primary's watch stands: pages may be read from now on. It may stand again after it broke.
     pub(super) fn on_opened(&mut self, shared: &Shared) {
-        let (scope, alone) = (&shared.scope, self.barriers.len());
+        let (ranges, alone) = ranges(shared);
         self.walk.get_or_insert_with(|| {
             let begin = shared.page_budget;
-            let page_bytes_max = shared.copy_reads.step(PageBudget::FULL.bytes);
+            let page_bytes_max = shared.copy_reads.step(PAGE_BYTES);
             let options = WalkOptions {
                 prefetch: true,
                 lanes: LANES,
+                part_keys_max: shared.config.part_keys_max,
                 alone,
                 begin,
                 page_bytes_max,
                 ..WalkOptions::new(Side::Primary)
             };
-            Walk::new(&order::ranges(scope), options)
+            Walk::new(&ranges, options)
         });
     }
 
@@ -183,9 +186,12 @@ impl Copying {
         shared.identity.recent.offer_page(chunk.lead.iter());
         self.newest_page = self.newest_page.max(chunk.lead_revision);
         self.pages.add(chunk.range.clone(), chunk.lead_revision);
+        self.trail.key_sets.add(&chunk.range, &chunk.lead, chunk.lead_revision, shared.config.part_keys_max);
+        let done = self.pass_owners(&chunk);
         let is_barrier = self.barriers.contains(&chunk.range.end);
         for joined in join(chunk) {
             match joined {
+                Joined::Lead(kv) | Joined::Both(kv, _) if done.contains(&kv.key) => {}
                 Joined::Lead(kv) => self.on_difference(shared, kv, None)?,
                 Joined::Both(primary, standby)
                     if primary.value != standby.value
@@ -207,14 +213,12 @@ impl Copying {
             // A CRD or namespace with an owner: what lies in it comes after it.
             self.release_due |= !self.families.is_empty();
         }
+        self.release_settled(shared);
         Ok(())
     }
 
     /// Queues a value that the standby lacks, or buffers what has a family.
     fn on_difference(&mut self, shared: &mut Shared, kv: KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
-        if self.owners.is_done(&kv.key, kv.mod_revision) {
-            return Ok(());
-        }
         let verdict = shared.examine_content(&kv)?;
         if matches!(verdict, Verdict::Filtered | Verdict::LeavesScope) && shared.waiting.holds(&kv.key) {
             self.outbox.enqueue(vec![Write::Forget { key: Bytes::copy_from_slice(&kv.key) }]);
@@ -318,9 +322,9 @@ impl Copying {
 
     fn read_ahead(&mut self, shared: &mut Shared) {
         let Some(walk) = &mut self.walk else { return };
-        while self.outbox.bytes() < PUTS_QUEUED_BYTES_MAX
-            && shared.may_read_page()
-            && let Some((ask, request)) = walk.next_read()
+        let next = if self.outbox.bytes() < PUTS_QUEUED_BYTES_MAX { Walk::next_read } else { Walk::next_lead_read };
+        while shared.may_read_page()
+            && let Some((ask, request)) = next(walk)
         {
             shared.read(ask.side, request, ReadFor::Walk(ask));
         }

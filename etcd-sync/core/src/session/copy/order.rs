@@ -4,6 +4,7 @@ use crate::etcd::kv::KeyRange;
 use crate::link::waiting::VOLUMES;
 use crate::scope::Scope;
 use crate::scope::content::{CRDS, NAMESPACES};
+use crate::session::shared::Shared;
 
 /// CRDs, then namespaces, of each Kubernetes prefix: everything else comes after them. Volumes come before all: none may be live
 /// when its claim changes.
@@ -12,19 +13,9 @@ pub(super) fn barriers(scope: &Scope) -> Vec<KeyRange> {
     [volumes, scope.ranges_below(CRDS), scope.ranges_below(NAMESPACES)].concat()
 }
 
-/// Disjoint ranges, those of [`barriers`] first.
-pub(super) fn ranges(scope: &Scope) -> Vec<KeyRange> {
-    let first = barriers(scope);
-    let mut holes = first.clone();
-    holes.sort_by(|a, b| a.start.cmp(&b.start));
-    let mut rest = Vec::new();
-    for range in scope.ranges() {
-        let mut start = range.start.clone();
-        for hole in holes.iter().filter(|hole| range.contains(&hole.start)) {
-            rest.push(KeyRange { start, end: hole.start.clone() });
-            start = hole.end.clone();
-        }
-        rest.push(KeyRange { start, end: range.end.clone() });
-    }
-    [first, rest].concat()
+/// The ranges in the order of a copy, and how many of them come first and alone: the [`barriers`].
+pub(in crate::session) fn ranges(shared: &Shared) -> (Vec<KeyRange>, usize) {
+    let first = barriers(&shared.scope);
+    let rest = shared.ranges().into_iter().flat_map(|range| range.without(&first));
+    (first.iter().cloned().chain(rest).collect(), first.len())
 }

@@ -17,8 +17,13 @@ impl Pages {
 
     /// Whether a change lies in a part that was read, and is newer than its page.
     pub(super) fn are_older_than(&self, event: &Event) -> bool {
-        let page = self.0.range(..=event.key().clone()).next_back();
-        page.is_some_and(|(_, (range, read_at))| range.contains(event.key()) && event.revision() > *read_at)
+        self.read_at(event.key()).is_some_and(|read_at| event.revision() > read_at)
+    }
+
+    /// When the page with a key's place was read, if it was.
+    pub(super) fn read_at(&self, key: &Bytes) -> Option<Revision> {
+        let (_, (range, read_at)) = self.0.range::<Bytes, _>(..=key).next_back()?;
+        range.contains(key).then_some(*read_at)
     }
 
     /// Pages older than everything received need not be distinguished any more.

@@ -1,7 +1,7 @@
 //! Writing what a copy buffers: families, owners first. An owner that is neither buffered nor written, but whose page is still
 //! to come, is read ahead of it.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 
@@ -9,12 +9,13 @@ use super::Copying;
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::Page;
 use crate::link::side::{Side, Sides};
+use crate::object::Owner;
 use crate::scope::content;
 use crate::session::batch::Write;
 use crate::session::examine::{Verdict, member_of};
 use crate::session::families::{Member, Step, UnbufferedOwner, steps};
 use crate::session::shared::{ReadFor, Shared};
-use crate::session::walk::Walk;
+use crate::session::walk::{Chunk, Walk};
 use crate::session::{Ended, ReadFailure};
 
 /// The owners of so many further objects are read in the same round trip.
@@ -44,9 +45,8 @@ impl OwnerReads {
         self.due > 0
     }
 
-    /// The page with this key has come by: whether this very change of it was dealt with already.
-    pub(super) fn is_done(&mut self, key: &Bytes, revision: Revision) -> bool {
-        self.by_key.remove(key).is_some_and(|read| read.done == revision)
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_key.is_empty()
     }
 
     /// Adds the keys where those owners may be whose page is still to come, and that were not read yet; gives them.
@@ -69,14 +69,39 @@ impl OwnerReads {
 }
 
 impl Copying {
+    /// A page has come by. Gives those of its keys that were read ahead as it has them; what is buffered of the others is out of date.
+    pub(super) fn pass_owners(&mut self, chunk: &Chunk) -> HashSet<Bytes> {
+        let mut done = HashSet::new();
+        for (key, read) in self.owners.by_key.extract_if(|key, _| chunk.range.contains(key)) {
+            match chunk.lead.binary_search_by(|kv| kv.key.cmp(&key)) {
+                Ok(at) if chunk.lead[at].mod_revision == read.done => drop(done.insert(key)),
+                _ => drop(self.families.remove(&key)),
+            }
+        }
+        done
+    }
+
+    /// Makes room while pages are under way, with families that need nothing of those pages or of the changes that wait. An owner is older than
+    /// its dependent: where both that and the owner's page are settled, the owner is buffered, or queued already, or gone.
+    pub(super) fn release_settled(&mut self, shared: &Shared) {
+        if self.release_due || !self.owners.is_empty() {
+            return;
+        }
+        let is_read = |key: &Bytes| self.pages.read_at(key).is_some_and(|read_at| read_at <= self.settled);
+        let is_settled = |member: &Member, unbuffered: &[&Owner]| {
+            let mut keys = unbuffered.iter().flat_map(|owner| shared.kinds.keys_of(&shared.scope, owner, &member.key));
+            member.revision <= self.settled && keys.all(|key| is_read(&key) || !shared.scope.in_scope(&key))
+        };
+        let families = self.families.take_ready(shared.config.buffered_bytes_max, is_settled);
+        self.enqueue_families(shared, families);
+    }
+
     /// Queues the families buffered longest, until at most `left` bytes are buffered. An owner that is neither buffered nor
     /// written, but whose page is still to come, is read first; but nearly at `left` it is cheaper to wait for that page.
     pub(super) fn release_families(&mut self, shared: &mut Shared, left: usize) {
         if self.owners.are_due() {
             return;
         }
-        // What is queued already may own what comes now.
-        self.outbox.enqueue_wait();
         let mut families = Vec::new();
         while self.families.bytes() > left {
             let has_room = self.families.bytes() <= left + left / 2;
@@ -84,6 +109,14 @@ impl Copying {
                 break;
             }
             families.extend(self.families.take_oldest());
+        }
+        self.enqueue_families(shared, families);
+    }
+
+    fn enqueue_families(&mut self, shared: &Shared, families: Vec<Vec<Member>>) {
+        // What is queued already may own what comes now.
+        if families.iter().flatten().any(|member| !member.owners.is_empty()) {
+            self.outbox.enqueue_wait();
         }
         let (limits, ledger) = (shared.config.limits, &shared.ledger);
         let fits = |members: &[Member]| {

@@ -34,12 +34,14 @@ impl Copying {
         if shared.try_commit_batch() {
             return Ok(Some(Next::Stay));
         }
-        self.pages.merge_older(self.settling.take().unwrap_or(0));
+        self.settled = self.settling.take().unwrap_or(self.settled);
+        self.pages.merge_older(self.settled);
         if caught_up {
             self.release(shared, finished);
         }
-        // No page may come by while an owner is read that it holds, nor while too much is buffered.
+        // No page may come by while an owner that it holds is read or written, nor while too much is buffered.
         if !self.owners.are_due()
+            && (self.owners.is_empty() || self.outbox.is_empty())
             && !self.is_full(shared)
             && !self.release_due
             && let Some(walk) = &mut self.walk
@@ -74,7 +76,7 @@ impl Copying {
         for event in kept {
             let (revision, decision) = (event.revision(), decide(&scope, &event));
             if is_key_in_scope(decision) {
-                self.trail.update_newest(event.key(), revision, event.value());
+                self.trail.on_change(&event);
                 // What the standby has by now may come from pages newer than this.
                 shared.update_recent(&event, 0);
             }

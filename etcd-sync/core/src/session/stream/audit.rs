@@ -31,10 +31,10 @@ const AUDIT_INTERVAL_MS: u64 = 10 * 60_000;
 const LOST_WAITING_MAX: usize = 1_000;
 
 impl Audit {
-    fn new(scope: &Scope) -> Self {
+    fn new(shared: &Shared) -> Self {
         // The standby is read after the primary: what was written in between is there.
         let options = WalkOptions { keys_only: true, ..WalkOptions::new(Side::Primary) };
-        Audit { walk: Walk::new(scope.ranges(), options), compared: 0, missed: 0 }
+        Audit { walk: Walk::new(&shared.ranges(), options), compared: 0, missed: 0 }
     }
 
     /// The chunk that a page completes, if any.
@@ -61,7 +61,7 @@ impl Streaming {
     /// Begins the comparison.
     pub(in crate::session) fn begin_audit(&mut self, shared: &Shared) {
         self.audits = Schedule { wanted: false, began_ms: Some(shared.now_ms) };
-        self.audit = Some(Audit::new(&shared.scope));
+        self.audit = Some(Audit::new(shared));
     }
 
     /// A comparison is wanted: now, or some time after the last one began.

@@ -15,7 +15,7 @@ pub struct Chunk {
     pub follow: Vec<KeyValue>,
     /// Revision the leading page was read at.
     pub lead_revision: Revision,
-    /// Revision the other page was read at.
+    /// Revision the other page was read at; 0 when it was known without that.
     pub follow_revision: Revision,
 }
 

@@ -2,22 +2,21 @@
 //! read over exactly the range each leading page covers. Memory holds a few pages, whatever the number of keys.
 //!
 //! Where the next page begins is known only when one has come, so over a slow link one page at a time leaves it idle for a
-//! round trip each. A walk may therefore have several lanes: each reads a part of a range, page by page.
+//! round trip each. A walk may therefore have several lanes: each reads one of its [`Parts`], page by page.
 
 mod chunk;
-mod lane;
+mod cuts;
 mod page_size;
-mod reach;
+mod parts;
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
 
 pub use self::chunk::{Chunk, Joined, join};
-use self::lane::{Lane, is_inside, next_cut};
 pub use self::page_size::PageBudget;
 use self::page_size::{Lanes, PageSizer};
-use self::reach::Reach;
+use self::parts::{Part, Parts};
 use crate::etcd::kv::{KeyRange, KeyValue, Revision, successor};
 use crate::etcd::request::{Page, ReadRange};
 use crate::link::side::Side;
@@ -43,6 +42,8 @@ pub struct WalkOptions {
     pub begin: PageBudget,
     /// Bytes of a leading page, at most.
     pub page_bytes_max: usize,
+    /// A range with more keys is read in parts, even if they make only a few pages.
+    pub part_keys_max: u64,
 }
 
 impl WalkOptions {
@@ -58,6 +59,7 @@ impl WalkOptions {
             alone: 0,
             begin: PageBudget::FULL,
             page_bytes_max: PageBudget::FULL.bytes,
+            part_keys_max: u64::MAX,
         }
     }
 }
@@ -67,13 +69,13 @@ impl WalkOptions {
 pub struct Ask {
     /// The cluster to read.
     pub side: Side,
-    lane: u64,
+    id: u64,
     took_ms: u64,
 }
 
 impl Ask {
-    fn new(side: Side, lane: u64) -> Self {
-        Ask { side, lane, took_ms: 0 }
+    fn new(side: Side, id: u64) -> Self {
+        Ask { side, id, took_ms: 0 }
     }
 
     /// The same, answered after so long. Without it a page counts as one that came at once.
@@ -82,22 +84,20 @@ impl Ask {
     }
 }
 
-/// etcd counts all keys of the range of a read, whatever the limit, so pages of one large range cost it the square
-/// of the keys. Where more than so many are left, only a part of the range is read at a time.
-const BOUND_FROM: u64 = 20_000;
+/// A range of more pages is cut, unless it has so few keys that its probes would cost more than they save.
+const PART_PAGES_MAX: u64 = 3;
+const PART_KEYS_LEAST: u64 = 500;
 
 /// The state of a walk. Call [`Walk::next_read`] until it gives nothing, feed each answer to [`Walk::page`].
 #[derive(Debug)]
 pub struct Walk {
     options: WalkOptions,
-    /// Ranges that no lane has begun.
-    todo: Vec<KeyRange>,
-    /// How many of those that come next are walked alone.
-    alone: usize,
+    /// What no lane has begun: the ranges that are walked alone, in their order, and the others.
+    alone: VecDeque<Part>,
+    parts: Parts,
     lanes: Vec<Lane>,
     lanes_max: Lanes,
     last_id: u64,
-    bound_from: u64,
     lead_pages: VecDeque<LeadPage>,
     lead_size: PageSizer,
     follow_size: PageSizer,
@@ -105,6 +105,18 @@ pub struct Walk {
     /// Keys the leading side has in all, as far as known.
     expected: u64,
     walked: u64,
+}
+
+/// A part that is being read.
+#[derive(Debug)]
+struct Lane {
+    id: u64,
+    /// What is left of it; a page under way is a part of that.
+    rest: Part,
+    is_reading: bool,
+    alone: bool,
+    /// Keys that make a page here: another lane may be among smaller values.
+    limit: i64,
 }
 
 #[derive(Debug)]
@@ -119,19 +131,25 @@ struct LeadPage {
 }
 
 impl Walk {
-    /// A walk over sorted, disjoint ranges.
+    /// A walk over disjoint ranges.
     pub fn new(ranges: &[KeyRange], options: WalkOptions) -> Self {
-        let lead_bytes = options.begin.bytes.min(options.page_bytes_max);
+        let mut lead_size = PageSizer::new(options.keys_only, options.begin.bytes.min(options.page_bytes_max));
+        if options.keys_only && options.lead == Side::Standby {
+            lead_size.begin_full();
+        }
+        let mut ranges = ranges.iter().cloned().map(Part::new);
+        let (alone, mut parts): (VecDeque<_>, _) = (ranges.by_ref().take(options.alone).collect(), Parts::default());
+        // What has to wait anyway is counted meanwhile.
+        ranges.for_each(|part| parts.add(if alone.is_empty() { part } else { part.probed() }));
         Walk {
             options,
-            todo: ranges.iter().rev().cloned().collect(),
-            alone: options.alone,
+            alone,
+            parts,
             lanes: Vec::new(),
             lanes_max: Lanes::new(options.lanes, options.begin.lanes),
             last_id: 0,
-            bound_from: BOUND_FROM,
             lead_pages: VecDeque::new(),
-            lead_size: PageSizer::new(options.keys_only, lead_bytes),
+            lead_size,
             follow_size: PageSizer::new(options.keys_only, PageBudget::FULL.bytes),
             paused: false,
             expected: 0,
@@ -151,42 +169,52 @@ impl Walk {
                 self.read(range, self.options.follow_revision, &self.follow_size),
             ));
         }
-        let under_way = self.lanes.iter().filter(|lane| lane.requested_end.is_some()).count();
-        let buffered_max = match self.options {
-            WalkOptions { prefetch: false, .. } => 1,
-            // The other side is the far one.
-            WalkOptions { lead: Side::Standby, lanes, .. } => lanes + 1,
-            _ => 2,
-        };
-        // So at most one page more than there are lanes is under way or buffered.
-        if self.paused
-            || self.lead_pages.len() >= buffered_max
-            || under_way >= self.lanes_max.now()
-            || self.lead_pages.len() + under_way > self.lanes_max.now()
-        {
+        self.next_lead_read()
+    }
+
+    /// The same of the leading side only, for who has no room for a chunk now.
+    pub fn next_lead_read(&mut self) -> Option<(Ask, ReadRange)> {
+        if self.paused {
             return None;
         }
-        self.open_lanes();
-        let lane = self.lanes.iter_mut().find(|lane| lane.requested_end.is_none())?;
-        let mut range = lane.rest.clone();
-        let is_long = self.expected.saturating_sub(self.walked) > self.bound_from;
-        if let Some(bound) = lane.reach.end().filter(|bound| is_long && is_inside(&range, bound)) {
-            range.end = bound;
+        self.last_id += 1;
+        self.next_lead_page().or_else(|| {
+            let range = self.parts.next_probe(self.last_id)?;
+            let probe = ReadRange { range, limit: 1, keys_only: true, revision: self.options.lead_revision };
+            Some((Ask::new(self.options.lead, self.last_id), probe))
+        })
+    }
+
+    fn next_lead_page(&mut self) -> Option<(Ask, ReadRange)> {
+        let under_way = self.lanes.iter().filter(|lane| lane.is_reading).count();
+        let pages_max = self.lanes_max.now() + usize::from(self.options.prefetch);
+        if under_way >= self.lanes_max.now() || self.lead_pages.len() + under_way >= pages_max {
+            return None;
         }
-        lane.requested_end = Some(range.end.clone());
-        let (ask, limit) = (Ask::new(self.options.lead, lane.id), lane.limit.min(self.lead_size.limit));
-        Some((ask, ReadRange { limit, ..self.read(range, self.options.lead_revision, &self.lead_size) }))
+        if under_way == self.lanes.len() {
+            self.open_lane();
+        }
+        let lane = self.lanes.iter_mut().find(|lane| !lane.is_reading)?;
+        lane.is_reading = true;
+        let (id, range, limit) = (lane.id, lane.rest.range.clone(), lane.limit.min(self.lead_size.limit));
+        let read = self.read(range, self.options.lead_revision, &self.lead_size);
+        Some((Ask::new(self.options.lead, id), ReadRange { limit, ..read }))
     }
 
     /// Takes the answer to a read. Gives the chunk that is now known on both sides.
     pub fn page(&mut self, ask: Ask, page: Page) -> Option<Chunk> {
+        if let Some(part) = self.parts.take_probed(ask.id) {
+            self.expected += if part.is_new { page.count.unsigned_abs() } else { 0 };
+            self.parts.add_counted(part.range, &page, self.part_keys_max());
+            return None;
+        }
         if ask.side == self.options.lead {
             self.lanes_max.came(ask.took_ms);
             self.lead_page(ask, page);
             return None;
         }
         self.follow_size.learn(&page, ask.took_ms, PageBudget::FULL.bytes);
-        let index = self.lead_pages.iter().position(|lead| lead.follow_read == Some(ask.lane))?;
+        let index = self.lead_pages.iter().position(|lead| lead.follow_read == Some(ask.id))?;
         let lead = &mut self.lead_pages[index];
         lead.follow_read = None;
         let end = match page.kvs.last() {
@@ -207,6 +235,16 @@ impl Walk {
         Some(Chunk { range, lead: kvs, follow: page.kvs, lead_revision, follow_revision })
     }
 
+    /// Gives the leading page that came last as a chunk without a read of the other side, if `alike` knows that to hold the same: it gives
+    /// those keys of the page that count.
+    pub fn take_alike(&mut self, alike: impl FnOnce(&KeyRange, &[KeyValue]) -> Option<Vec<KeyValue>>) -> Option<Chunk> {
+        let page = self.lead_pages.back().filter(|page| page.follow_read.is_none())?;
+        let lead = alike(&page.range, page.kvs.as_slice())?;
+        let LeadPage { range, kvs, revision, .. } = self.lead_pages.pop_back()?;
+        self.walked += kvs.len() as u64;
+        Some(Chunk { range, follow: lead.clone(), lead, lead_revision: revision, follow_revision: 0 })
+    }
+
     /// An answer was larger than may be received: the same range is read again with fewer keys.
     pub fn too_large(&mut self, ask: Ask) {
         self.read_again(ask).shrink();
@@ -222,13 +260,16 @@ impl Walk {
 
     /// Nothing came of a read. Gives the size of the pages of its side.
     fn read_again(&mut self, ask: Ask) -> &mut PageSizer {
+        if let Some(part) = self.parts.take_probed(ask.id) {
+            self.parts.add(part.probed());
+        }
         if ask.side == self.options.lead {
-            self.lanes.iter_mut().filter(|lane| lane.id == ask.lane).for_each(|lane| lane.requested_end = None);
+            self.lanes.iter_mut().filter(|lane| lane.id == ask.id).for_each(|lane| lane.is_reading = false);
             &mut self.lead_size
         } else {
             self.lead_pages
                 .iter_mut()
-                .filter(|page| page.follow_read == Some(ask.lane))
+                .filter(|page| page.follow_read == Some(ask.id))
                 .for_each(|page| page.follow_read = None);
             &mut self.follow_size
         }
@@ -261,19 +302,18 @@ impl Walk {
 
     /// Nothing is under way and no page is buffered: everything requested has been given out as chunks.
     pub fn at_rest(&self) -> bool {
-        let none_requested = self.lanes.iter().all(|lane| lane.requested_end.is_none());
-        none_requested && self.lead_pages.is_empty()
+        !self.lanes.iter().any(|lane| lane.is_reading) && !self.parts.is_probing() && self.lead_pages.is_empty()
     }
 
     /// Everything has been walked.
     pub fn finished(&self) -> bool {
-        self.todo.is_empty() && self.lanes.is_empty() && self.at_rest()
+        self.alone.is_empty() && self.parts.is_empty() && self.lanes.is_empty() && self.at_rest()
     }
 
     /// Whether no page of the leading side has covered `key` yet; a page under way does not count.
     pub fn is_ahead(&self, key: &[u8]) -> bool {
         let begun = self.lanes.iter().map(|lane| &lane.rest);
-        begun.chain(&self.todo).any(|range| range.contains(key))
+        begun.chain(&self.alone).any(|part| part.range.contains(key)) || self.parts.contains(key)
     }
 
     /// Whether no chunk with `key`'s place has been given out yet.
@@ -289,10 +329,11 @@ impl Walk {
     /// Goes on at other revisions from here (the old ones were compacted); buffered pages are read again.
     pub fn rebase(&mut self, lead_revision: Revision, follow_revision: Revision) {
         (self.options.lead_revision, self.options.follow_revision) = (lead_revision, follow_revision);
-        self.todo.extend(self.lanes.drain(..).rev().map(|lane| lane.rest));
-        self.todo.extend(self.lead_pages.drain(..).rev().map(|page| page.range));
-        // Which of these are which is not known any more.
-        self.alone = if self.options.alone > 0 { self.todo.len() } else { 0 };
+        self.parts.forget_probes();
+        let pages = self.lead_pages.drain(..).map(|page| (Part::rest(page.range), page.alone));
+        for (part, alone) in pages.chain(self.lanes.drain(..).map(|lane| (lane.rest, lane.alone))).rev() {
+            if alone { self.alone.push_front(part) } else { self.parts.add(part) }
+        }
     }
 
     fn follow(&self) -> Side {
@@ -306,69 +347,37 @@ impl Walk {
         ReadRange { range, limit: size.limit, keys_only: self.options.keys_only, revision }
     }
 
-    /// Begins ranges, or parts of those that are long, until there are as many lanes as there may be.
-    fn open_lanes(&mut self) {
-        // Who takes the last chunk of a range that is walked alone may pause before anything behind it is read.
-        if self.lanes.is_empty() && self.lead_pages.iter().any(|page| page.alone) {
-            return;
-        }
-        while self.lanes.is_empty()
-            || self.lanes.len() < self.lanes_max.now() && self.lanes.iter().all(|lane| !lane.alone)
-        {
-            let alone = self.alone > 0;
-            if (self.lanes.is_empty() || !alone)
-                && let Some(range) = self.todo.pop()
-            {
-                self.alone = self.alone.saturating_sub(1);
-                self.open_lane(range, Reach::default(), alone);
-            } else if let Some((rest, reach)) = self.lanes.iter_mut().find_map(Lane::split) {
-                self.open_lane(rest, reach, false);
-            } else {
-                return;
-            }
-        }
+    fn part_keys_max(&self) -> u64 {
+        (PART_PAGES_MAX * self.lead_size.full.unsigned_abs()).max(PART_KEYS_LEAST).min(self.options.part_keys_max)
     }
 
-    fn open_lane(&mut self, rest: KeyRange, reach: Reach, alone: bool) {
-        self.last_id += 1;
-        self.lanes.push(Lane { id: self.last_id, rest, requested_end: None, reach, cut: None, limit: i64::MAX, alone });
+    /// Begins the next part, if it is known and its turn has come.
+    fn open_lane(&mut self) {
+        // Who takes the last chunk of a range that is walked alone may pause before anything behind it is read.
+        if self.lanes.iter().any(|lane| lane.alone) || self.lead_pages.iter().any(|page| page.alone) {
+            return;
+        }
+        let (alone, keys_max) = (!self.alone.is_empty(), self.part_keys_max() / PART_PAGES_MAX);
+        if let Some(rest) = self.alone.pop_front().or_else(|| self.parts.take(keys_max)) {
+            let limit = self.lead_size.limit_at(&rest.sample);
+            self.lanes.push(Lane { id: self.last_id, rest, is_reading: false, alone, limit });
+        }
     }
 
     fn lead_page(&mut self, ask: Ask, page: Page) {
-        let Some(index) = self.lanes.iter().position(|one| one.id == ask.lane) else { return };
-        let Some(requested_end) = self.lanes[index].requested_end.take() else { return };
+        let Some(index) = self.lanes.iter().position(|lane| lane.id == ask.id && lane.is_reading) else { return };
         self.lead_size.learn(&page, ask.took_ms, self.options.page_bytes_max);
-        let buffered: u64 = self.lead_pages.iter().map(|page| page.kvs.len() as u64).sum();
-        let known = self.walked + buffered;
-        let counted = known + page.count as u64;
-        let only = self.lanes.len() == 1;
-        let lane = &mut self.lanes[index];
-        self.expected = if only && requested_end == lane.rest.end {
-            counted
-        } else if lane.reach.is_new() {
-            // The first read of a range counts all of it.
-            self.expected + page.count as u64
-        } else {
-            self.expected.max(counted)
-        };
-        lane.reach.learn(&page);
-        lane.limit = self.lead_size.limit;
-        lane.cut = if page.more { next_cut(&page) } else { None };
-        let alone = lane.alone;
-        let range = match page.kvs.last() {
-            Some(last) if page.more => {
-                let end = successor(&last.key);
-                let range = KeyRange { start: lane.rest.start.clone(), end: end.clone() };
-                lane.rest.start = end;
-                range
+        let Lane { id, rest: Part { mut range, is_new, .. }, alone, .. } = self.lanes.remove(index);
+        let count = page.count.unsigned_abs();
+        self.expected += if is_new { count } else { 0 };
+        if let (Some(rest), Some(last)) = (page.rest(range.clone()), page.kvs.last()) {
+            range.end = rest.start.clone();
+            let is_long = !alone && count > page.kvs.len() as u64 + self.part_keys_max();
+            if !is_long || !self.parts.add_cut(&rest, &last.key) {
+                let (rest, limit) = (Part::rest(rest), self.lead_size.limit);
+                self.lanes.insert(index, Lane { id, rest, is_reading: false, alone, limit });
             }
-            _ if requested_end != lane.rest.end => {
-                let range = KeyRange { start: lane.rest.start.clone(), end: requested_end.clone() };
-                lane.rest.start = requested_end;
-                range
-            }
-            _ => self.lanes.remove(index).rest,
-        };
+        }
         let revision = read_at(self.options.lead_revision, &page);
         self.lead_pages.push_back(LeadPage { follow_read: None, range, kvs: page.kvs.into_iter(), revision, alone });
     }

@@ -39,12 +39,18 @@ impl Default for PageBudget {
 #[derive(Debug)]
 pub(super) struct PageSizer {
     pub(super) limit: i64,
+    /// What the limit is growing towards.
+    pub(super) full: i64,
+    /// The directories that the last pages have ended in, and the limit there; `None` where no values are read.
+    known: Option<Vec<(Vec<u8>, i64)>>,
     most_keys: i64,
     bytes: usize,
 }
 
 impl PageSizer {
     const FIRST: i64 = 100;
+    /// Pages whose directory is remembered: more than there are lanes.
+    const KNOWN: usize = 16;
     /// Without values a page cannot surprise by its size.
     const FIRST_KEYS: i64 = 1_500;
     /// Cap for pages with values: a run of 1 MiB values behind small ones must not make the server build gigabytes.
@@ -56,7 +62,19 @@ impl PageSizer {
     pub(super) fn new(keys_only: bool, bytes: usize) -> Self {
         let (limit, most_keys) =
             if keys_only { (Self::FIRST_KEYS, Self::MOST_KEYS) } else { (Self::FIRST, Self::MOST_VALUES) };
-        PageSizer { limit, most_keys, bytes: bytes.max(1) }
+        let known = (!keys_only).then(Vec::new);
+        PageSizer { limit, full: most_keys, known, most_keys, bytes: bytes.max(1) }
+    }
+
+    /// No small page first: neither a link nor values can surprise.
+    pub(super) fn begin_full(&mut self) {
+        self.limit = self.cap();
+    }
+
+    /// The limit for a first page that holds this key. In another resource it is small again: its values may be much larger.
+    pub(super) fn limit_at(&self, key: &[u8]) -> i64 {
+        let Some(known) = self.known.as_ref().filter(|_| !key.is_empty()) else { return self.limit };
+        known.iter().find(|(known, _)| known == directory(key)).map_or(Self::FIRST, |(_, limit)| *limit)
     }
 
     /// Bytes that a page should have.
@@ -66,9 +84,7 @@ impl PageSizer {
 
     /// A page has come after `took_ms`; no page should have more than `most_bytes`.
     pub(super) fn learn(&mut self, page: &Page, took_ms: u64, most_bytes: usize) {
-        if page.kvs.is_empty() {
-            return;
-        }
+        let Some(last) = page.kvs.last() else { return };
         let bytes: usize = page.kvs.iter().map(|kv| kv.key.len() + kv.value.len() + 32).sum();
         if took_ms > PAGE_MS {
             let in_time = (bytes as u64 * PAGE_MS / took_ms) as usize;
@@ -78,9 +94,17 @@ impl PageSizer {
             self.bytes = (self.bytes * 2).min(most_bytes.max(1));
         }
         let fitting = (self.bytes as u64 * page.kvs.len() as u64 / bytes as u64).max(1) as i64;
-        // On a slow link the values behind small ones must not be large and many either.
-        let most = (self.most_keys as u64 * self.bytes as u64 / PAGE_BYTES as u64) as i64;
-        self.limit = fitting.min(self.limit * 4).min(most.max(Self::CAP_LEAST)).min(self.most_keys);
+        self.full = fitting.min(self.cap());
+        self.limit = self.full.min(self.limit * 4);
+        if let Some(known) = &mut self.known {
+            known.insert(0, (directory(&last.key).to_vec(), self.limit));
+            known.truncate(Self::KNOWN);
+        }
+    }
+
+    /// On a slow link the values behind small ones must not be large and many either.
+    fn cap(&self) -> i64 {
+        ((self.most_keys as u64 * self.bytes as u64 / PAGE_BYTES as u64) as i64).clamp(Self::CAP_LEAST, self.most_keys)
     }
 
     /// A page was too large to be received.
@@ -93,6 +117,11 @@ impl PageSizer {
         self.shrink();
         self.bytes = (self.bytes / 4).max(PAGE_BYTES_LEAST.min(self.bytes));
     }
+}
+
+/// `/registry/secrets` of a key below it.
+fn directory(key: &[u8]) -> &[u8] {
+    &key[..(0..key.len()).filter(|&at| key[at] == b'/').take(3).last().unwrap_or(0)]
 }
 
 /// How many pages may be under way at once: half as many after one that did not come in time, one more after many that did.

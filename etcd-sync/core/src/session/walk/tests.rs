@@ -37,29 +37,28 @@ proptest! {
         follow_limit in 1i64..40,
         rebase_after in 0usize..40,
         prefetch: bool,
-        bound_from in 0u64..100,
+        part_keys_max in 1u64..100,
         lanes in 1usize..4,
         alone in 0usize..4,
     ) {
         let (lead, follow) = (model(&lead), model(&follow));
         let ranges = [KeyRange::prefix(b"/r/000"), KeyRange::prefix(b"/r/001"), KeyRange::prefix(b"/r/002")];
-        let options = WalkOptions { prefetch, lanes, alone, ..WalkOptions::new(Side::Primary) };
+        let options = WalkOptions { prefetch, lanes, alone, part_keys_max, ..WalkOptions::new(Side::Primary) };
         let mut walk = Walk::new(&ranges, options);
-        walk.bound_from = bound_from;
         let (mut seen_lead, mut seen_follow, mut steps) = (Vec::new(), Vec::new(), 0);
         let mut requested = VecDeque::new();
         loop {
             while let Some((ask, read)) = walk.next_read() {
                 // What is walked alone is given out before anything behind it is read.
-                if ask.side == Side::Primary {
-                    let at = ranges.iter().position(|range| range.contains(&read.range.start)).unwrap_or(0);
+                if ask.side == Side::Primary && !read.keys_only {
+ let at = ranges.iter().position(|range| range.contains(&read.range.start)).unwrap_or(0);
                     for before in ["/r/000~", "/r/001~"].into_iter().take(at.min(alone)) {
                         prop_assert!(!walk.is_pending(before.as_bytes()), "{before} is pending at {read:?}");
                     }
                 }
                 requested.push_back((ask, read));
             }
-            let under_way = requested.iter().filter(|(ask, _): &&(Ask, _)| ask.side == Side::Primary).count();
+            let under_way = requested.iter().filter(|(ask, read)| ask.side == Side::Primary && !read.keys_only).count();
             prop_assert!(under_way <= lanes, "{under_way} of {lanes}");
             prop_assert!(under_way + walk.lead_pages.len() <= lanes + 1);
             // Answers come in any order.
@@ -96,31 +95,6 @@ proptest! {
         prop_assert_eq!(seen_lead, lead.into_keys().collect::<Vec<_>>());
         prop_assert_eq!(seen_follow, follow.into_keys().collect::<Vec<_>>());
     }
-}
-
-/// Over a slow link what counts is how many pages are under way.
-#[test]
-fn a_long_range_is_read_in_lanes() {
-    let keys = (0..4_000).map(|number| format!("/r/{}/{:02}/{number:05}", ["a", "b"][number % 2], number % 40));
-    let model: Model = keys.map(|key| (Bytes::from(key), Bytes::new())).collect();
-    let options = WalkOptions { keys_only: true, prefetch: true, lanes: 3, ..WalkOptions::new(Side::Primary) };
-    let mut walk = Walk::new(&[KeyRange::prefix(b"/r/")], options);
-    let (empty, mut rounds, mut pages, mut seen) = (Model::new(), 0, 0, 0);
-    while !walk.finished() {
-        // Reads of the other side are answered at once, and what is under way on this one all together.
-        let mut under_way = Vec::new();
-        while let Some((ask, read)) = walk.next_read() {
-            if ask.side == Side::Standby {
-                seen += walk.page(ask, serve(&empty, &read, 50)).map_or(0, |chunk| chunk.lead.len());
-            } else {
-                under_way.push((ask, read));
-            }
-        }
-        (rounds, pages) = (rounds + 1, pages + under_way.len());
-        under_way.into_iter().for_each(|(ask, read)| drop(walk.page(ask, serve(&model, &read, 50))));
-    }
-    assert_eq!(seen, model.len());
-    assert!(pages < 85 && rounds < 45, "{rounds} rounds for {pages} pages");
 }
 
 /// What the answers of a link that carries so much take, all its requests together: a simulated clock.
@@ -194,43 +168,55 @@ fn pages_and_lanes_grow_again_on_a_fast_link() {
     assert_eq!(walk.budget(), PageBudget { lanes: 3, ..PageBudget::FULL });
 }
 
-/// etcd counts all keys of each range that it is asked for: without bounds that is a hundred times each key here.
+/// What it costs to copy these keys, with all reads that are under way answered together: keys that etcd counts, probes, pages, round trips.
+fn costs(keys: &[Bytes]) -> [usize; 4] {
+    let (mut walk, [mut counted, mut probes, mut pages, mut rounds, mut seen]) = (copy_walk(PageBudget::FULL), [0; 5]);
+    while !walk.finished() {
+        let mut under_way = Vec::new();
+        while let Some((ask, read)) = walk.next_read() {
+            match ask.side {
+                Side::Standby => {
+                    seen += walk.page(ask, serve(&Model::new(), &read, 1)).map_or(0, |chunk| chunk.lead.len())
+                }
+                Side::Primary => under_way.push((ask, read)),
+            }
+        }
+        rounds += 1;
+        for (ask, read) in under_way {
+            let [from, to] = [&read.range.start, &read.range.end].map(|end| keys.partition_point(|key| key < end));
+            let model =
+                keys[from..to].iter().take(read.limit as usize + 1).map(|key| (key.clone(), Bytes::new())).collect();
+            counted += to - from;
+            *(if read.keys_only { &mut probes } else { &mut pages }) += 1;
+            walk.page(ask, Page { count: (to - from) as i64, ..serve(&model, &read, i64::MAX) });
+        }
+    }
+    assert_eq!(seen, keys.len());
+    [counted, probes, pages, rounds]
+}
+
+/// Read as one range, these are 200 pages in 200 round trips, and etcd counts each key a hundred times.
 #[test]
-fn what_etcd_counts_does_not_grow_with_the_square_of_the_keys() {
-    const KEYS: usize = 100_000;
-    const PAGE: usize = 500;
+fn a_long_range_is_read_in_lanes_and_counted_a_few_times_whatever_its_layout() {
+    const KEYS: usize = 400_000;
     fn word(number: usize) -> String {
         format!("{:016x}", (number as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15))[..8 + number % 8].to_owned()
     }
-    let layouts: [fn(usize) -> String; 5] = [
+    let layouts: [fn(usize) -> String; 7] = [
         |number| format!("/r/maps/apps/item-{number}"),
         |number| format!("/r/maps/apps/{}", word(number)),
         |number| format!("/r/maps/team-{:03}/item-{number:07}", number % 80),
         |number| format!("/r/maps/{}/item-{number}", word(number % 80)),
         |number| format!("/r/{}/{}/{}", word(number % 20), word(number / 20 % 50), word(number)),
+        // Half of all keys in one namespace, a quarter in the next.
+        |number| format!("/r/secrets/{}/sh.helm.release.v1.{}", word(number.trailing_zeros() as usize), word(number)),
+        |number| format!("/r/{}", char::from_u32(0x1_0000 + number as u32).expect("a character")),
     ];
-    for (layout, lanes) in layouts.into_iter().flat_map(|layout| [(layout, 1), (layout, 3)]) {
+    for layout in layouts {
         let mut keys: Vec<Bytes> = (0..KEYS).map(|number| layout(number).into()).collect();
         keys.sort();
-        let mut walk = Walk::new(
-            &[KeyRange::prefix(b"/r/")],
-            WalkOptions { prefetch: true, lanes, ..WalkOptions::new(Side::Primary) },
-        );
-        walk.bound_from = 10 * PAGE as u64;
-        let (mut counted, mut reads, mut seen) = (0, 0, 0);
-        while let Some((ask, read)) = walk.next_read() {
-            let [from, to] = [&read.range.start, &read.range.end].map(|end| keys.partition_point(|key| key < end));
-            let inside = if ask.side == Side::Primary { &keys[from..to] } else { &[] };
-            let model = inside.iter().take(PAGE + 1).map(|key| (key.clone(), Bytes::new())).collect();
-            (counted, reads) = (counted + inside.len(), reads + usize::from(ask.side == Side::Primary));
-            let page = Page { count: inside.len() as i64, ..serve(&model, &read, PAGE as i64) };
-            seen += walk.page(ask, page).map_or(0, |chunk| chunk.lead.len());
-        }
-        assert_eq!(seen, KEYS);
-        assert!(
-            counted < 20 * KEYS && reads < 3 * KEYS / PAGE,
-            "{}, {lanes}: {counted} counted in {reads} reads",
-            layout(1)
-        );
+        let [counted, probes, pages, rounds] = costs(&keys);
+        let cost = format!("{}: {counted} counted, {probes} probes, {pages} pages, {rounds} rounds", layout(1));
+        assert!(counted < 10 * KEYS && probes < KEYS / 200 && pages < 400 && rounds < 150, "{cost}");
     }
 }

@@ -1,0 +1,156 @@
+//! What a walk has still to read, in parts of a few pages. etcd counts every key of the range that it is asked for, whatever the limit
+//! (`treeIndex.Revisions`), so pages of one long range cost it the square of the keys, and can only be read one after the other.
+//!
+//! A long range is cut, and each part probed: a read of its first key tells how many it has. That is repeated a little ahead of the pages.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use bytes::Bytes;
+
+use super::cuts::cuts;
+use crate::etcd::kv::KeyRange;
+use crate::etcd::request::Page;
+
+/// Probes under way at once, at most. Their ranges are disjoint: together they count no key twice.
+const PROBES_MAX: usize = 64;
+
+/// Nothing is probed behind so many keys that are ready to be read.
+const KEYS_AHEAD: u64 = 50_000;
+
+/// Disjoint ranges.
+#[derive(Debug, Default)]
+pub(super) struct Parts {
+    by_start: BTreeMap<Bytes, Part>,
+    /// The start of the part that each probe under way is for.
+    probes: BTreeMap<u64, Bytes>,
+}
+
+/// A range that no lane has begun.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) range: KeyRange,
+    /// As the walk was given it: its keys are in no count yet.
+    pub(super) is_new: bool,
+    /// The last key of it that was seen; empty when none was.
+    pub(super) sample: Bytes,
+    size: Size,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Size {
+    /// Its first page will tell.
+    Unknown,
+    ToProbe,
+    Probing,
+    Keys(u64),
+}
+
+impl Part {
+    pub(super) fn new(range: KeyRange) -> Self {
+        Part { range, is_new: true, sample: Bytes::new(), size: Size::Unknown }
+    }
+
+    /// What is left of a range that was counted.
+    pub(super) fn rest(range: KeyRange) -> Self {
+        Part { is_new: false, ..Part::new(range) }
+    }
+
+    /// The same, probed before it is read.
+    pub(super) fn probed(self) -> Self {
+        Part { size: Size::ToProbe, ..self }
+    }
+}
+
+impl Parts {
+    pub(super) fn add(&mut self, part: Part) {
+        // An empty one would take the place of the one that begins there too.
+        if part.range.contains(&part.range.start) {
+            self.by_start.insert(part.range.start.clone(), part);
+        }
+    }
+
+    /// Adds a long range in parts; no key of it comes before `first`. False when it cannot be cut.
+    pub(super) fn add_cut(&mut self, range: &KeyRange, first: &[u8]) -> bool {
+        let parts = range.cut(&cuts(range, first));
+        if parts.len() == 1 {
+            return false;
+        }
+        parts.into_iter().for_each(|range| self.add(Part::rest(range).probed()));
+        true
+    }
+
+    /// The range to probe next, if any. Its answer is known by `id`.
+    pub(super) fn next_probe(&mut self, id: u64) -> Option<KeyRange> {
+        let mut ready = 0;
+        for part in self.by_start.values_mut() {
+            match part.size {
+                _ if ready > KEYS_AHEAD || self.probes.len() == PROBES_MAX => break,
+                Size::Unknown => break,
+                Size::Keys(keys) => ready += keys,
+                Size::Probing => {}
+                Size::ToProbe => {
+                    part.size = Size::Probing;
+                    self.probes.insert(id, part.range.start.clone());
+                    return Some(part.range.clone());
+                }
+            }
+        }
+        None
+    }
+
+    /// Takes out the part that a read has probed; `None`: it was no probe.
+    pub(super) fn take_probed(&mut self, id: u64) -> Option<Part> {
+        self.by_start.remove(&self.probes.remove(&id)?)
+    }
+
+    /// Adds a part as its probe has found it: cut again if it has more than `keys_max`.
+    pub(super) fn add_counted(&mut self, range: KeyRange, probe: &Page, keys_max: u64) {
+        let sample = probe.kvs.first().map(|kv| Bytes::copy_from_slice(&kv.key)).unwrap_or_default();
+        let keys = probe.count.unsigned_abs();
+        if keys <= keys_max || !self.add_cut(&range, &sample) {
+            self.add(Part { sample, size: Size::Keys(keys), ..Part::rest(range) });
+        }
+    }
+
+    /// No probe under way will be answered.
+    pub(super) fn forget_probes(&mut self) {
+        while let Some(part) = self.probes.keys().next().copied().and_then(|id| self.take_probed(id)) {
+            self.add(part.probed());
+        }
+    }
+
+    /// Takes out the first part, with those behind it as long as they make no more than `keys_max` together. `None` also while that
+    /// is not known.
+    pub(super) fn take(&mut self, keys_max: u64) -> Option<Part> {
+        let (mut parts, mut sum, mut end) = (0, 0, self.by_start.keys().next()?);
+        for part in self.by_start.values() {
+            match part.size {
+                _ if part.range.start != end => break,
+                Size::Keys(keys) if sum == 0 || keys == 0 || sum + keys <= keys_max => sum += keys,
+                Size::ToProbe | Size::Probing if sum <= keys_max / 2 => return None,
+                _ => break,
+            }
+            (parts, end) = (parts + 1, &part.range.end);
+        }
+        let taken = std::iter::from_fn(|| self.by_start.pop_first()).take(parts.max(1));
+        taken.map(|(_, part)| part).reduce(|all, next| Part {
+            range: all.range.span(next.range),
+            sample: all.sample.max(next.sample),
+            ..all
+        })
+    }
+
+    pub(super) fn is_probing(&self) -> bool {
+        !self.probes.is_empty()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_start.is_empty()
+    }
+
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
+        let mut before = self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
+        before.next_back().is_some_and(|(_, part)| part.range.contains(key))
+    }
+}

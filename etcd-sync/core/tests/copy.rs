@@ -1,0 +1,122 @@
+//! What a copy reads, and what it must not miss by that, over modelled clusters.
+
+#[path = "simulation/daemon.rs"]
+#[allow(dead_code, reason = "the simulation needs more of it")]
+mod daemon;
+#[path = "simulation/model.rs"]
+#[allow(dead_code, reason = "the simulation needs more of it")]
+mod model;
+#[path = "brake/pair.rs"]
+#[allow(dead_code, reason = "the brake needs more of it")]
+mod pair;
+
+use etcd_sync_core::etcd::request::{Op, ReadRange};
+use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::scope::ScopeConfig;
+use serde_json::json;
+
+use self::daemon::Read;
+use self::pair::{Pair, delete, put};
+
+const MAP: &str = "/registry/configmaps/apps/settings";
+const POD: &str = "/registry/pods/apps/web";
+
+/// With so many transactions in flight the modelled daemon has little room for families.
+const SMALL_BUFFER: usize = 2;
+
+/// Makes the first sync, and tells of each read before it is answered. Gives those of the primary.
+fn first_sync(pair: &mut Pair, mut before: impl FnMut(&mut Pair, Side, &ReadRange)) -> Vec<ReadRange> {
+    assert!(pair.daemon.campaign(&mut pair.standby));
+    pair.daemon.carried.audit = false;
+    pair.daemon.carried.page_budget.lanes = 1;
+    pair.daemon.begin(&pair.primary, &mut pair.standby, pair.now_ms.into(), SMALL_BUFFER);
+    let mut reads = Vec::new();
+    while pair.daemon.session.as_ref().expect("it goes on").checkpoint().phase != Phase::Streaming {
+        assert!(pair.now_ms < 600_000, "it does not end");
+        if pair.commit() || pair.watch(Side::Primary) {
+            continue;
+        }
+        let Some((_, Read::Pending(side, request))) = pair.daemon.reads.first() else {
+            pair.tick();
+            continue;
+        };
+        let (side, request, read) = (*side, request.clone(), pair.daemon.reads.remove(0));
+        before(pair, side, &request);
+        reads.extend((side == Side::Primary).then_some(request));
+        pair.answer(read);
+    }
+    reads
+}
+
+/// How many pages had the key's place.
+fn pages_with(reads: &[ReadRange], key: &str) -> usize {
+    reads.iter().filter(|read| read.limit > 1 && read.range.contains(key.as_bytes())).count()
+}
+
+fn object(key: &str, owner: Option<&str>, data: &str) -> Op {
+    let owner = owner
+        .map(|key| json!([{"apiVersion": "v1", "kind": "ServiceAccount", "name": key.rsplit('/').next(), "uid": key}]));
+    let value =
+        json!({"apiVersion": "v1", "kind": "Any", "metadata": {"uid": key, "ownerReferences": owner}, "data": data});
+    Op::Put { key: key.to_owned().into(), value: value.to_string().into(), lease: 0 }
+}
+
+#[test]
+fn the_primary_is_read_once_and_its_pods_only_if_a_rule_includes_some() {
+    for (rule, pods) in [("exclude pods", 0), ("include pods namespace=apps", 1), ("include key=/registry/po*", 1)] {
+        let mut pair = Pair::new(&ScopeConfig { rules: vec![rule.into()], ..ScopeConfig::default() });
+        pair.primary.write(vec![put(MAP, false), put(POD, false)]);
+        let reads = first_sync(&mut pair, |_, _, _| {});
+        assert_eq!((pages_with(&reads, MAP), pair.count(MAP)), (1, 1));
+        assert_eq!((pages_with(&reads, POD), pair.count(POD)), (pods, pods), "{rule}");
+    }
+}
+
+#[test]
+fn the_sweep_notices_a_key_that_took_the_place_of_another() {
+    const OWN: &str = "/registry/configmaps/apps/own";
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.put(MAP, false);
+    let reads = first_sync(&mut pair, |pair, _, _| {
+        if pair.count(MAP) == 1 {
+            pair.standby.write(vec![delete(MAP), put(OWN, false)]);
+        }
+    });
+    pair.wait(10_000);
+    assert_eq!((pages_with(&reads, MAP), pair.count(MAP), pair.count(OWN)), (2, 1, 1));
+}
+
+#[test]
+fn the_sweep_notices_the_loss_of_a_key_that_was_made_after_its_page() {
+    const LATE: &str = "/registry/configmaps/apps/late";
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.put(MAP, false);
+    first_sync(&mut pair, |pair, side, read| {
+        if side == Side::Standby && !read.keys_only && read.range.contains(LATE.as_bytes()) {
+            pair.put(LATE, false);
+        } else if pair.count(LATE) == 1 {
+            pair.standby.write(vec![delete(LATE)]);
+        }
+    });
+    assert_eq!(pair.count(LATE), 0);
+    pair.wait(10_000);
+    pair.must_be_equal();
+}
+
+#[test]
+fn an_owner_that_changes_after_it_was_read_ahead_ends_with_its_newer_value() {
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.daemon.small_buffer_bytes = 5_000;
+    let owners: Vec<String> = (0..8).map(|number| format!("/registry/serviceaccounts/apps/{number}")).collect();
+    for (number, owner) in owners.iter().enumerate() {
+        pair.primary.write(vec![object(owner, None, "old"), object(&format!("{MAP}-{number}"), Some(owner), "")]);
+    }
+    let reads = first_sync(&mut pair, |pair, side, read| {
+        if side == Side::Primary && !read.keys_only && read.limit > 1 && read.range.contains(owners[0].as_bytes()) {
+            pair.primary.write(owners.iter().map(|owner| object(owner, None, "new")).collect());
+        }
+    });
+    assert!(reads.iter().any(|read| read.range.start == owners[7]), "no owner was read ahead");
+    pair.must_be_equal();
+}
