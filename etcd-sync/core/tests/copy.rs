@@ -64,7 +64,9 @@ fn object(key: &str, owner: Option<&str>, data: &str) -> Op {
 
 #[test]
 fn the_primary_is_read_once_and_its_pods_only_if_a_rule_includes_some() {
-    for (rule, pods) in [("exclude pods", 0), ("include pods namespace=apps", 1), ("include key=/registry/po*", 1)] {
+    for (rule, pods) in
+        [("exclude pods", 0), ("include pods namespace=apps", 1), ("include key=/registry/pods/apps/web", 1)]
+    {
         let mut pair = Pair::new(&ScopeConfig { rules: vec![rule.into()], ..ScopeConfig::default() });
         pair.primary.write(vec![put(MAP, false), put(POD, false)]);
         let reads = first_sync(&mut pair, |_, _, _| {});

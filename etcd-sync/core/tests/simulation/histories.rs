@@ -583,7 +583,8 @@ impl Histories {
             self.standby.write(vec![op]);
         }
         match self.random.below(6) {
-            0 | 1 => self.read(),
+            0 => self.read(),
+            1 => (0..self.random.below(8)).for_each(|_| self.read()),
             2 | 3 => self.commit(),
             4 => self.watch(Side::Primary),
             _ if self.random.below(4) == 0 => self.daemon.handle(self.now_ms.into(), Input::Tick),

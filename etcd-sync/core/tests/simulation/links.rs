@@ -186,11 +186,16 @@ impl Links {
         match self.random.below(5) {
             0 | 1 if !self.daemons[index].reads.is_empty() => {
                 let daemon = &mut self.daemons[index];
-                let (id, read) = daemon.reads.remove(0);
-                let Read::Pending(side, request) = read else { unreachable!("it is answered here") };
-                let model = if side == Side::Primary { &self.primary } else { &self.standby };
-                let result = model.read(&request).ok_or(ReadFailure::Compacted);
-                daemon.handle(self.now, Input::Read { id, result });
+                for _ in 0..=self.random.below(4) {
+                    if daemon.reads.is_empty() {
+                        break;
+                    }
+                    let (id, read) = daemon.reads.remove(0);
+                    let Read::Pending(side, request) = read else { unreachable!("it is answered here") };
+                    let model = if side == Side::Primary { &self.primary } else { &self.standby };
+                    let result = model.read(&request).ok_or(ReadFailure::Compacted);
+                    daemon.handle(self.now, Input::Read { id, result });
+                }
             }
             2 if !self.daemons[index].commits.is_empty() => {
                 let (id, commit) = self.daemons[index].commits.remove(0);

@@ -348,7 +348,9 @@ impl World {
             return self.daemons[index].handle(self.now, Input::WatchClosed { side: Side::Primary });
         }
         match self.random.below(6) {
-            0 | 1 => self.read(index),
+            0 => self.read(index),
+            // A copy takes many reads, and must not take most of the steps.
+            1 => (0..self.random.below(10)).for_each(|_| self.read(index)),
             2 | 3 => self.commit(index),
             4 => self.watch(index, Side::Primary),
             _ if self.random.below(4) == 0 => self.daemons[index].handle(self.now, Input::Tick),
