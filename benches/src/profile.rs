@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 
 use crate::WAIT;
 
-/// Functions with a smaller share, in percent, are left out.
+/// Functions with a smaller share, in percent, are omitted.
 const SHARE_LEAST: &str = "3";
 
 /// One process that is being sampled.

@@ -128,7 +128,7 @@ impl Driver<'_> {
                 if let (Effect::Commit { txn, .. }, Phase::Streaming) = (&mut effect, session.checkpoint().phase) {
                     watches.contact.add_to(txn, self.condition.fence);
                 }
-                self.perform(effect, &mut answers, &mut watches);
+                self.perform(effect, session.checkpoint().phase, &mut answers, &mut watches);
             }
             self.health.update_session(session);
             // Not before: what paused replication may pause it again after a check.
@@ -207,7 +207,7 @@ impl Driver<'_> {
         }
     }
 
-    fn perform(&self, effect: Effect, answers: &mut JoinSet<Answer>, watches: &mut Watches) {
+    fn perform(&self, effect: Effect, phase: Phase, answers: &mut JoinSet<Answer>, watches: &mut Watches) {
         match effect {
             Effect::Read { id, side, request } => {
                 let etcd = self.etcd(side).clone();
@@ -215,7 +215,8 @@ impl Driver<'_> {
                 let skew = self.skew.clone();
                 answers.spawn(async move {
                     let span = info_span!(target: SPANS, "read", side = side.name(), limit = request.limit);
-                    let result = read(&etcd, request).instrument(span).await;
+                    let is_copied = side == Side::Primary && phase != Phase::Streaming;
+                    let result = read(&etcd, request, is_copied).instrument(span).await;
                     let paused = prepare(&skew, side, result.as_ref().map_or(&[], |page| &page.kvs)).await;
                     Answer::Prepared(paused, Box::new(Answer::Read(asked, result)))
                 });

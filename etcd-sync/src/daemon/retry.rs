@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::session::RequestId;
-use etcd_sync_store::{Error, Etcd, Watch, WatchError, WriteError};
+use etcd_sync_store::{Error, Etcd, MAX_ANSWER_BYTES, Watch, WatchError, WriteError};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -32,11 +32,15 @@ pub(super) struct Asked {
     pub(super) is_page: bool,
 }
 
-/// Reads, patiently.
-pub(super) async fn read(etcd: &Etcd, request: ReadRange) -> Result<Page, Error> {
+/// Several pages of a copy are under way, and all may meet values much larger than those before: a longer one is read again with fewer keys.
+const COPY_PAGE_BYTES_MAX: usize = 3 << 20;
+
+/// Reads, patiently. `is_copied`: it is the primary, and a copy is under way.
+pub(super) async fn read(etcd: &Etcd, request: ReadRange, is_copied: bool) -> Result<Page, Error> {
+    let bytes_max = if is_copied && request.limit > 1 { COPY_PAGE_BYTES_MAX } else { MAX_ANSWER_BYTES };
     let (deadline, mut pause) = (Instant::now() + READ_PATIENCE, READ_PAUSE);
     loop {
-        match etcd.read(request.clone()).await {
+        match etcd.read_within(request.clone(), bytes_max).await {
             // As it is it would fail again on a slow link.
             Err(error @ Error::Timeout { .. }) if request.limit > 1 => {
                 warn!(%error, keys = request.limit, "a page did not come in time; it is read again with fewer keys");

@@ -220,3 +220,14 @@ async fn pages_and_changes_are_compressed_over_a_long_link() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_that_is_too_long_once_it_is_decompressed_is_read_again_with_fewer_keys() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    for key in config_keys(40) {
+        link.primary.put(key, vec![b'a'; 200_000]).await?;
+    }
+    let daemon = link.daemon(&["--primary-compression=gzip"])?;
+    daemon.wait_line("Start Sync update", PATIENCE).await?;
+    link.await_equal(PATIENCE).await.map(drop)
+}

@@ -134,25 +134,13 @@ impl Families {
         Some(self.take_family(self.family(oldest)))
     }
 
-    /// Takes out families, those buffered longest first, until less than `bytes_max` is left. One is passed over unless each of its members
-    /// `is_ready`, which is told the member's owners that are not buffered.
-    pub fn take_ready(&mut self, bytes_max: usize, is_ready: impl Fn(&Member, &[&Owner]) -> bool) -> Vec<Vec<Member>> {
-        let (mut taken, mut passed, mut from) = (Vec::new(), BTreeSet::new(), 0);
-        while self.bytes >= bytes_max
-            && let Some((&oldest, _)) = self.members.range(from..).find(|(number, _)| !passed.contains(*number))
-        {
-            let family = self.family(oldest);
-            let is_ready = family.iter().filter_map(|number| self.members.get(number)).all(|member| {
-                is_ready(member, &member.owners.iter().filter(|owner| !self.contains(&owner.uid)).collect::<Vec<_>>())
-            });
-            if is_ready {
-                taken.push(self.take_family(family))
-            } else {
-                passed.extend(family)
-            }
-            from = oldest + 1;
-        }
-        taken
+    /// The same, if each of its members `is_ready`, which is told the member's owners that are not buffered.
+    pub fn take_oldest_if(&mut self, is_ready: impl Fn(&Member, &[&Owner]) -> bool) -> Option<Vec<Member>> {
+        let family = self.family(*self.members.keys().next()?);
+        let is_ready = family.iter().filter_map(|number| self.members.get(number)).all(|member| {
+            is_ready(member, &member.owners.iter().filter(|owner| !self.contains(&owner.uid)).collect::<Vec<_>>())
+        });
+        is_ready.then(|| self.take_family(family))
     }
 
     fn take_family(&mut self, family: BTreeSet<u64>) -> Vec<Member> {

@@ -11,8 +11,7 @@ use crate::client::fault::{At, Fault};
 use crate::client::options::{Auth, Side};
 use crate::client::proto;
 
-const AUTHENTICATE: Method =
-    Method { path: "/etcdserverpb.Auth/Authenticate", call: "the authentication", needs_leader: true, is_bulky: false };
+const AUTHENTICATE: Method = Method::new("/etcdserverpb.Auth/Authenticate", "the authentication");
 
 pub(crate) struct Authenticator {
     side: Side,

@@ -60,7 +60,7 @@ pub(crate) struct Inner {
 
 /// Works without a leader, and on learners.
 pub(crate) const STATUS: Method =
-    Method { path: "/etcdserverpb.Maintenance/Status", call: "the status", needs_leader: false, is_bulky: false };
+    Method { needs_leader: false, ..Method::new("/etcdserverpb.Maintenance/Status", "the status") };
 
 /// Time for a member to report its cluster; it needs no disk and no peer for that.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(3);

@@ -95,6 +95,15 @@ pub(crate) struct Method {
     pub needs_leader: bool,
     /// Its answers may be long enough for gzip.
     pub is_bulky: bool,
+    /// A longer answer is not received.
+    pub answer_bytes_max: usize,
+}
+
+impl Method {
+    /// One that needs a leader, and has short answers.
+    pub(crate) const fn new(path: &'static str, call: &'static str) -> Method {
+        Method { path, call, needs_leader: true, is_bulky: false, answer_bytes_max: MAX_ANSWER_BYTES }
+    }
 }
 
 /// One connection, made at its first use.
@@ -216,7 +225,7 @@ impl Connection {
         Q: prost::Message + 'static,
         A: Answer,
     {
-        let mut grpc = self.grpc(gzip);
+        let mut grpc = self.grpc(method, gzip);
         grpc.ready().await.map_err(closed)?;
         let codec: ProstCodec<Q, A> = ProstCodec::default();
         let (request, sent) = (with_metadata(Request::new(request), method, token), Instant::now());
@@ -243,7 +252,7 @@ impl Connection {
         S: futures_util::Stream<Item = Q> + Send + 'static,
     {
         let gzip = method.is_bulky && self.dial.wire.compresses();
-        let mut grpc = self.grpc(gzip);
+        let mut grpc = self.grpc(method, gzip);
         grpc.ready().await.map_err(closed)?;
         let codec: ProstCodec<Q, A> = ProstCodec::default();
         let request = with_metadata(Request::new(requests), method, token);
@@ -269,8 +278,8 @@ impl Connection {
         Status::from_error(Box::new(Refused::Alert { problem, flaw }))
     }
 
-    fn grpc(&self, gzip: bool) -> Grpc<Channel> {
-        let grpc = Grpc::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER_BYTES);
+    fn grpc(&self, method: Method, gzip: bool) -> Grpc<Channel> {
+        let grpc = Grpc::new(self.channel.clone()).max_decoding_message_size(method.answer_bytes_max);
         if gzip {
             grpc.send_compressed(CompressionEncoding::Gzip).accept_compressed(CompressionEncoding::Gzip)
         } else {

@@ -183,7 +183,7 @@ pub(crate) fn of_server(at: At<'_>, code: Code, message: &str) -> Error {
         Error::RequestTooLarge { side, call }
     } else if says("too many operations in txn request") {
         Error::TooManyOps { side, call }
-    } else if code == Code::OutOfRange && says("message length too large") {
+    } else if (code == Code::OutOfRange && says("message length too large")) || says("exceeded while decompressing") {
         Error::MessageTooLarge { side, call }
     } else if says("rpc not supported for learner") {
         Error::Learner { side, endpoint }

@@ -15,12 +15,8 @@ use crate::client::pool::Member;
 use crate::client::proto::{HashKvRequest, HashKvResponse, ListedMember, RangeRequest, RangeResponse};
 use crate::client::read::{IDENTITY_KEY, RANGE};
 
-const HASH_KV: Method = Method {
-    path: "/etcdserverpb.Maintenance/HashKV",
-    call: "the hash of its keys",
-    needs_leader: false,
-    is_bulky: false,
-};
+const HASH_KV: Method =
+    Method { needs_leader: false, ..Method::new("/etcdserverpb.Maintenance/HashKV", "the hash of its keys") };
 
 /// A member reads all of its keys for it, old revisions too.
 const HASH_TIMEOUT: Duration = Duration::from_secs(60);

@@ -14,18 +14,11 @@ use crate::client::proto::{
     LeaseRevokeResponse,
 };
 
-const GRANT: Method =
-    Method { path: "/etcdserverpb.Lease/LeaseGrant", call: "a lease grant", needs_leader: true, is_bulky: false };
-const REVOKE: Method =
-    Method { path: "/etcdserverpb.Lease/LeaseRevoke", call: "a lease revocation", needs_leader: true, is_bulky: false };
+const GRANT: Method = Method::new("/etcdserverpb.Lease/LeaseGrant", "a lease grant");
+const REVOKE: Method = Method::new("/etcdserverpb.Lease/LeaseRevoke", "a lease revocation");
 
 /// A stream on the server's side; one request and one answer fit a unary call.
-const KEEP_ALIVE: Method = Method {
-    path: "/etcdserverpb.Lease/LeaseKeepAlive",
-    call: "a lease keep-alive",
-    needs_leader: true,
-    is_bulky: false,
-};
+const KEEP_ALIVE: Method = Method::new("/etcdserverpb.Lease/LeaseKeepAlive", "a lease keep-alive");
 
 /// A granted lease. Dropping it stops the keep-alive; the lease then runs out by itself.
 #[derive(Debug)]

@@ -14,8 +14,7 @@ use crate::client::fault::Fault;
 use crate::client::pool::Member;
 use crate::client::proto::{ListedMember, MemberListRequest, MemberListResponse};
 
-pub(crate) const MEMBER_LIST: Method =
-    Method { path: "/etcdserverpb.Cluster/MemberList", call: "the member list", needs_leader: true, is_bulky: false };
+pub(crate) const MEMBER_LIST: Method = Method::new("/etcdserverpb.Cluster/MemberList", "the member list");
 
 /// How often the list is read while requests are made. Members read it from memory.
 const LIST_EVERY: Duration = Duration::from_secs(5);

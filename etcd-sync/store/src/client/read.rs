@@ -11,8 +11,7 @@ use crate::client::error::Error;
 use crate::client::patience::Patience;
 use crate::client::proto::{RangeRequest, RangeResponse};
 
-pub(crate) const RANGE: Method =
-    Method { path: "/etcdserverpb.KV/Range", call: "a read", needs_leader: true, is_bulky: true };
+pub(crate) const RANGE: Method = Method { is_bulky: true, ..Method::new("/etcdserverpb.KV/Range", "a read") };
 
 /// What [`Etcd::identity`] looks for. It lies under the prefix every user of etcd-sync may read; it need not exist.
 pub(crate) const IDENTITY_KEY: Bytes = Bytes::from_static(b"/etcd-sync/");
@@ -44,7 +43,7 @@ impl Etcd {
     /// cluster than the first answer.
     pub async fn identity(&self) -> Result<Identity, Error> {
         let request = RangeRequest { key: IDENTITY_KEY, keys_only: true, limit: 1, ..Default::default() };
-        let header = self.range(request).await?.header.unwrap_or_default();
+        let header = self.range(RANGE, request).await?.header.unwrap_or_default();
         Ok(Identity { cluster_id: header.cluster_id, revision: header.revision, raft_term: header.raft_term })
     }
 
@@ -57,9 +56,19 @@ impl Etcd {
     /// [`Error::Compacted`] and [`Error::FutureRevision`] for the revision asked for, [`Error::MessageTooLarge`] when
     /// the page is longer than [`crate::client::MAX_ANSWER_BYTES`] (halve the limit), or why no member answered.
     pub async fn read(&self, request: ReadRange) -> Result<Page, Error> {
+        self.read_within(request, RANGE.answer_bytes_max).await
+    }
+
+    /// The same, for who has no memory for a longer answer.
+    ///
+    /// # Errors
+    /// As [`Etcd::read`]; [`Error::MessageTooLarge`] above `answer_bytes_max`.
+    pub async fn read_within(&self, request: ReadRange, answer_bytes_max: usize) -> Result<Page, Error> {
         let ReadRange { range, limit, keys_only, revision } = request;
         let (key, range_end) = bounds(&range);
-        let answer = self.range(RangeRequest { key, range_end, limit, revision, keys_only, count_only: false }).await?;
+        let method = Method { is_bulky: !(keys_only && limit == 1), answer_bytes_max, ..RANGE };
+        let answer =
+            self.range(method, RangeRequest { key, range_end, limit, revision, keys_only, count_only: false }).await?;
         Ok(Page {
             revision: answer.header.unwrap_or_default().revision,
             kvs: answer.kvs.into_iter().map(key_value).collect(),
@@ -79,7 +88,7 @@ impl Etcd {
     /// Why no member answered.
     pub async fn count(&self, range: &KeyRange) -> Result<(i64, Revision), Error> {
         let (key, range_end) = bounds(range);
-        let answer = self.range(RangeRequest { key, range_end, count_only: true, ..Default::default() }).await?;
+        let answer = self.range(RANGE, RangeRequest { key, range_end, count_only: true, ..Default::default() }).await?;
         Ok((answer.count, answer.header.unwrap_or_default().revision))
     }
 
@@ -89,13 +98,12 @@ impl Etcd {
     /// Why no member answered.
     pub async fn get(&self, key: &[u8]) -> Result<(Option<KeyValue>, Revision), Error> {
         let request = RangeRequest { key: Bytes::copy_from_slice(key), ..Default::default() };
-        let answer = self.range(request).await?;
+        let answer = self.range(RANGE, request).await?;
         Ok((answer.kvs.into_iter().next().map(key_value), answer.header.unwrap_or_default().revision))
     }
 
-    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
+    async fn range(&self, method: Method, request: RangeRequest) -> Result<RangeResponse, Error> {
         let patience = Patience::while_it_comes(self.inner.request_timeout);
-        let method = Method { is_bulky: !(request.keys_only && request.limit == 1), ..RANGE };
         let answer: RangeResponse = self.inner.call(method, request, patience).await?;
         self.inner.note_head(answer.header.as_ref());
         Ok(answer)

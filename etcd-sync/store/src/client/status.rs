@@ -11,8 +11,7 @@ use crate::client::error::Error;
 use crate::client::pool::Member;
 use crate::client::proto::{ALARM_NOSPACE, AlarmRequest, AlarmResponse, StatusRequest, StatusResponse};
 
-const ALARM: Method =
-    Method { path: "/etcdserverpb.Maintenance/Alarm", call: "the alarm list", needs_leader: true, is_bulky: false };
+const ALARM: Method = Method::new("/etcdserverpb.Maintenance/Alarm", "the alarm list");
 
 /// What one member reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]

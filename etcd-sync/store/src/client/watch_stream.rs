@@ -19,8 +19,7 @@ use crate::client::proto::{WatchProgressRequest, WatchRequest, WatchResponse};
 use crate::client::watch_health::WatchHealth;
 
 /// The method.
-pub(crate) const WATCH: Method =
-    Method { path: "/etcdserverpb.Watch/Watch", call: "a watch", needs_leader: true, is_bulky: true };
+pub(crate) const WATCH: Method = Method { is_bulky: true, ..Method::new("/etcdserverpb.Watch/Watch", "a watch") };
 
 /// How often progress is requested while a silent watch is kept. An answer comes only when the watch has caught up.
 const PROGRESS_REQUESTS: u32 = 15;

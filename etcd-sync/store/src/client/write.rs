@@ -8,7 +8,7 @@ use crate::client::convert;
 use crate::client::error::WriteError;
 use crate::client::proto::TxnResponse;
 
-const TXN: Method = Method { path: "/etcdserverpb.KV/Txn", call: "a transaction", needs_leader: true, is_bulky: false };
+const TXN: Method = Method::new("/etcdserverpb.KV/Txn", "a transaction");
 
 impl Etcd {
     /// Runs a transaction. It is sent to one member, and sent again only where the first one cannot have had an

@@ -82,7 +82,7 @@ enum Note {
     Edited,
     /// It is a namespace that is there since, or no longer.
     Namespace(bool),
-    /// It is the standby's own by its kind: an orphan, if its namespace is gone by then.
+    /// It has come or gone, and is the standby's own by its kind: an orphan, if its namespace is gone by then.
     Own,
 }
 
@@ -248,7 +248,11 @@ impl Follower {
             if now.into_iter().chain(previous).any(|entry| !entry.value.is_empty()) {
                 note(key, Note::Edited);
             }
-        } else if now.or(previous).is_some_and(|kv| self.base.known.namespaces.note_own(&self.scope, kv)) {
+        } else if now
+            .filter(counts)
+            .xor(previous.filter(counts))
+            .is_some_and(|kv| self.base.known.namespaces.note_own(&self.scope, kv))
+        {
             note(key, Note::Own);
         }
         Ok(())

@@ -92,7 +92,13 @@ impl Copying {
             let mut keys = unbuffered.iter().flat_map(|owner| shared.kinds.keys_of(&shared.scope, owner, &member.key));
             member.revision <= self.settled && keys.all(|key| is_read(&key) || !shared.scope.in_scope(&key))
         };
-        let families = self.families.take_ready(shared.config.buffered_bytes_max, is_settled);
+        // None is passed over: a younger one is more likely to have dependents that are still to come.
+        let mut families = Vec::new();
+        while self.is_full(shared)
+            && let Some(family) = self.families.take_oldest_if(is_settled)
+        {
+            families.push(family);
+        }
         self.enqueue_families(shared, families);
     }
 

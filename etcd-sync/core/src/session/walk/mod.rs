@@ -264,7 +264,10 @@ impl Walk {
             self.parts.add(part.probed());
         }
         if ask.side == self.options.lead {
-            self.lanes.iter_mut().filter(|lane| lane.id == ask.id).for_each(|lane| lane.is_reading = false);
+            for lane in self.lanes.iter_mut().filter(|lane| lane.id == ask.id) {
+                // Pages of other lanes may raise the common limit again.
+                (lane.is_reading, lane.limit) = (false, (lane.limit / 4).max(1));
+            }
             &mut self.lead_size
         } else {
             self.lead_pages
