@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::await_until;
+use etcd_sync_integration::compare::{await_until, dump};
 use etcd_sync_integration::daemon::Daemon;
 use etcd_sync_integration::data::Item;
 use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
 use etcd_sync_integration::exact::{Keys, PATIENCE};
-use etcd_sync_integration::link::Link;
+use etcd_sync_integration::link::{Link, registry};
 use etcd_sync_integration::load::load;
 use etcd_sync_integration::soak::rounds;
 use etcd_sync_integration::toxiproxy::{NetworkProfile, Toxiproxy};
@@ -142,7 +142,13 @@ async fn a_copy_goes_no_faster_than_allowed() -> Result<()> {
 #[tokio::test]
 async fn a_sweep_may_take_longer_than_the_standby_keeps_its_history() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
-    load(&link.primary.client(), items('a', 30_000, 10), 4).await?;
+    let items = items('a', 30_000, 10);
+    // With a key of its own in each page, the sweep must read the primary again.
+    let own: Vec<Item> =
+        items.iter().step_by(500).map(|(key, value)| ([&key[..], b"-own"].concat(), value.clone())).collect();
+    load(&link.primary.client(), items, 4).await?;
+    load(&link.standby.client(), own, 1).await?;
+    let local = dump(&link.standby.client(), &registry(), 0).await?;
     let compacting = async {
         let mut tick = tokio::time::interval(Duration::from_millis(200));
         let mut revisions = VecDeque::new();
@@ -166,7 +172,7 @@ async fn a_sweep_may_take_longer_than_the_standby_keeps_its_history() -> Result<
         ensure!(took > Duration::from_millis(1_800), "the sweep took only {took:?}: this proves nothing");
         link.primary.put("/registry/configmaps/team-a/last", "the primary's").await?;
         link.await_passed(link.primary.revision().await?, PATIENCE).await?;
-        link.verify(&Keys::new()).await?;
+        link.verify(&local).await?;
         ensure!(copies(&daemon) == 1, "it began again:\n{}", daemon.tail());
         Ok(())
     };

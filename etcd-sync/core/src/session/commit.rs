@@ -148,9 +148,10 @@ impl Shared {
 
     /// What a write that changes what is live under its key changes on the records of local and of edited keys.
     pub(super) fn entry_ops(&self, write: &Write) -> Vec<Op> {
+        let key = write.key();
+        let local = self.ledger.is_written(key).then(|| self.ledger_op(key, false));
         match write {
-            Write::Put { key, .. } => {
-                let local = self.ledger.is_written(key).then(|| self.ledger_op(key, false));
+            Write::Put { .. } => {
                 let entry = self.fence.keys.edited_entry(key);
                 let damage =
                     self.healing.is_on_record(key, &self.edited).then(|| match self.healing.stays_edited(key) {
@@ -160,10 +161,7 @@ impl Shared {
                 local.into_iter().chain(damage).collect()
             }
             // Gone is gone: the next key of that name is another one.
-            _ => {
-                let key = write.key();
-                self.edited.is_written(key).then(|| self.edited_op(key, false)).into_iter().collect()
-            }
+            _ => local.into_iter().chain(self.edited.is_written(key).then(|| self.edited_op(key, false))).collect(),
         }
     }
 

@@ -25,14 +25,15 @@ pub(super) struct Places<'a> {
 impl Places<'_> {
     /// Operations that a write takes, at most.
     pub(super) fn ops_most(&self, write: &Write) -> usize {
+        let deletion = |key| self.edited.put_ops(key) + usize::from(self.ledger.is_written(key));
         match write {
             Write::Put { key, .. } => {
                 let is_damaged = self.healing.is_on_record(key, self.edited);
                 self.ledger.put_ops(key) + usize::from(is_damaged) + usize::from(self.waiting.holds(key))
             }
-            Write::Delete { key } => self.edited.put_ops(key) + usize::from(self.waiting.holds(key)),
-            Write::Clear { key } => self.edited.put_ops(key),
-            Write::Wait { key, .. } => 1 + self.edited.put_ops(key),
+            Write::Delete { key } => deletion(key) + usize::from(self.waiting.holds(key)),
+            Write::Clear { key } => deletion(key),
+            Write::Wait { key, .. } => 1 + deletion(key),
             Write::Forget { .. } => 1,
         }
     }

@@ -236,9 +236,6 @@ fn decide(shared: &Shared, found: &Sides<Vec<KeyValue>>) -> Changes {
     let made_here = found.standby.iter().filter(|kv| !is_ours(kv) && shared.ledger.holds(&kv.key));
     let made_here = made_here.filter(|kv| controller(shared, kv).is_some());
     for KeyValue { key, create_revision, .. } in made_here.take(TXN_KEYS_MAX) {
-        if shared.ledger.is_written(key) {
-            changes.ops.push(shared.ledger_op(key, false));
-        }
         changes.compares.push(Compare::CreateRevision { key: key.clone(), revision: *create_revision });
         changes.writes.push(Write::Delete { key: key.clone() });
     }

@@ -170,9 +170,6 @@ impl Namesakes {
         }
         let mut changes = Changes { purpose: Purpose::Clear, ..Changes::default() };
         for (key, revision) in self.found.drain(..) {
-            if shared.ledger.is_written(&key) {
-                changes.ops.push(shared.ledger_op(&key, false));
-            }
             changes.compares.push(Compare::CreateRevision { key: key.clone(), revision });
             let write = Write::Delete { key };
             changes.ops.extend(shared.ops(&write));
