@@ -55,8 +55,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
     // The same values again, all over the keys.
     let changes: Vec<_> = (0..KEYS).map(|number| items[number * 7_919 % KEYS].clone()).collect();
     let (busy, _) = tokio::select! {
-     run = first_sync(args, &primary, 100, &[]) => run?,
-     ended = steady::paced(&primary, &changes, 100) => bail!("the changes ended first: {:?}", ended.err()),
+        run = first_sync(args, &primary, 100, &[]) => run?,
+        ended = steady::paced(&primary, &changes, 100) => bail!("the changes ended first: {:?}", ended.err()),
     };
     section
         .add("first sync of 100,000 at 100 ms and 100 changes/s", KEYS as f64 / busy.wall, "keys/s", busy.profile())

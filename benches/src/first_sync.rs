@@ -12,10 +12,9 @@ use etcd_sync_integration::etcd::Cluster;
 use etcd_sync_integration::link::registry;
 use futures_util::stream;
 
-use crate::profile::Profile;
 use crate::report::Section;
 use crate::report::Target::{AtLeast, AtMost};
-use crate::{Args, WAIT, peers, real};
+use crate::{Args, WAIT, fenced, peers, real};
 
 const LAYOUTS: [Layout; 3] = [Layout::USUAL, Layout { kinds: 1, namespaces: 200 }, Layout { kinds: 1, namespaces: 1 }];
 
@@ -60,14 +59,22 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let cases = sizes.into_iter().map(|(keys, bytes)| (keys, bytes, Layout::USUAL)).chain(small);
     let (mut before, mut rss_bytes) = ([Run::default(); 2], 0);
     for (keys, value_bytes, layout) in cases.filter(|(keys, bytes, _)| args.full || keys * bytes < DEFAULT_BYTES_MAX) {
-        let (ours, raw) = beside_the_pipe(args, &data::items(keys, value_bytes, layout)).await?;
+        let [ours, raw, safe] = beside_the_pipes(args, &data::items(keys, value_bytes, layout)).await?;
         let what = format!(
             "{} × {value_bytes} B; kinds {}, namespaces {}",
             thousands(keys as f64),
             layout.kinds,
             layout.namespaces
         );
-        let (keys, bound) = (keys as f64, format!("{}; the pipe {}", ours.profile(), raw.profile()));
+        let (keys, bound) = (
+            keys as f64,
+            format!(
+                "a fenced pipe reaches {:.2}. Ours {}; the raw pipe {}",
+                raw.wall / safe.wall,
+                ours.profile(),
+                raw.profile()
+            ),
+        );
         section.add(what, keys / ours.wall, "keys/s", bound).beside("raw pipe", keys / raw.wall).target(AtLeast(0.9));
         if (keys, value_bytes) == (1e5, 1_024) {
             section
@@ -134,32 +141,21 @@ pub async fn beside_others(args: &Args) -> Result<Section> {
     Ok(section)
 }
 
-/// Prints where the cycles of the three processes go.
-pub async fn profile(args: &Args, keys: usize) -> Result<()> {
-    let (primary, standby) = tokio::try_join!(Cluster::start(real()), Cluster::start(real()))?;
-    peers::fill(&primary, &data::items(keys, 256, Layout::USUAL)).await?;
-    let (folder, daemon) = (tempfile::tempdir()?, args.daemon(&primary.endpoint(0), &standby, &[])?);
-    let profiles = [
-        Profile::begin("the primary's etcd", primary.process_id(0)?, folder.path())?,
-        Profile::begin("the standby's etcd", standby.process_id(0)?, folder.path())?,
-        Profile::begin("etcd-sync", daemon.id(), folder.path())?,
-    ];
-    daemon.wait_line("Start Sync update", WAIT).await?;
-    for profile in profiles {
-        profile.print().await?;
-    }
-    Ok(())
-}
-
-async fn beside_the_pipe(args: &Args, items: &[(Bytes, Bytes)]) -> Result<(Run, Run)> {
-    let (primary, pages) = (Cluster::start(real()).await?, peers::pages(items, false));
+/// etcd-sync, the raw pipe and the fenced one, in turns.
+async fn beside_the_pipes(args: &Args, items: &[(Bytes, Bytes)]) -> Result<[Run; 3]> {
+    let (primary, pages, sweep) =
+        (Cluster::start(real()).await?, peers::pages(items, false), peers::pages(items, true));
     peers::fill(&primary, items).await?;
-    let (mut ours, mut raw) = (Vec::new(), Vec::new());
+    let (mut ours, mut raw, mut safe) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..args.rounds {
         raw.push(copy(&primary, async |standby| peers::raw_pipe(&primary, standby, &pages).await).await?);
         ours.push(etcd_sync(args, &primary, &primary.endpoint(0), &[]).await?);
+        safe.push(
+            copy(&primary, async |standby| fenced::pipe(&primary.client(), &standby.client(), &pages, &sweep).await)
+                .await?,
+        );
     }
-    Ok((Run::median(ours), Run::median(raw)))
+    Ok([ours, raw, safe].map(Run::median))
 }
 
 /// From the start of the process to `Start Sync update`. `url` leads to the primary.

@@ -3,6 +3,7 @@
 mod backlog;
 mod check;
 mod distance;
+mod fenced;
 mod first_sync;
 mod objects;
 mod peers;
@@ -38,9 +39,6 @@ pub struct Args {
     /// Only these parts, comma separated; the documents are not written then
     #[arg(long, env = "BENCH_ONLY", value_delimiter = ',')]
     only: Vec<Part>,
-    /// Instead: where the cycles go in a first sync of so many keys of 256 bytes; needs perf
-    #[arg(long, env = "BENCH_PROFILE", value_name = "KEYS")]
-    profile: Option<usize>,
     /// More flags for `etcd-sync run`, separated by spaces
     #[arg(long, env = "BENCH_RUN_FLAGS", default_value = "", allow_hyphen_values = true)]
     run_flags: String,
@@ -54,14 +52,12 @@ enum Part {
     Backlog,
     Check,
     Links,
+    Profile,
 }
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let (args, began, machine) = (Args::parse(), Instant::now(), measure::machine()?);
-    if let Some(keys) = args.profile {
-        return first_sync::profile(&args, keys).await;
-    }
     let mut sections = Vec::new();
     for part in if args.only.is_empty() { Part::value_variants() } else { &args.only } {
         let section = match part {
@@ -71,6 +67,7 @@ async fn main() -> Result<()> {
             Part::Backlog => backlog::measure(&args).await,
             Part::Check => check::measure(&args).await,
             Part::Links => distance::measure(&args).await,
+            Part::Profile => profile::measure(&args).await,
         }?;
         print!("{}", section.text());
         sections.push(section);

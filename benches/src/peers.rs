@@ -19,7 +19,7 @@ pub const TXN_PUTS: usize = 127;
 pub const IN_FLIGHT: usize = 8;
 
 /// Enough that the standby does not wait for a page, on loopback and over a link.
-const PAGES_AT_ONCE: usize = 3;
+pub const PAGES_AT_ONCE: usize = 3;
 const FAR_PAGES_AT_ONCE: usize = 12;
 
 /// Starts it; it never ends by itself.

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use etcd_sync_benches::data::{self, Layout};
 use etcd_sync_benches::measure::{median, percentile, usage};
@@ -14,14 +14,22 @@ use etcd_sync_integration::link::{Link, registry};
 use etcd_sync_integration::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_store::Side;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};
 
 use crate::report::Section;
 use crate::report::Target::AtMost;
-use crate::{Args, WAIT, peers, real};
+use crate::{Args, WAIT, fenced, peers, real};
 
 /// Of each round.
 const SECONDS: usize = 4;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Mirror {
+    Ours,
+    Etcdctl,
+    Fenced,
+}
 
 /// Beside make-mirror, with one member and with three; also at a rate that make-mirror can keep on any machine.
 pub async fn measure(args: &Args) -> Result<Section> {
@@ -29,25 +37,32 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let mut rss_bytes = 0;
     for (members, rate) in [(1, 1_000), (3, 1_000), (1, 200)] {
         let items = data::items(SECONDS * rate, 1_024, Layout::USUAL);
-        let mut rounds = [Vec::new(), Vec::new()];
-        for is_ours in (0..args.rounds).flat_map(|_| [true, false]) {
+        let mut rounds = [Vec::new(), Vec::new(), Vec::new()];
+        for mirror in (0..args.rounds).flat_map(|_| [Mirror::Ours, Mirror::Etcdctl, Mirror::Fenced]) {
             let link = started(ClusterOptions { members, ..real() }).await?;
             let url = link.primary.endpoint(0);
-            let daemon = is_ours.then(|| args.daemon(&url, &link.standby, &[])).transpose()?;
-            let _mirror = (!is_ours).then(|| peers::make_mirror(&url, &link.standby)).transpose()?;
-            rounds[usize::from(is_ours)].push(lags(&link, &items, rate).await?);
+            let daemon = (mirror == Mirror::Ours).then(|| args.daemon(&url, &link.standby, &[])).transpose()?;
+            let _mirror = (mirror == Mirror::Etcdctl).then(|| peers::make_mirror(&url, &link.standby)).transpose()?;
+            let mut task = JoinSet::new();
+            if mirror == Mirror::Fenced {
+                task.spawn(fenced::mirror(link.primary.client(), link.standby.endpoint(0)));
+            }
+            tokio::select! {
+                lags = lags(&link, &items, rate) => rounds[mirror as usize].push(lags?),
+                Some(ended) = task.join_next() => bail!("the fenced mirror has ended: {ended:?}"),
+            }
             rss_bytes =
                 rss_bytes.max(daemon.map(|daemon| usage(daemon.id())).transpose()?.map_or(0, |used| used.rss_bytes));
         }
         for percent in [50.0, 99.0] {
-            let [mirror, ours] = rounds
+            let [ours, mirror, fenced] = rounds
                 .each_mut()
                 .map(|all| median(all.iter_mut().map(|lags| percentile(lags, percent))).unwrap_or_default());
             let figure = section.add(
                 format!("p{percent} at {rate} changes/s; members {members}"),
                 ours,
                 "ms",
-                "a commit on each side",
+                format!("a commit on each side; a fenced mirror takes {fenced:.2} ms"),
             );
             figure.beside("make-mirror", mirror);
             if rate == 1_000 {

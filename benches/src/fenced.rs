@@ -1,0 +1,85 @@
+//! Peers that ask of etcd what the invariants need, and decide nothing: what safety costs, whoever programs it.
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{Event, KeyRange};
+use etcd_sync_core::etcd::request::{Op, ReadRange};
+use etcd_sync_core::link::fence::Fence;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::session::init_role;
+use etcd_sync_integration::client::Client;
+use etcd_sync_integration::link::registry;
+use etcd_sync_store::{Etcd, Options, Side};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+
+use crate::peers::{IN_FLIGHT, PAGES_AT_ONCE, TXN_PUTS};
+
+/// About as long as one with its witness.
+const CHECKPOINT: Bytes = Bytes::from_static(&[b'c'; 320]);
+
+/// A standby with a role, a leader and a checkpoint.
+struct Standby<'a> {
+    client: &'a Client,
+    fence: Fence,
+}
+
+impl Standby<'_> {
+    async fn new(client: &Client) -> Result<Standby<'_>> {
+        let keys = StateKeys::new("peer");
+        let (leader_key, mut init) = (keys.leader_prefix.clone(), init_role(&keys));
+        init.success.extend([put(leader_key.clone(), Bytes::new()), put(keys.checkpoint.clone(), CHECKPOINT)]);
+        let epoch = client.txn(init).await?.revision;
+        Ok(Standby { client, fence: Fence { keys, leader_key, epoch } })
+    }
+
+    async fn commit(&self, mut ops: Vec<Op>) -> Result<()> {
+        ops.push(put(self.fence.keys.checkpoint.clone(), CHECKPOINT));
+        ensure!(self.client.txn(self.fence.txn(Some(&CHECKPOINT), ops)).await?.succeeded, "the fence has refused");
+        Ok(())
+    }
+}
+
+/// The raw pipe, which also looks at what it would overwrite, fences its writes, and then reads the standby's keys (`sweep`).
+pub async fn pipe(primary: &Client, standby: &Client, pages: &[ReadRange], sweep: &[ReadRange]) -> Result<()> {
+    let fenced = Standby::new(standby).await?;
+    let both = async |page: &ReadRange| tokio::try_join!(primary.read(page.clone()), standby.read(page.clone()));
+    let read = stream::iter(pages).map(both).buffered(PAGES_AT_ONCE);
+    let ops = read.map_ok(|(page, _)| stream::iter(page.kvs).map(|kv| anyhow::Ok(put(kv.key, kv.value))));
+    let txns = ops.try_flatten().try_chunks(TXN_PUTS).map_err(|failed| failed.1);
+    txns.try_for_each_concurrent(IN_FLIGHT, |ops| fenced.commit(ops)).await?;
+    let read_keys = async |page: &ReadRange| standby.read(page.clone()).await.map(drop);
+    stream::iter(sweep).map(Ok).try_for_each_concurrent(PAGES_AT_ONCE, read_keys).await
+}
+
+/// Mirrors puts with a fence and a checkpoint, and watches the standby, where it would see what others do. Ends only by an error.
+pub async fn mirror(primary: Client, standby_url: String) -> Result<()> {
+    let standby = Client::new(vec![standby_url.clone()], None);
+    let fenced = Standby::new(&standby).await?;
+    // The client of the tests cannot ask for previous values.
+    let watched = Etcd::new(Options::new(Side::Standby, vec![standby_url]))?;
+    let mut others = watched.watch_with_previous(KeyRange::prefix(b"/"), 0).await?;
+    let answers =
+        stream::unfold(primary.watch(registry(), 1).await?, async |mut watch| Some((watch.next().await, watch)));
+    let mut waiting = answers.boxed().ready_chunks(TXN_PUTS);
+    loop {
+        let answers = tokio::select! {
+            biased;
+            seen = others.next() => { seen?; continue }
+            Some(answers) = waiting.next() => answers.into_iter().collect::<Result<Vec<_>>>()?.concat(),
+        };
+        for events in answers.chunks(TXN_PUTS) {
+            fenced.commit(events.iter().cloned().map(op).collect()).await?;
+        }
+    }
+}
+
+fn op(event: Event) -> Op {
+    match event {
+        Event::Put(kv) => put(kv.key, kv.value),
+        Event::Delete { key, .. } => Op::Delete { key },
+    }
+}
+
+fn put(key: Bytes, value: Bytes) -> Op {
+    Op::Put { key, value, lease: 0 }
+}
