@@ -12,6 +12,9 @@ use etcd_sync_cluster as cluster;
 use etcd_sync_program::args::ArgsError;
 use etcd_sync_program::config::{CommandConfig, Config};
 
+/// A key takes the standby longer than it takes us, so a second thread would only cost CPU time and memory.
+const WORKER_THREADS: usize = 1;
+
 fn main() -> ExitCode {
     let config = Config::load();
     // A configuration that cannot be used never worked: it must not forbid to uninstall.
@@ -21,7 +24,7 @@ fn main() -> ExitCode {
     {
         return commands::before_uninstall::unknown(&error.to_string()).into();
     }
-    etcd_sync_program::start("etcd-sync", config, dispatch)
+    etcd_sync_program::start("etcd-sync", WORKER_THREADS, config, dispatch)
 }
 
 /// A refusal that a command has nothing to add to is shown here.

@@ -22,8 +22,11 @@ use etcd_sync_program::config::{Config, MonitorConfig};
 use crate::board::Board;
 use crate::checks::Checks;
 
+/// One follows the clusters while the other compares them.
+const WORKER_THREADS: usize = 2;
+
 fn main() -> ExitCode {
-    etcd_sync_program::start("etcd-sync-monitor", Config::load_monitor(), run)
+    etcd_sync_program::start("etcd-sync-monitor", WORKER_THREADS, Config::load_monitor(), run)
 }
 
 /// Observes, compares and answers until SIGTERM or SIGINT, or until one of the clusters is another one than before.

@@ -13,17 +13,15 @@ use crate::{logging, reload};
 /// Exit code of a program that could not do its work.
 pub const FAILED: u8 = 2;
 
-/// The work waits for the network and the disk; more threads only cost memory.
-const WORKER_THREADS: usize = 2;
-
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Unoptimized, the state of a command that synchronizes is larger than the stack that a thread has by default.
 const STACK_BYTES: usize = 32 << 20;
 
-/// Starts the log and does `work`. An error goes to stderr behind the program's `name`.
+/// Starts the log and does `work`, whose tasks share `worker_threads`. An error goes to stderr behind the program's `name`.
 pub fn start<C, F, T>(
     name: &str,
+    worker_threads: usize,
     config: Result<Config<C>, ArgsError>,
     work: impl FnOnce(Config<C>) -> F + Send,
 ) -> ExitCode
@@ -47,7 +45,7 @@ where
     };
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
-        match thread.spawn_scoped(scope, || run(name, observed())).map(|running| running.join()) {
+        match thread.spawn_scoped(scope, || run(name, worker_threads, observed())).map(|running| running.join()) {
             Ok(Ok(code)) => code,
             Ok(Err(panic)) => std::panic::resume_unwind(panic),
             Err(error) => {
@@ -58,9 +56,13 @@ where
     })
 }
 
-fn run<T: Into<ExitCode>>(name: &str, work: impl Future<Output = anyhow::Result<T>>) -> ExitCode {
+fn run<T: Into<ExitCode>>(
+    name: &str,
+    worker_threads: usize,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(WORKER_THREADS)
+        .worker_threads(worker_threads)
         .thread_stack_size(STACK_BYTES)
         .enable_all()
         .build();

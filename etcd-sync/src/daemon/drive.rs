@@ -332,9 +332,7 @@ impl Driver<'_> {
                 *watches.of(side) = Some(watch);
                 Input::Opened { side }
             }
-            Answer::Opened(side, _, Err(WatchError::Compacted { compact_revision, .. })) => {
-                Input::WatchCompacted { side, compact_revision }
-            }
+            Answer::Opened(side, _, Err(WatchError::Compacted { .. })) => Input::WatchCompacted { side },
             Answer::Opened(_, _, Err(WatchError::Store(error))) => return Err(Outcome::Failed(error)),
             Answer::Opened(side, _, Err(error)) => {
                 warn!(%error, "the watch cannot be opened");
@@ -424,7 +422,7 @@ fn on_message(
         Err(error) => {
             *watch = None;
             match error {
-                WatchError::Compacted { compact_revision, .. } => Input::WatchCompacted { side, compact_revision },
+                WatchError::Compacted { .. } => Input::WatchCompacted { side },
                 error => {
                     warn!(%error, "a watch ended; it is opened again");
                     Input::WatchClosed { side }

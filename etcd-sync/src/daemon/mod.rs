@@ -134,7 +134,8 @@ pub async fn run(config: Config, run: RunConfig) -> Result<()> {
             Watched::new(&config),
         ));
     }
-    daemon.campaign_forever().await
+    // Beside its connections, and not on the thread that waits for the program: there each change would wake another thread twice.
+    tokio::spawn(Box::pin(daemon.campaign_forever())).await?
 }
 
 /// The same inside of a command, without a listener: takes part in the election and synchronizes until stopped.

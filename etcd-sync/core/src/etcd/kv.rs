@@ -121,12 +121,17 @@ impl KeyRange {
     pub fn cut<'a>(&self, cuts: impl IntoIterator<Item = &'a Bytes>) -> Vec<KeyRange> {
         let (mut parts, mut rest) = (Vec::new(), self.clone());
         for at in cuts {
-            if rest.contains(at) && *at > rest.start {
+            if rest.can_be_cut_at(at) {
                 parts.push(KeyRange { start: std::mem::replace(&mut rest.start, at.clone()), end: at.clone() });
             }
         }
         parts.push(rest);
         parts
+    }
+
+    /// Whether neither part would be empty.
+    pub fn can_be_cut_at(&self, at: &[u8]) -> bool {
+        self.contains(at) && self.start != at
     }
 
     /// What is left beside `holes`, in order.

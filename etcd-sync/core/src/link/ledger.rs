@@ -137,6 +137,9 @@ impl Ledger {
     /// Takes a key off the record because we write it; the caller removes its entry in the same transaction.
     /// `revision` is that of our write: what was learnt of a later one stands.
     pub fn overwrite(&mut self, key: &Bytes, revision: Revision) {
+        if !self.is_written(key) && !self.holds(key) {
+            return;
+        }
         self.written.remove(key);
         if self.unwritten.iter().any(|entry| entry.key == key && entry.revision > revision) {
             return;

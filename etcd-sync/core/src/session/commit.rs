@@ -152,11 +152,11 @@ impl Shared {
         let local = self.ledger.is_written(key).then(|| self.ledger_op(key, false));
         match write {
             Write::Put { .. } => {
-                let entry = self.fence.keys.edited_entry(key);
+                let entry = || self.fence.keys.edited_entry(key);
                 let damage =
                     self.healing.is_on_record(key, &self.edited).then(|| match self.healing.stays_edited(key) {
-                        true => Op::Put { key: entry, value: Bytes::new(), lease: 0 },
-                        false => Op::Delete { key: entry },
+                        true => Op::Put { key: entry(), value: Bytes::new(), lease: 0 },
+                        false => Op::Delete { key: entry() },
                     });
                 local.into_iter().chain(damage).collect()
             }

@@ -18,7 +18,7 @@ use super::stream::Streaming;
 use super::sweep::Sweeping;
 use super::trail::Next;
 use super::{Effect, Ended, Input, Note, ReadFailure, Refusal, RequestId, Stats};
-use crate::etcd::kv::{Event, Revision};
+use crate::etcd::kv::Event;
 use crate::etcd::request::{Compare, Op, Page};
 use crate::link::paused::Skew;
 use crate::link::side::Side;
@@ -148,7 +148,8 @@ impl Session {
                 Stage::Streaming(streaming) => streaming.on_standby_progress(revision),
                 stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
             },
-            Input::WatchCompacted { side, compact_revision } => self.on_watch_compacted(side, compact_revision)?,
+            Input::WatchCompacted { side: Side::Primary } => return Err(Ended::PRIMARY_COMPACTED),
+            Input::WatchCompacted { side: Side::Standby } => return Err(Ended::STANDBY_COMPACTED),
             Input::WatchClosed { side } => match (&mut self.stage, side) {
                 (Stage::Copying(copying), Side::Primary) => copying.on_watch_closed(&mut self.shared)?,
                 (Stage::Sweeping(sweeping), Side::Standby) => sweeping.watch_standby(&mut self.shared),
@@ -204,7 +205,7 @@ impl Session {
             Stage::Planning(_) | Stage::Copying(_) => Unfinished::default(),
         };
         let page_budget = match &self.stage {
-            Stage::Copying(copying) => copying.page_budget(&self.shared),
+            Stage::Copying(copying) => copying.page_budget(),
             _ => self.shared.page_budget,
         };
         let catch_up = match &self.stage {
@@ -315,7 +316,7 @@ impl Session {
 
     fn on_primary_opened(&mut self) {
         match &mut self.stage {
-            Stage::Copying(copying) => copying.on_opened(&self.shared),
+            Stage::Copying(copying) => copying.on_opened(),
             Stage::Streaming(streaming) => streaming.on_opened(&mut self.shared),
             // The copy's watch broke, and stands again after the copy has ended.
             Stage::Sweeping(_) => {}
@@ -331,16 +332,6 @@ impl Session {
             Stage::Streaming(streaming) => streaming.on_events(shared, events, complete)?,
             stage => debug_assert!(false, "the primary is not watched while {}", stage.name()),
         }
-        Ok(())
-    }
-
-    fn on_watch_compacted(&mut self, side: Side, compact_revision: Revision) -> Result<(), Ended> {
-        let next = match (&self.stage, side) {
-            (Stage::Copying(copying), Side::Primary) => copying.on_compacted(&mut self.shared, compact_revision)?,
-            (_, Side::Primary) => return Err(Ended::PRIMARY_COMPACTED),
-            (_, Side::Standby) => return Err(Ended::STANDBY_COMPACTED),
-        };
-        self.enter(next);
         Ok(())
     }
 
@@ -369,7 +360,7 @@ impl Session {
     fn enter(&mut self, next: Next) {
         let shared = &mut self.shared;
         if let (Stage::Copying(copying), Next::Sweep(_)) = (&self.stage, &next) {
-            shared.page_budget = copying.page_budget(shared);
+            shared.page_budget = copying.page_budget();
         }
         self.stage = match next {
             Next::Stay => return,

@@ -92,8 +92,6 @@ pub enum Input {
     WatchCompacted {
         /// Of which cluster.
         side: Side,
-        /// Up to here.
-        compact_revision: Revision,
     },
     /// The stream broke, for a reason other than compaction.
     WatchClosed {

@@ -70,7 +70,8 @@ impl Families {
     pub fn buffer(&mut self, member: Member) {
         self.remove(&member.key);
         // What comes from a page is a slice that would keep the whole page in memory.
-        let (key, value) = (Bytes::copy_from_slice(&member.key), Bytes::copy_from_slice(&member.value));
+        let mut value = Bytes::from([&member.key[..], &member.value].concat());
+        let key = value.split_to(member.key.len());
         let member = Member { key: key.clone(), value, ..member };
         self.bytes += member.size_bytes();
         let number = self.next;
@@ -130,21 +131,20 @@ impl Families {
 
     /// Takes out the family of the object buffered longest, owners before dependents.
     pub fn take_oldest(&mut self) -> Option<Vec<Member>> {
-        let oldest = *self.members.keys().next()?;
-        Some(self.take_family(self.family(oldest)))
+        self.take_oldest_if(|_, _| true)
     }
 
     /// The same, if each of its members `is_ready`, which is told the member's owners that are not buffered.
     pub fn take_oldest_if(&mut self, is_ready: impl Fn(&Member, &[&Owner]) -> bool) -> Option<Vec<Member>> {
-        let family = self.family(*self.members.keys().next()?);
+        let (&number, oldest) = self.members.first_key_value()?;
+        if oldest.owners.is_empty() && !self.dependents.contains_key(&oldest.uid) {
+            return is_ready(oldest, &[]).then(|| self.take_out(number).into_iter().collect());
+        }
+        let family = self.family(number);
         let is_ready = family.iter().filter_map(|number| self.members.get(number)).all(|member| {
             is_ready(member, &member.owners.iter().filter(|owner| !self.contains(&owner.uid)).collect::<Vec<_>>())
         });
-        is_ready.then(|| self.take_family(family))
-    }
-
-    fn take_family(&mut self, family: BTreeSet<u64>) -> Vec<Member> {
-        owners_first(family.into_iter().filter_map(|number| self.take_out(number)).collect())
+        is_ready.then(|| owners_first(family.into_iter().filter_map(|number| self.take_out(number)).collect()))
     }
 
     /// Everything tied to an object by ownership, in the order of coming.

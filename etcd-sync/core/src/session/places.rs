@@ -79,24 +79,21 @@ impl Shared {
     }
 
     /// The operations that make a write, with those on the records of keys.
-    pub(super) fn ops(&self, write: &Write) -> Vec<Op> {
+    pub(super) fn ops(&self, write: &Write) -> impl Iterator<Item = Op> + use<> {
         let key = write.key();
         let put = |key: Bytes, value: &Bytes| Op::Put { key, value: value.clone(), lease: 0 };
-        let (entry, mut ops) = (|| self.fence.keys.waiting_entry(key), Vec::new());
-        if self.changes_live(write) {
-            ops.extend(self.entry_ops(write));
-            match write {
-                Write::Put { value, .. } => ops.push(put(key.clone(), value)),
-                _ => ops.push(Op::Delete { key: key.clone() }),
-            }
-        }
-        match write {
-            Write::Wait { value, .. } => ops.push(put(entry(), value)),
-            Write::Clear { .. } => {}
-            _ if self.waiting.holds(key) => ops.push(Op::Delete { key: entry() }),
-            _ => {}
-        }
-        ops
+        let entry = || self.fence.keys.waiting_entry(key);
+        let live = self.changes_live(write).then(|| match write {
+            Write::Put { value, .. } => put(key.clone(), value),
+            _ => Op::Delete { key: key.clone() },
+        });
+        let waiting = match write {
+            Write::Wait { value, .. } => Some(put(entry(), value)),
+            Write::Clear { .. } => None,
+            _ => self.waiting.holds(key).then(|| Op::Delete { key: entry() }),
+        };
+        let records = if live.is_some() { self.entry_ops(write) } else { Vec::new() };
+        records.into_iter().chain(live).chain(waiting)
     }
 
     /// Whether a write changes what is live under its key.

@@ -155,7 +155,7 @@ impl Sweeping {
         for event in events {
             let (revision, decision) = (event.revision(), decide(&scope, &event));
             if is_key_in_scope(decision) {
-                self.trail.on_change(&event);
+                self.trail.on_change(&event, true);
                 shared.update_recent(&event, 0);
             }
             let write = self.write_for(shared, event, decision)?;

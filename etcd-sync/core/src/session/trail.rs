@@ -25,9 +25,11 @@ pub(super) struct Trail {
 
 impl Trail {
     /// The watch has brought a change whose key is in scope.
-    pub(super) fn on_change(&mut self, event: &Event) {
+    pub(super) fn on_change(&mut self, event: &Event, is_newer_than_its_page: bool) {
         self.update_newest(event.key(), event.revision(), event.value());
-        self.key_sets.on_change(event);
+        if is_newer_than_its_page {
+            self.key_sets.on_change(event);
+        }
     }
 
     /// A change whose key is in scope was met, in a page or on the watch.

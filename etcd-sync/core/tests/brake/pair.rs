@@ -144,7 +144,7 @@ impl Pair {
         let input = if !*opened {
             *opened = true;
             match *next <= model.compacted {
-                true => Input::WatchCompacted { side, compact_revision: model.compacted },
+                true => Input::WatchCompacted { side },
                 false => Input::Opened { side },
             }
         } else if !wants {

@@ -746,7 +746,7 @@ impl Histories {
             watch.opened = true;
             let input = if watch.next <= model.compacted {
                 *self.daemon.watches.get_mut(side) = None;
-                Input::WatchCompacted { side, compact_revision: model.compacted }
+                Input::WatchCompacted { side }
             } else {
                 Input::Opened { side }
             };

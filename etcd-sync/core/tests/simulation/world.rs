@@ -463,9 +463,8 @@ impl World {
         if !watch.opened {
             watch.opened = true;
             let input = if watch.next <= model.compacted {
-                let compact_revision = model.compacted;
                 *daemon.watches.get_mut(side) = None;
-                Input::WatchCompacted { side, compact_revision }
+                Input::WatchCompacted { side }
             } else {
                 Input::Opened { side }
             };

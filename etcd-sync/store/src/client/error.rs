@@ -188,11 +188,8 @@ pub enum Error {
         /// How long we waited.
         after: Duration,
     },
-    /// The answer is longer than [`crate::client::MAX_ANSWER_BYTES`].
-    #[error(
-        "an answer of the {side} etcd to {call} is longer than {} MiB: request fewer keys at once",
-        crate::client::MAX_ANSWER_BYTES >> 20
-    )]
+    /// The answer is longer than [`crate::client::MAX_ANSWER_BYTES`], or than the caller has allowed.
+    #[error("an answer of the {side} etcd to {call} is too long: request fewer keys at once")]
     MessageTooLarge {
         /// Which cluster.
         side: Side,

@@ -43,7 +43,7 @@ impl Etcd {
     /// cluster than the first answer.
     pub async fn identity(&self) -> Result<Identity, Error> {
         let request = RangeRequest { key: IDENTITY_KEY, keys_only: true, limit: 1, ..Default::default() };
-        let header = self.range(RANGE, request).await?.header.unwrap_or_default();
+        let header = self.range(Method { is_bulky: false, ..RANGE }, request).await?.header.unwrap_or_default();
         Ok(Identity { cluster_id: header.cluster_id, revision: header.revision, raft_term: header.raft_term })
     }
 

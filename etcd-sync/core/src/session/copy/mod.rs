@@ -30,7 +30,6 @@ use crate::link::history::Recent;
 use crate::link::provenance::Origin;
 use crate::link::side::Side;
 use crate::link::waiting::{Until, kind_of};
-use crate::scope::Scope;
 use crate::session::batch::{Batcher, Live, Write};
 use crate::session::families::Families;
 use crate::session::walk::{Ask, Chunk, Joined, PageBudget, Walk, WalkOptions, join};
@@ -52,8 +51,9 @@ pub const PART_KEYS_MAX: u64 = 5_000;
 #[derive(Debug)]
 pub(super) struct Copying {
     trail: Trail,
-    /// `None` until the watch stands: no page may be older than its beginning.
-    walk: Option<Walk>,
+    walk: Walk,
+    /// The primary's watch has stood. No page waits for that, as none is older than where it begins; the end of the copy does.
+    is_watching: bool,
     kept: KeptChanges,
     pages: Pages,
     /// Ends of the ranges that must be on the standby before the next is begun.
@@ -82,18 +82,25 @@ impl Copying {
         shared.batcher = Batcher::resume(from - 1, 0);
         shared.stats.received_revision = from - 1;
         shared.watch(Side::Primary, from);
-        Copying::new(&shared.scope, from - 1)
-    }
-
-    fn new(scope: &Scope, settled: Revision) -> Self {
+        let (ranges, alone) = ranges(shared);
+        let options = WalkOptions {
+            prefetch: true,
+            lanes: LANES,
+            part_keys_max: shared.config.part_keys_max,
+            alone,
+            begin: shared.page_budget,
+            page_bytes_max: shared.copy_reads.step(PAGE_BYTES),
+            ..WalkOptions::new(Side::Primary)
+        };
         Copying {
             trail: Trail::default(),
-            walk: None,
+            walk: Walk::new(&ranges, options),
+            is_watching: false,
             kept: KeptChanges::default(),
             pages: Pages::default(),
-            barriers: order::barriers(scope).into_iter().map(|range| range.end).collect(),
+            barriers: order::barriers(&shared.scope).into_iter().map(|range| range.end).collect(),
             newest_page: 0,
-            settled,
+            settled: from - 1,
             settling: None,
             outbox: Outbox::default(),
             late_puts: false,
@@ -109,39 +116,15 @@ impl Copying {
         self.kept.has_room()
     }
 
-    /// The primary's watch stands: pages may be read from now on. It may stand again after it broke.
-    pub(super) fn on_opened(&mut self, shared: &Shared) {
-        let (ranges, alone) = ranges(shared);
-        self.walk.get_or_insert_with(|| {
-            let begin = shared.page_budget;
-            let page_bytes_max = shared.copy_reads.step(PAGE_BYTES);
-            let options = WalkOptions {
-                prefetch: true,
-                lanes: LANES,
-                part_keys_max: shared.config.part_keys_max,
-                alone,
-                begin,
-                page_bytes_max,
-                ..WalkOptions::new(Side::Primary)
-            };
-            Walk::new(&ranges, options)
-        });
+    /// The primary's watch stands, perhaps again after it broke.
+    pub(super) fn on_opened(&mut self) {
+        self.is_watching = true;
     }
 
     /// Changes of the primary have come. They wait for the pages before them.
     pub(super) fn on_events(&mut self, shared: &mut Shared, events: Vec<Event>, complete: bool) {
         shared.update_received_from(&events, complete);
         self.kept.keep(events, complete, shared.now_ms);
-    }
-
-    /// The primary's watch cannot begin where it should.
-    pub(super) fn on_compacted(&self, shared: &mut Shared, compact_revision: Revision) -> Result<Next, Ended> {
-        if self.walk.is_some() {
-            return Err(Ended::PRIMARY_COMPACTED);
-        }
-        // Nothing is read before the watch stands, so any newer revision serves as well.
-        shared.primary_revision = compact_revision;
-        Ok(Next::Copy)
     }
 
     /// A copy is expensive to repeat, so its watch goes on where it broke, if it can.
@@ -154,8 +137,8 @@ impl Copying {
     }
 
     /// What its pages have come to.
-    pub(super) fn page_budget(&self, shared: &Shared) -> PageBudget {
-        self.walk.as_ref().map_or(shared.page_budget, Walk::budget)
+    pub(super) fn page_budget(&self) -> PageBudget {
+        self.walk.budget()
     }
 
     /// A transaction of this copy was applied.
@@ -169,11 +152,10 @@ impl Copying {
         ask: Ask,
         result: Result<Page, ReadFailure>,
     ) -> Result<(), Ended> {
-        let Some(walk) = &mut self.walk else {
-            debug_assert!(false, "no page is read before the watch stands");
-            return Ok(());
-        };
-        match shared.take_page(walk, ask, result)? {
+        if let (Side::Primary, Ok(page)) = (ask.side, &result) {
+            self.trail.key_sets.look_for_leases(&shared.scope, &page.kvs);
+        }
+        match shared.take_page(&mut self.walk, ask, result)? {
             Some(chunk) => self.on_chunk(shared, chunk),
             None => Ok(()),
         }
@@ -186,7 +168,7 @@ impl Copying {
         shared.identity.recent.offer_page(chunk.lead.iter());
         self.newest_page = self.newest_page.max(chunk.lead_revision);
         self.pages.add(chunk.range.clone(), chunk.lead_revision);
-        self.trail.key_sets.add(&chunk.range, &chunk.lead, chunk.lead_revision, shared.config.part_keys_max);
+        self.trail.key_sets.add(&chunk.range, &chunk.lead, shared.config.part_keys_max);
         let done = self.pass_owners(&chunk);
         let is_barrier = self.barriers.contains(&chunk.range.end);
         for joined in join(chunk) {
@@ -245,11 +227,7 @@ impl Copying {
         shared.on_older(&kv, standby)?;
         match header.and_then(|header| shared.member(&kv, &header)) {
             Some(member) => self.families.buffer(member),
-            None => {
-                // Copied, or one difference of each page would keep all those pages in memory.
-                let (key, value) = (Bytes::copy_from_slice(&kv.key), Bytes::copy_from_slice(&kv.value));
-                self.outbox.enqueue(vec![Write::Put { key, value }]);
-            }
+            None => self.outbox.enqueue_put(&kv),
         }
         Ok(())
     }
@@ -297,7 +275,7 @@ impl Copying {
     /// Applies changes when it is time, reads on, sends what is queued.
     pub(super) fn advance(&mut self, shared: &mut Shared) -> Result<Next, Ended> {
         let must_settle = self.kept.must_settle(shared.now_ms) || self.is_full(shared) || self.release_due;
-        let Some(walk) = &mut self.walk else { return Ok(Next::Stay) };
+        let walk = &mut self.walk;
         shared.stats.copied = walk.progress();
         if must_settle {
             walk.pause();
@@ -321,10 +299,9 @@ impl Copying {
     }
 
     fn read_ahead(&mut self, shared: &mut Shared) {
-        let Some(walk) = &mut self.walk else { return };
         let next = if self.outbox.bytes() < PUTS_QUEUED_BYTES_MAX { Walk::next_read } else { Walk::next_lead_read };
         while shared.may_read_page()
-            && let Some((ask, request)) = next(walk)
+            && let Some((ask, request)) = next(&mut self.walk)
         {
             shared.read(ask.side, request, ReadFor::Walk(ask));
         }

@@ -140,13 +140,13 @@ impl Copying {
 
     /// Whether the page of an owner of the family buffered longest is still to come.
     fn awaits_owner(&self, shared: &Shared) -> bool {
-        let Some(walk) = &self.walk else { return false };
+        let walk = &self.walk;
         self.families.unbuffered_owners_of_oldest(0).iter().any(|owner| !keys_ahead(shared, walk, owner).is_empty())
     }
 
     /// Reads those owners of the family buffered longest whose page is still to come; false when there is none.
     fn read_missing_owners(&mut self, shared: &mut Shared) -> bool {
-        let Some(walk) = &self.walk else { return false };
+        let walk = &self.walk;
         let mut keys = self.owners.add_unread(shared, walk, self.families.unbuffered_owners_of_oldest(0));
         if !keys.is_empty() {
             keys.extend(self.owners.add_unread(shared, walk, self.families.unbuffered_owners_of_oldest(OWNERS_AHEAD)));

@@ -2,7 +2,10 @@
 
 use std::collections::VecDeque;
 
+use bytes::BytesMut;
+
 use super::Copying;
+use crate::etcd::kv::KeyValue;
 use crate::etcd::request::Op;
 use crate::session::batch::{BatchLimits, Write};
 use crate::session::commit::Changes;
@@ -11,6 +14,9 @@ use crate::session::shared::Shared;
 
 /// No further transaction is sent while so much is under way: each is in memory twice, and the standby has enough to do.
 const IN_FLIGHT_BYTES_MAX: usize = 3 * 1024 * 1024;
+
+/// Puts share blocks of this size. They leave in the order of their coming, so no block is kept long for a few of them.
+const BLOCK_BYTES: usize = 64 * 1024;
 
 /// What waits to be sent.
 #[derive(Debug)]
@@ -27,12 +33,26 @@ pub(super) struct Outbox {
     queue: VecDeque<Queued>,
     bytes: usize,
     written: u64,
+    block: BytesMut,
 }
 
 impl Outbox {
     pub(super) fn enqueue(&mut self, writes: Vec<Write>) {
         self.bytes += writes.iter().map(Write::size_bytes).sum::<usize>();
         self.queue.push_back(Queued::Together(writes));
+    }
+
+    /// Queues a copy, or one difference of each page would keep all those pages in memory.
+    pub(super) fn enqueue_put(&mut self, kv: &KeyValue) {
+        let bytes = kv.key.len() + kv.value.len();
+        if self.block.capacity() < bytes {
+            self.block = BytesMut::with_capacity(if bytes > BLOCK_BYTES / 8 { bytes } else { BLOCK_BYTES });
+        }
+        let [key, value] = [&kv.key, &kv.value].map(|part| {
+            self.block.extend_from_slice(part);
+            self.block.split().freeze()
+        });
+        self.enqueue(vec![Write::Put { key, value }]);
     }
 
     pub(super) fn enqueue_wait(&mut self) {
@@ -82,7 +102,8 @@ impl Outbox {
     fn take(&mut self, shared: &mut Shared) -> (Vec<Op>, Puts) {
         let limits = shared.config.limits;
         let ops_max = shared.copy_writes.step(limits.ops);
-        let (mut ops, mut puts, mut bytes) = (Vec::new(), Puts { sent_ms: shared.now_ms, ..Puts::default() }, 0);
+        let mut puts = Puts { sent_ms: shared.now_ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
+        let (mut ops, mut bytes) = (Vec::with_capacity(ops_max + 1), 0);
         while let Some(Queued::Together(next)) = self.queue.front_mut() {
             let cost = |write: &Write| shared.ops_most(write) + shared.save_cost(write.key()).0;
             let size = |write: &Write| write.size_bytes() + shared.save_cost(write.key()).1;
@@ -91,7 +112,7 @@ impl Outbox {
             if !puts.writes.is_empty() && (ops.len() + unit_ops > ops_max || bytes + unit_bytes > limits.bytes) {
                 break;
             }
-            let rest = next.split_off(fitting(next, limits.ops, cost));
+            let rest = if unit_ops > limits.ops { next.split_off(fitting(next, limits.ops, cost)) } else { Vec::new() };
             for write in next.drain(..) {
                 bytes += write.size_bytes() + shared.save_cost(write.key()).1;
                 self.bytes -= write.size_bytes();
@@ -140,7 +161,7 @@ impl Copying {
     /// Sends what is queued, in full transactions while more pages are coming.
     pub(super) fn commit_puts(&mut self, shared: &mut Shared) {
         let is_full = self.is_full(shared);
-        let Some(walk) = &self.walk else { return };
+        let walk = &self.walk;
         if shared.moves_checkpoint() || (self.late_puts && !shared.in_flight.is_empty()) {
             return;
         }
@@ -150,8 +171,8 @@ impl Copying {
         while !self.outbox.must_wait(!shared.in_flight.is_empty()) {
             let due = self.outbox.fills(shared.config.limits) || walk.at_rest() || self.complete || is_full;
             let under_way = || shared.in_flight.values().flat_map(Flight::writes).map(Write::size_bytes).sum::<usize>();
-            let is_full = shared.in_flight.len() >= shared.window.now() || under_way() >= IN_FLIGHT_BYTES_MAX;
-            if is_full || self.outbox.is_empty() || !due || !shared.copy_writes.allows(shared.now_ms) {
+            let is_busy = || shared.in_flight.len() >= shared.window.now() || under_way() >= IN_FLIGHT_BYTES_MAX;
+            if self.outbox.is_empty() || !due || is_busy() || !shared.copy_writes.allows(shared.now_ms) {
                 return;
             }
             // One operation of each transaction is the mark; a put of a local key takes one more for the ledger.

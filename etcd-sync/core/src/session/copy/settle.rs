@@ -11,7 +11,6 @@ use crate::session::batch::{Live, Write};
 use crate::session::examine::{Change, decide, is_key_in_scope};
 use crate::session::shared::Shared;
 use crate::session::trail::Next;
-use crate::session::walk::Walk;
 use crate::session::{Ended, Note};
 
 impl Copying {
@@ -22,9 +21,9 @@ impl Copying {
             self.settling = Some(shared.stats.received_revision);
             self.queue_kept(shared)?;
         }
-        let finished = self.walk.as_ref().is_some_and(Walk::finished);
+        let finished = self.walk.finished();
         let caught_up = self.settling >= Some(self.newest_page);
-        if finished && caught_up && self.complete {
+        if finished && caught_up && self.complete && self.is_watching {
             // What is queued goes on through the sweep, which judges no key that a waiting change writes.
             self.queue_kept(shared)?;
             let (written, equal) = (self.outbox.written(), shared.stats.equal);
@@ -44,9 +43,8 @@ impl Copying {
             && (self.owners.is_empty() || self.outbox.is_empty())
             && !self.is_full(shared)
             && !self.release_due
-            && let Some(walk) = &mut self.walk
         {
-            walk.resume();
+            self.walk.resume();
         }
         Ok(None)
     }
@@ -75,12 +73,13 @@ impl Copying {
         let any = !kept.is_empty();
         for event in kept {
             let (revision, decision) = (event.revision(), decide(&scope, &event));
+            let concerns = self.concerns(&event);
             if is_key_in_scope(decision) {
-                self.trail.on_change(&event);
+                self.trail.on_change(&event, concerns);
                 // What the standby has by now may come from pages newer than this.
                 shared.update_recent(&event, 0);
             }
-            let write = if self.concerns(&event) {
+            let write = if concerns {
                 // What was buffered of it is older, and goes either way.
                 self.families.remove(event.key());
                 self.write_for(shared, event, decision)?
@@ -97,8 +96,7 @@ impl Copying {
 
     /// Whether a change is not in the pages read so far and not going to be in a later one.
     fn concerns(&self, event: &Event) -> bool {
-        let is_ahead = self.walk.as_ref().is_some_and(|walk| walk.is_ahead(event.key()));
-        !is_ahead && self.pages.are_older_than(event)
+        !self.walk.is_ahead(event.key()) && self.pages.are_older_than(event)
     }
 
     /// The write for a change between pages; `None` also when it is buffered with its family.

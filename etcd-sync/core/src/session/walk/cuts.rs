@@ -12,8 +12,7 @@ const DEPTH: usize = 16;
 /// Keys share long beginnings (`/registry/secrets/team-`), so the range is cut where each beginning of `first` ends: the counts of those
 /// parts show at which byte the keys differ. Such a part is then cut by that byte.
 pub(super) fn cuts(range: &KeyRange, first: &[u8]) -> Vec<Bytes> {
-    let is_inside = |at: &Bytes| range.contains(at) && *at > range.start;
-    let Some(length) = (1..=first.len()).find(|&length| is_inside(&prefix_end(&first[..length]))) else {
+    let Some(length) = (1..=first.len()).find(|&length| range.can_be_cut_at(&prefix_end(&first[..length]))) else {
         return Vec::new();
     };
     let mut cuts: Vec<Bytes> = (length..=first.len()).take(DEPTH).map(|length| prefix_end(&first[..length])).collect();
