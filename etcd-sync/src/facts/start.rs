@@ -129,9 +129,9 @@ pub async fn refusal(pair: &Pair, scope: &Scope) -> Result<Option<Refusal>, Erro
     Ok(open(&start, &scope.fingerprint()).err())
 }
 
-/// Whether a cluster has no key below the synchronized prefixes. One key is read of each, not all counted.
+/// Whether a cluster has no key below the synchronized prefixes. etcd counts all that it is asked for, so namespaces are tried first.
 async fn is_empty(etcd: &Etcd, scope: &Scope) -> Result<bool, Error> {
-    for prefix in scope.ranges() {
+    for prefix in scope.ranges_below(content::NAMESPACES).iter().chain(scope.ranges()) {
         let request = ReadRange { range: prefix.clone(), limit: 1, keys_only: true, revision: 0 };
         if !etcd.read(request).await?.kvs.is_empty() {
             return Ok(false);

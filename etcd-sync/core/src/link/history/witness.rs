@@ -55,5 +55,6 @@ pub(super) fn witness_key(key: &[u8]) -> Option<String> {
 
 /// A short name of a value: half of its SHA-256, in hexadecimal. It lies in the standby's etcd, where the value lies too.
 pub fn content_hash(value: &[u8]) -> String {
-    digest(&SHA256, value).as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+    let half = digest(&SHA256, value).as_ref()[..16].iter().fold(0, |half, &byte| half << 8 | u128::from(byte));
+    format!("{half:032x}")
 }

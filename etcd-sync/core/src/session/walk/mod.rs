@@ -88,6 +88,10 @@ impl Ask {
 const PART_PAGES_MAX: u64 = 3;
 const PART_KEYS_LEAST: u64 = 500;
 
+/// Leading pages that are read on the other side at once: a read of the standby waits for the writes before it, and one at a time would leave
+/// it without further ones. When more than these wait, the leading side is fast enough, and no lane reads on.
+const FOLLOWED_AT_ONCE: usize = 3;
+
 /// The state of a walk. Call [`Walk::next_read`] until it gives nothing, feed each answer to [`Walk::page`].
 #[derive(Debug)]
 pub struct Walk {
@@ -159,7 +163,8 @@ impl Walk {
 
     /// The next read to make, if any; for each lane at most one is under way on each side.
     pub fn next_read(&mut self) -> Option<(Ask, ReadRange)> {
-        let at_once = if self.follow() == Side::Primary { self.lanes_max.now() } else { 1 };
+        let is_alone = self.lead_pages.iter().any(|page| page.alone);
+        let at_once = if is_alone { 1 } else { self.lanes_max.now().min(FOLLOWED_AT_ONCE) };
         if let Some(page) = self.lead_pages.iter_mut().take(at_once).find(|page| page.follow_read.is_none()) {
             self.last_id += 1;
             page.follow_read = Some(self.last_id);
@@ -188,7 +193,8 @@ impl Walk {
     fn next_lead_page(&mut self) -> Option<(Ask, ReadRange)> {
         let under_way = self.lanes.iter().filter(|lane| lane.is_reading).count();
         let pages_max = self.lanes_max.now() + usize::from(self.options.prefetch);
-        if under_way >= self.lanes_max.now() || self.lead_pages.len() + under_way >= pages_max {
+        let waiting = self.lead_pages.len();
+        if under_way >= self.lanes_max.now() || waiting + under_way >= pages_max || waiting > FOLLOWED_AT_ONCE {
             return None;
         }
         if under_way == self.lanes.len() {
@@ -222,7 +228,7 @@ impl Walk {
             _ => lead.range.end.clone(),
         };
         let range = KeyRange { start: lead.range.start.clone(), end: end.clone() };
-        let count = lead.kvs.as_slice().iter().take_while(|kv| range.contains(&kv.key)).count();
+        let count = lead.kvs.as_slice().partition_point(|kv| range.contains(&kv.key));
         let kvs: Vec<_> = lead.kvs.by_ref().take(count).collect();
         self.walked += kvs.len() as u64;
         let lead_revision = lead.revision;
@@ -375,7 +381,9 @@ impl Walk {
         self.expected += if is_new { count } else { 0 };
         if let (Some(rest), Some(last)) = (page.rest(range.clone()), page.kvs.last()) {
             range.end = rest.start.clone();
-            let is_long = !alone && count > page.kvs.len() as u64 + self.part_keys_max();
+            // To cut a part again takes round trips in which no further lane begins.
+            let keys_max = self.part_keys_max().saturating_mul(if is_new { 1 } else { 2 });
+            let is_long = !alone && count > page.kvs.len() as u64 + keys_max;
             if !is_long || !self.parts.add_cut(&rest, &last.key) {
                 let (rest, limit) = (Part::rest(rest), self.lead_size.limit);
                 self.lanes.insert(index, Lane { id, rest, is_reading: false, alone, limit });
