@@ -66,6 +66,21 @@ fn an_object_that_was_made_here_first_is_deleted_and_the_primarys_comes_at_once(
 }
 
 #[test]
+fn one_that_the_replay_replaces_leaves_the_record_of_local_keys() {
+    let mut pair = pair();
+    pair.primary.write(vec![object(JOB, "primary", &[])]);
+    pair.run();
+    pair.standby.write(vec![delete(JOB)]);
+    pair.standby.write(vec![object(JOB, "here", &[])]);
+    while pair.watch(Side::Standby) || pair.commit() {}
+    let local = String::from_utf8_lossy(&pair.keys().local_prefix).into_owned();
+    assert_eq!(pair.count(&local), 1);
+    pair.wait(10_000);
+    pair.must_be_equal();
+    assert_eq!(pair.count(&local), 0, "the next session would keep it when the primary deletes it");
+}
+
+#[test]
 fn one_that_nobody_knew_of_costs_a_read_and_not_the_session() {
     let mut pair = pair();
     pair.primary.write(vec![object(JOB, "primary", &[])]);

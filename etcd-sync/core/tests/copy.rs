@@ -32,7 +32,7 @@ fn first_sync(pair: &mut Pair, mut before: impl FnMut(&mut Pair, Side, &ReadRang
     pair.daemon.carried.page_budget.lanes = 1;
     pair.daemon.begin(&pair.primary, &mut pair.standby, pair.now_ms.into(), SMALL_BUFFER);
     let mut reads = Vec::new();
-    while pair.daemon.session.as_ref().expect("it goes on").checkpoint().phase != Phase::Streaming {
+    while phase(pair) != Phase::Streaming {
         assert!(pair.now_ms < 600_000, "it does not end");
         if pair.commit() || pair.watch(Side::Primary) {
             continue;
@@ -47,6 +47,10 @@ fn first_sync(pair: &mut Pair, mut before: impl FnMut(&mut Pair, Side, &ReadRang
         pair.answer(read);
     }
     reads
+}
+
+fn phase(pair: &Pair) -> Phase {
+    pair.daemon.session.as_ref().expect("it goes on").checkpoint().phase
 }
 
 /// How many pages had the key's place.
@@ -104,6 +108,54 @@ fn the_sweep_notices_the_loss_of_a_key_that_was_made_after_its_page() {
     assert_eq!(pair.count(LATE), 0);
     pair.wait(10_000);
     pair.must_be_equal();
+}
+
+#[test]
+fn changes_after_a_page_do_not_make_the_sweep_read_it_again() {
+    let [early, gone, late] = ["early", "gone", "late"].map(|name| format!("{MAP}-{name}"));
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.primary.write(vec![put(MAP, false), put(&gone, false)]);
+    let reads = first_sync(&mut pair, |pair, side, read| match side {
+        _ if read.keys_only || !read.range.contains(MAP.as_bytes()) => {}
+        Side::Primary => pair.put(&early, false),
+        Side::Standby => pair.primary.write(vec![object(MAP, None, "new"), delete(&gone), put(&late, false)]),
+    });
+    assert_eq!((pages_with(&reads, MAP), pair.count(MAP)), (1, 3));
+    pair.must_be_equal();
+}
+
+#[test]
+fn the_sweep_notices_the_loss_of_a_key_that_had_a_lease_in_its_page() {
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.primary.write(vec![Op::Put { key: MAP.into(), value: "leased".into(), lease: 7 }]);
+    first_sync(&mut pair, |pair, side, read| {
+        if side == Side::Standby && !read.keys_only && read.range.contains(MAP.as_bytes()) {
+            pair.put(MAP, false);
+        } else if pair.count(MAP) == 1 {
+            pair.standby.write(vec![delete(MAP)]);
+        }
+    });
+    assert_eq!(pair.count(MAP), 0);
+    pair.wait(10_000);
+    pair.must_be_equal();
+}
+
+#[test]
+fn pages_do_not_wait_for_the_watch_but_the_end_of_the_copy_does() {
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.put(MAP, false);
+    assert!(pair.daemon.campaign(&mut pair.standby));
+    pair.daemon.begin(&pair.primary, &mut pair.standby, pair.now_ms.into(), 1);
+    for _ in 0..100 {
+        while let Some(read) = pair.daemon.reads.pop() {
+            pair.answer(read);
+        }
+        pair.commit();
+        pair.tick();
+    }
+    assert_eq!((pair.count(MAP), phase(&pair)), (1, Phase::FirstSync));
+    pair.run();
+    assert_eq!(phase(&pair), Phase::Streaming);
 }
 
 #[test]

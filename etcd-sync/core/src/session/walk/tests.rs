@@ -38,7 +38,7 @@ proptest! {
         rebase_after in 0usize..40,
         prefetch: bool,
         part_keys_max in 1u64..100,
-        lanes in 1usize..4,
+        lanes in 1usize..7,
         alone in 0usize..4,
     ) {
         let (lead, follow) = (model(&lead), model(&follow));
@@ -51,7 +51,7 @@ proptest! {
             while let Some((ask, read)) = walk.next_read() {
                 // What is walked alone is given out before anything behind it is read.
                 if ask.side == Side::Primary && !read.keys_only {
- let at = ranges.iter().position(|range| range.contains(&read.range.start)).unwrap_or(0);
+                    let at = ranges.iter().position(|range| range.contains(&read.range.start)).unwrap_or(0);
                     for before in ["/r/000~", "/r/001~"].into_iter().take(at.min(alone)) {
                         prop_assert!(!walk.is_pending(before.as_bytes()), "{before} is pending at {read:?}");
                     }
@@ -74,6 +74,10 @@ proptest! {
                 Side::Standby => serve(&follow, &read, follow_limit),
             };
             let Some(chunk) = walk.page(ask, page) else { continue };
+            // The last chunk of a range that is walked alone ends it.
+            if let Some(ended) = ranges.iter().take(alone).find(|range| range.end == chunk.range.end) {
+                prop_assert!(lead.keys().all(|key| !ended.contains(key) || !walk.is_pending(key)));
+            }
             for joined in join(chunk) {
                 match joined {
                     Joined::Lead(a) => seen_lead.push(a.key),
