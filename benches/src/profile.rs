@@ -101,7 +101,7 @@ async fn sample(primary: &Cluster, work: impl AsyncFnOnce(&Cluster) -> Result<u3
     let (standby, file) = (Cluster::start(real()).await?, NamedTempFile::new()?);
     let etcds = [primary.process_id(0)?, standby.process_id(0)?];
     let mut record = Command::new("perf");
-    record.args(["record", "--quiet", "-g", "--event=cpu-clock", "--no-buildid-cache", "--output"]).arg(file.path());
+    record.args(["record", "-g", "--event=cpu-clock", "--no-buildid-cache", "--output"]).arg(file.path());
     // What this process starts is sampled too.
     record.arg(format!("--freq={SAMPLES_A_SECOND}")).arg(format!(
         "--pid={},{},{}",
@@ -109,8 +109,12 @@ async fn sample(primary: &Cluster, work: impl AsyncFnOnce(&Cluster) -> Result<u3
         etcds[1],
         std::process::id()
     ));
+    // Only after a delay does it tell that it has begun.
+    let log = NamedTempFile::new()?;
+    record.arg("--delay=1").stderr(log.reopen()?);
     let mut perf = Process::spawn("perf", record)?;
-    await_true("perf has begun", WAIT, || async { Ok(file.path().metadata()?.len() > 0) }).await?;
+    await_true("perf has begun", WAIT, || async { Ok(std::fs::read_to_string(&log)?.contains("Events enabled")) })
+        .await?;
     let ids = [etcds[0], etcds[1], work(&standby).await?].map(|id| id.to_string());
     perf.signal(Signal::SIGINT)?;
     perf.wait(WAIT).await?;
