@@ -1,10 +1,10 @@
-//! Peers that ask of etcd what the invariants need, and decide nothing: what safety costs, whoever programs it.
+//! Peers that ask of etcd what the invariants need, and decide nothing: about what safety costs.
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::etcd::request::{Op, ReadRange};
-use etcd_sync_core::link::fence::Fence;
+use etcd_sync_core::link::fence::{Fence, mark};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::session::init_role;
 use etcd_sync_integration::client::Client;
@@ -32,8 +32,8 @@ impl Standby<'_> {
         Ok(Standby { client, fence: Fence { keys, leader_key, epoch } })
     }
 
-    async fn commit(&self, mut ops: Vec<Op>) -> Result<()> {
-        ops.push(put(self.fence.keys.checkpoint.clone(), CHECKPOINT));
+    async fn commit(&self, mut ops: Vec<Op>, record: Op) -> Result<()> {
+        ops.push(record);
         ensure!(self.client.txn(self.fence.txn(Some(&CHECKPOINT), ops)).await?.succeeded, "the fence has refused");
         Ok(())
     }
@@ -46,15 +46,16 @@ pub async fn pipe(primary: &Client, standby: &Client, pages: &[ReadRange], sweep
     let read = stream::iter(pages).map(both).buffered(PAGES_AT_ONCE);
     let ops = read.map_ok(|(page, _)| stream::iter(page.kvs).map(|kv| anyhow::Ok(put(kv.key, kv.value))));
     let txns = ops.try_flatten().try_chunks(TXN_PUTS).map_err(|failed| failed.1);
-    txns.try_for_each_concurrent(IN_FLIGHT, |ops| fenced.commit(ops)).await?;
+    txns.try_for_each_concurrent(IN_FLIGHT, |ops| fenced.commit(ops, mark(&fenced.fence.keys))).await?;
     let read_keys = async |page: &ReadRange| standby.read(page.clone()).await.map(drop);
     stream::iter(sweep).map(Ok).try_for_each_concurrent(PAGES_AT_ONCE, read_keys).await
 }
 
-/// Mirrors puts with a fence and a checkpoint, and watches the standby, where it would see what others do. Ends only by an error.
+/// Mirrors with a fence and a checkpoint, one commit at a time, and watches the standby, where it would see what others do. Ends only by an error.
 pub async fn mirror(primary: Client, standby_url: String) -> Result<()> {
     let standby = Client::new(vec![standby_url.clone()], None);
     let fenced = Standby::new(&standby).await?;
+    let checkpoint = put(fenced.fence.keys.checkpoint.clone(), CHECKPOINT);
     // The client of the tests cannot ask for previous values.
     let watched = Etcd::new(Options::new(Side::Standby, vec![standby_url]))?;
     let mut others = watched.watch_with_previous(KeyRange::prefix(b"/"), 0).await?;
@@ -68,7 +69,7 @@ pub async fn mirror(primary: Client, standby_url: String) -> Result<()> {
             Some(answers) = waiting.next() => answers.into_iter().collect::<Result<Vec<_>>>()?.concat(),
         };
         for events in answers.chunks(TXN_PUTS) {
-            fenced.commit(events.iter().cloned().map(op).collect()).await?;
+            fenced.commit(events.iter().cloned().map(op).collect(), checkpoint.clone()).await?;
         }
     }
 }

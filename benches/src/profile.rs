@@ -16,7 +16,7 @@ use crate::{Args, WAIT, distance, objects, peers, real};
 
 const SAMPLES_A_SECOND: u32 = 499;
 
-/// A sample counts for the first of these that its stack has a function of.
+/// A sample counts for the first of these that its stack has a function of. Rust keeps no frame pointers: there it is the innermost one.
 type Groups = &'static [(&'static str, &'static [&'static str])];
 
 const GARBAGE: &[&str] = &["runtime.gcBgMarkWorker", "runtime.gcAssistAlloc", "runtime.bgsweep"];
@@ -43,8 +43,8 @@ const PROCESSES: [(&str, Groups); 3] = [
         &[
             ("kernel", &["entry_SYSCALL", "page_fault", "el0_"]),
             ("memory", &["alloc", "free", "unlink_chunk", "memmove", "memcpy"]),
-            ("gRPC", &["prost", "h2::", "hyper", "tonic", "tokio", "bytes::", "zlib"]),
             ("logic", &["etcd_sync_core", "etcd_sync_object"]),
+            ("gRPC", &["prost", "h2::", "hyper", "tonic", "tokio", "bytes::", "zlib"]),
         ],
     ),
 ];

@@ -15,6 +15,9 @@ use etcd_sync_program::config::{CommandConfig, Config};
 /// A key takes the standby longer than it takes us, so a second thread would only cost CPU time and memory.
 const WORKER_THREADS: usize = 1;
 
+#[global_allocator]
+static ALLOCATOR: dlmalloc::GlobalDlmalloc = dlmalloc::GlobalDlmalloc;
+
 fn main() -> ExitCode {
     let config = Config::load();
     // A configuration that cannot be used never worked: it must not forbid to uninstall.

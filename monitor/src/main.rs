@@ -25,6 +25,9 @@ use crate::checks::Checks;
 /// One follows the clusters while the other compares them.
 const WORKER_THREADS: usize = 2;
 
+#[global_allocator]
+static ALLOCATOR: dlmalloc::GlobalDlmalloc = dlmalloc::GlobalDlmalloc;
+
 fn main() -> ExitCode {
     etcd_sync_program::start("etcd-sync-monitor", WORKER_THREADS, Config::load_monitor(), run)
 }

@@ -13,10 +13,6 @@ use crate::{logging, reload};
 /// Exit code of a program that could not do its work.
 pub const FAILED: u8 = 2;
 
-/// With that of musl, which the image has, a copy takes half as much CPU time again. In every build, so that tests and figures are of what is shipped.
-#[global_allocator]
-static ALLOCATOR: dlmalloc::GlobalDlmalloc = dlmalloc::GlobalDlmalloc;
-
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Unoptimized, the state of a command that synchronizes is larger than the stack that a thread has by default.

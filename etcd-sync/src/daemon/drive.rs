@@ -101,6 +101,8 @@ struct Watches {
     preparing: Sides<Option<u64>>,
     /// The newest revision seen of each side.
     newest: Sides<Revision>,
+    /// One reading at a time: one that was overtaken would look like a restored cluster.
+    is_reading_raft: Sides<bool>,
     contact: Contact,
     commits: Commits,
 }
@@ -167,8 +169,10 @@ impl Driver<'_> {
                     if now >= raft_due {
                         raft_due = now + RAFT_INTERVAL;
                         for side in Side::BOTH {
-                            let etcd = self.etcd(side).clone();
-                            answers.spawn(async move { Answer::Raft(side, etcd.raft_reading().await) });
+                            if !std::mem::replace(watches.is_reading_raft.get_mut(side), true) {
+                                let etcd = self.etcd(side).clone();
+                                answers.spawn(async move { Answer::Raft(side, etcd.raft_reading().await) });
+                            }
                         }
                     }
                     if now >= room_due {
@@ -215,8 +219,7 @@ impl Driver<'_> {
                 let skew = self.skew.clone();
                 answers.spawn(async move {
                     let span = info_span!(target: SPANS, "read", side = side.name(), limit = request.limit);
-                    let is_copied = side == Side::Primary && phase != Phase::Streaming;
-                    let result = read(&etcd, request, is_copied).instrument(span).await;
+                    let result = read(&etcd, request, phase != Phase::Streaming).instrument(span).await;
                     let paused = prepare(&skew, side, result.as_ref().map_or(&[], |page| &page.kvs)).await;
                     Answer::Prepared(paused, Box::new(Answer::Read(asked, result)))
                 });
@@ -353,13 +356,14 @@ impl Driver<'_> {
                 self.health.update_headroom(compacted);
                 return Ok(());
             }
-            Answer::Raft(side, Ok(Some(reading))) => Input::Raft { side, reading },
-            Answer::Raft(side, Err(error)) => {
-                debug!(%side, %error, "the raft log cannot be read just now");
-                return Ok(());
+            Answer::Raft(side, read) => {
+                *watches.is_reading_raft.get_mut(side) = false;
+                let read = read.inspect_err(|error| debug!(%side, %error, "the raft log cannot be read just now"));
+                let Ok(Some(reading)) = read else { return Ok(()) };
+                Input::Raft { side, reading }
             }
             Answer::Outside(Some(outcome)) => return Err(outcome),
-            Answer::Raft(_, Ok(None)) | Answer::Outside(None) | Answer::ContactWritten => return Ok(()),
+            Answer::Outside(None) | Answer::ContactWritten => return Ok(()),
         };
         session.handle(clocks(), input).map_err(Outcome::Ended)
     }

@@ -35,9 +35,9 @@ pub(super) struct Asked {
 /// Several pages of a copy are under way, and all may meet values much larger than those before: a longer one is read again with fewer keys.
 const COPY_PAGE_BYTES_MAX: usize = 3 << 20;
 
-/// Reads, patiently. `is_copied`: it is the primary, and a copy is under way.
-pub(super) async fn read(etcd: &Etcd, request: ReadRange, is_copied: bool) -> Result<Page, Error> {
-    let bytes_max = if is_copied && request.limit > 1 { COPY_PAGE_BYTES_MAX } else { MAX_ANSWER_BYTES };
+/// Reads, patiently. `is_copy`: a copy is under way.
+pub(super) async fn read(etcd: &Etcd, request: ReadRange, is_copy: bool) -> Result<Page, Error> {
+    let bytes_max = if is_copy && request.limit > 1 { COPY_PAGE_BYTES_MAX } else { MAX_ANSWER_BYTES };
     let (deadline, mut pause) = (Instant::now() + READ_PATIENCE, READ_PAUSE);
     loop {
         match etcd.read_within(request.clone(), bytes_max).await {

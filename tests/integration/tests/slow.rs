@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::{await_until, dump};
+use etcd_sync_integration::compare::{await_true, await_until, dump};
 use etcd_sync_integration::daemon::Daemon;
 use etcd_sync_integration::data::Item;
 use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
@@ -71,6 +71,18 @@ async fn a_first_sync_over_10_mbit_ends_where_large_values_follow_small_ones() -
     let mut all = items('a', 5_000, 200);
     all.extend(items('b', rounds(900, 5_000), 20_000));
     first_sync_over(20, 1_250_000, all).await
+}
+
+/// Short answers wait behind the pages for many seconds.
+#[tokio::test]
+async fn a_primary_whose_pages_fill_the_link_is_not_said_to_hang() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    load(&link.primary.client(), items('a', 3_000, 12_000), 4).await?;
+    let way = way(&link.primary, 20, 250_000).await?;
+    let daemon = daemon_over(&link, Side::Primary, &way, &["--primary-compression=none"])?;
+    await_true("25 seconds' worth has come", SLOW, || async { Ok(way.carried()? > 25 * 250_000) }).await?;
+    ensure!(!daemon.lines().iter().any(|line| line.contains("endpoint failed")), "{}", daemon.tail());
+    Ok(())
 }
 
 /// A full transaction needs longer on its way than a small one may take.

@@ -1,12 +1,14 @@
 //! Where the raft log of a cluster is: two statuses of one member, behind a linearizable read over the same connection.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use etcd_sync_core::link::history::{RaftReading, RaftStatus};
 
 use crate::client::cluster::{Etcd, Inner, STATUS};
 use crate::client::error::Error;
 use crate::client::fault::Fault;
+use crate::client::patience::Patience;
 use crate::client::pool::Member;
 use crate::client::proto::{RangeRequest, RangeResponse, StatusRequest, StatusResponse};
 use crate::client::read::{IDENTITY_KEY, RANGE};
@@ -20,11 +22,7 @@ impl Etcd {
         let inner = &self.inner;
         let mut attempts = inner.attempts(inner.request_timeout);
         while let Some((member, timeout)) = attempts.next() {
-            let read = match tokio::time::timeout(timeout, inner.raft_reading(&member)).await {
-                Ok(read) => read,
-                Err(_) => Err(Fault::timeout(inner.at(&member, STATUS.call), timeout)),
-            };
-            match read {
+            match inner.raft_reading(&member, timeout).await {
                 Ok(reading) => {
                     inner.pool.worked(&member);
                     return Ok(reading);
@@ -37,15 +35,17 @@ impl Etcd {
 }
 
 impl Inner {
-    async fn raft_reading(&self, member: &Arc<Member>) -> Result<Option<RaftReading>, Fault> {
-        let connection = self.verified_connection(member, STATUS.call).await?;
+    async fn raft_reading(&self, member: &Arc<Member>, timeout: Duration) -> Result<Option<RaftReading>, Fault> {
+        let connection = tokio::time::timeout(timeout, self.verified_connection(member, STATUS.call))
+            .await
+            .map_err(|_| Fault::timeout(self.at(member, STATUS.call), timeout))??;
+        // On a slow link each answer waits behind the pages of a copy.
+        let patience = Patience::while_it_comes(timeout);
         let request = RangeRequest { key: IDENTITY_KEY, keys_only: true, limit: 1, ..Default::default() };
         // Once it has answered, the member has applied everything that was committed before.
-        let _: RangeResponse = self.send(member, &connection, RANGE, request, self.request_timeout).await?;
-        let first: StatusResponse =
-            self.send(member, &connection, STATUS, StatusRequest {}, self.request_timeout).await?;
-        let second: StatusResponse =
-            self.send(member, &connection, STATUS, StatusRequest {}, self.request_timeout).await?;
+        let _: RangeResponse = self.send(member, &connection, RANGE, request, patience).await?;
+        let first: StatusResponse = self.send(member, &connection, STATUS, StatusRequest {}, patience).await?;
+        let second: StatusResponse = self.send(member, &connection, STATUS, StatusRequest {}, patience).await?;
         let of = |status: &StatusResponse| {
             let header = status.header.unwrap_or_default();
             (header.member_id, RaftStatus { revision: header.revision, applied_index: status.raft_applied_index })

@@ -70,12 +70,13 @@ pub struct Ask {
     /// The cluster to read.
     pub side: Side,
     id: u64,
+    limit: i64,
     took_ms: u64,
 }
 
 impl Ask {
-    fn new(side: Side, id: u64) -> Self {
-        Ask { side, id, took_ms: 0 }
+    fn with(side: Side, id: u64, read: ReadRange) -> (Ask, ReadRange) {
+        (Ask { side, id, limit: read.limit, took_ms: 0 }, read)
     }
 
     /// The same, answered after so long. Without it a page counts as one that came at once.
@@ -169,10 +170,8 @@ impl Walk {
             self.last_id += 1;
             page.follow_read = Some(self.last_id);
             let range = page.range.clone();
-            return Some((
-                Ask::new(self.follow(), self.last_id),
-                self.read(range, self.options.follow_revision, &self.follow_size),
-            ));
+            let read = self.read(range, self.options.follow_revision, &self.follow_size);
+            return Some(Ask::with(self.follow(), self.last_id, read));
         }
         self.next_lead_read()
     }
@@ -186,7 +185,7 @@ impl Walk {
         self.next_lead_page().or_else(|| {
             let range = self.parts.next_probe(self.last_id)?;
             let probe = ReadRange { range, limit: 1, keys_only: true, revision: self.options.lead_revision };
-            Some((Ask::new(self.options.lead, self.last_id), probe))
+            Some(Ask::with(self.options.lead, self.last_id, probe))
         })
     }
 
@@ -204,7 +203,7 @@ impl Walk {
         lane.is_reading = true;
         let (id, range, limit) = (lane.id, lane.rest.range.clone(), lane.limit.min(self.lead_size.limit));
         let read = self.read(range, self.options.lead_revision, &self.lead_size);
-        Some((Ask::new(self.options.lead, id), ReadRange { limit, ..read }))
+        Some(Ask::with(self.options.lead, id, ReadRange { limit, ..read }))
     }
 
     /// Takes the answer to a read. Gives the chunk that is now known on both sides.
@@ -253,7 +252,7 @@ impl Walk {
 
     /// An answer was larger than may be received: the same range is read again with fewer keys.
     pub fn too_large(&mut self, ask: Ask) {
-        self.read_again(ask).shrink();
+        self.read_again(ask).too_large(ask.limit);
     }
 
     /// An answer did not come in time: the same range is read again with fewer keys, and fewer pages are read at once.

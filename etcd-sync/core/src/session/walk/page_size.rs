@@ -44,6 +44,8 @@ pub(super) struct PageSizer {
     /// The directories that the last pages have ended in, and the limit there; `None` where no values are read.
     known: Option<Vec<(Vec<u8>, i64)>>,
     most_keys: i64,
+    /// Lowered by a page that was too large, and raised slowly: where large values lie among small ones, more of them follow.
+    ceiling: i64,
     bytes: usize,
 }
 
@@ -63,7 +65,7 @@ impl PageSizer {
         let (limit, most_keys) =
             if keys_only { (Self::FIRST_KEYS, Self::MOST_KEYS) } else { (Self::FIRST, Self::MOST_VALUES) };
         let known = (!keys_only).then(Vec::new);
-        PageSizer { limit, full: most_keys, known, most_keys, bytes: bytes.max(1) }
+        PageSizer { limit, full: most_keys, known, most_keys, ceiling: most_keys, bytes: bytes.max(1) }
     }
 
     /// No small page first: neither a link nor values can surprise.
@@ -94,7 +96,8 @@ impl PageSizer {
             self.bytes = (self.bytes * 2).min(most_bytes.max(1));
         }
         let fitting = (self.bytes as u64 * page.kvs.len() as u64 / bytes as u64).max(1) as i64;
-        self.full = fitting.min(self.cap());
+        self.ceiling = (self.ceiling + 1 + self.ceiling / 32).min(self.most_keys);
+        self.full = fitting.min(self.cap()).min(self.ceiling);
         self.limit = self.full.min(self.limit * 4);
         if let Some(known) = &mut self.known {
             known.insert(0, (directory(&last.key).to_vec(), self.limit));
@@ -107,14 +110,15 @@ impl PageSizer {
         ((self.most_keys as u64 * self.bytes as u64 / PAGE_BYTES as u64) as i64).clamp(Self::CAP_LEAST, self.most_keys)
     }
 
-    /// A page was too large to be received.
-    pub(super) fn shrink(&mut self) {
-        self.limit = (self.limit / 4).max(1);
+    /// A page of so many keys was too large to be received.
+    pub(super) fn too_large(&mut self, keys: i64) {
+        self.ceiling = self.ceiling.min(keys / 4).max(1);
+        self.limit = self.limit.min(self.ceiling);
     }
 
     /// A page did not come in time.
     pub(super) fn timed_out(&mut self) {
-        self.shrink();
+        self.limit = (self.limit / 4).max(1);
         self.bytes = (self.bytes / 4).max(PAGE_BYTES_LEAST.min(self.bytes));
     }
 }

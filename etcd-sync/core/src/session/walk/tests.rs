@@ -172,6 +172,28 @@ fn pages_and_lanes_grow_again_on_a_fast_link() {
     assert_eq!(walk.budget(), PageBudget { lanes: 3, ..PageBudget::FULL });
 }
 
+/// As Helm's releases lie among the other Secrets of each namespace. etcd builds a page also when it is not received.
+#[test]
+fn few_pages_are_too_large_where_large_values_lie_among_small_ones() {
+    let value = Bytes::from(vec![0; 60_000]);
+    let secret = |number: usize| {
+        (format!("/r/secrets/{number:05}").into(), value.slice(..if number % 500 < 380 { 500 } else { value.len() }))
+    };
+    let (model, mut walk): (Model, _) = ((0..15_000).map(secret).collect(), copy_walk(PageBudget::FULL));
+    let (mut received, mut refused) = (0, 0);
+    while let Some((ask, read)) = walk.next_read() {
+        let page = serve(&model, &read, i64::MAX);
+        if page.size_bytes() > 3 << 20 {
+            refused += page.size_bytes();
+            walk.too_large(ask);
+        } else {
+            received += page.size_bytes();
+            walk.page(ask, page);
+        }
+    }
+    assert!(walk.finished() && refused < received / 3, "{refused} bytes refused, {received} received");
+}
+
 /// What it costs to copy these keys, with all reads that are under way answered together: keys that etcd counts, probes, pages, round trips.
 fn costs(keys: &[Bytes]) -> [usize; 4] {
     let (mut walk, [mut counted, mut probes, mut pages, mut rounds, mut seen]) = (copy_walk(PageBudget::FULL), [0; 5]);
