@@ -90,10 +90,12 @@ pub async fn measure(args: &Args) -> Result<Section> {
 /// The median, and the bytes that one moves.
 async fn first_sync(args: &Args, primary: &Cluster, round_trip_ms: u64, flags: &[&str]) -> Result<(Run, f64)> {
     let (way, mut runs) = (way_to(primary, round_trip_ms).await?, Vec::new());
-    for _ in 0..args.rounds {
+    // The wire alone decides that, the same every time.
+    let rounds = if flags == [PLAIN] { 1 } else { args.rounds };
+    for _ in 0..rounds {
         runs.push(etcd_sync(args, primary, &url(&way), flags).await?);
     }
-    Ok((Run::median(runs), way.carried()? as f64 / f64::from(args.rounds)))
+    Ok((Run::median(runs), way.carried()? as f64 / f64::from(rounds)))
 }
 
 async fn pipe(args: &Args, primary: &Cluster, items: &[(Bytes, Bytes)], round_trip_ms: u64) -> Result<Run> {

@@ -18,7 +18,7 @@ use crate::{Args, WAIT, fenced, peers, real};
 
 const LAYOUTS: [Layout; 3] = [Layout::USUAL, Layout { kinds: 1, namespaces: 200 }, Layout { kinds: 1, namespaces: 1 }];
 
-/// More values than this are left to `BENCH_FULL`.
+/// More values than this are left to `BENCH_FULL`, and copied once.
 const DEFAULT_BYTES_MAX: usize = 200_000_000;
 
 /// One measurement, in seconds.
@@ -59,7 +59,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let cases = sizes.into_iter().map(|(keys, bytes)| (keys, bytes, Layout::USUAL)).chain(small);
     let (mut before, mut rss_bytes) = ([Run::default(); 2], 0);
     for (keys, value_bytes, layout) in cases.filter(|(keys, bytes, _)| args.full || keys * bytes < DEFAULT_BYTES_MAX) {
-        let [ours, raw, safe] = beside_the_pipes(args, &data::items(keys, value_bytes, layout)).await?;
+        let rounds = if keys * value_bytes < DEFAULT_BYTES_MAX { args.rounds } else { 1 };
+        let [ours, raw, safe] = beside_the_pipes(args, &data::items(keys, value_bytes, layout), rounds).await?;
         let what = format!(
             "{} × {value_bytes} B; kinds {}, namespaces {}",
             thousands(keys as f64),
@@ -142,12 +143,12 @@ pub async fn beside_others(args: &Args) -> Result<Section> {
 }
 
 /// etcd-sync, the raw pipe and the fenced one, in turns.
-async fn beside_the_pipes(args: &Args, items: &[(Bytes, Bytes)]) -> Result<[Run; 3]> {
+async fn beside_the_pipes(args: &Args, items: &[(Bytes, Bytes)], rounds: u8) -> Result<[Run; 3]> {
     let (primary, pages, sweep) =
         (Cluster::start(real()).await?, peers::pages(items, false), peers::pages(items, true));
     peers::fill(&primary, items).await?;
     let (mut ours, mut raw, mut safe) = (Vec::new(), Vec::new(), Vec::new());
-    for _ in 0..args.rounds {
+    for _ in 0..rounds {
         raw.push(copy(&primary, async |standby| peers::raw_pipe(&primary, standby, &pages).await).await?);
         ours.push(etcd_sync(args, &primary, &primary.endpoint(0), &[]).await?);
         safe.push(

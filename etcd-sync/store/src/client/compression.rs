@@ -16,6 +16,9 @@ const SAMPLE_BYTES: u64 = 128 * 1024;
 /// So many answers must have been slow: one may have met a busy machine.
 const SAMPLES: u32 = 3;
 
+/// The rates overrule the round trip when more than so many say so for each that does not.
+const ODDS: u32 = 3;
+
 /// What the operator wants.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Compression {
@@ -41,7 +44,7 @@ struct Seen {
     refused: bool,
     near: bool,
     far: u32,
-    fast: bool,
+    fast: u32,
     slow: u32,
 }
 
@@ -53,7 +56,10 @@ impl Wire {
     /// Whether to ask for gzip now.
     pub(crate) fn compresses(&self) -> bool {
         let Seen { refused, near, far, fast, slow } = *self.seen();
-        let is_limit = !fast && (slow >= SAMPLES || (far >= SAMPLES && !near));
+        // Over a narrow link too an answer is sometimes read at once, from the socket's buffer; on a busy machine a wide one sometimes seems slow.
+        let is_wide =
+            if near { fast.saturating_mul(ODDS) >= slow } else { fast > slow.saturating_add(1).saturating_mul(ODDS) };
+        let is_limit = !is_wide && (slow >= SAMPLES || (far >= SAMPLES && !near));
         !refused && (self.wanted == Compression::Gzip || (self.wanted == Compression::Auto && is_limit))
     }
 
@@ -67,8 +73,9 @@ impl Wire {
     pub(crate) fn on_body(&self, bytes: u64, took: Duration) {
         if bytes >= SAMPLE_BYTES {
             let mut seen = self.seen();
-            seen.fast |= bytes as f64 > SLOW_BYTES_PER_SECOND * took.as_secs_f64();
-            seen.slow = seen.slow.saturating_add(1);
+            let is_fast = bytes as f64 > SLOW_BYTES_PER_SECOND * took.as_secs_f64();
+            let answers = if is_fast { &mut seen.fast } else { &mut seen.slow };
+            *answers = answers.saturating_add(1);
         }
     }
 
@@ -100,6 +107,13 @@ mod tests {
         assert!(auto(&[30, 31, 30], &[]));
         assert!(auto(&[1, 1, 1], &[80, 80, 80]));
         assert!(!auto(&[30, 1, 40, 50], &[80, 2, 80, 80]));
-        assert!(!auto(&[30, 31, 30], &[8]));
+        assert!(!auto(&[30, 31, 30], &[8; 4]));
+    }
+
+    #[test]
+    fn one_answer_from_the_sockets_buffer_does_not_end_gzip() {
+        assert!(auto(&[30, 31, 30], &[2]));
+        assert!(auto(&[30, 31, 30], &[80, 2, 2, 80]));
+        assert!(auto(&[1, 1, 1], &[80, 2, 80, 80, 80]));
     }
 }
