@@ -43,6 +43,10 @@ pub async fn measure(args: &Args) -> Result<Section> {
             let url = link.primary.endpoint(0);
             let daemon = (mirror == Mirror::Ours).then(|| args.daemon(&url, &link.standby, &[])).transpose()?;
             let _mirror = (mirror == Mirror::Etcdctl).then(|| peers::make_mirror(&url, &link.standby)).transpose()?;
+            // Its first key is on the standby before its copy has ended.
+            if let Some(daemon) = &daemon {
+                daemon.wait_line("Start Sync update", WAIT).await?;
+            }
             let mut task = JoinSet::new();
             if mirror == Mirror::Fenced {
                 task.spawn(fenced::mirror(link.primary.client(), link.standby.endpoint(0)));
