@@ -174,3 +174,24 @@ fn an_owner_that_changes_after_it_was_read_ahead_ends_with_its_newer_value() {
     assert!(reads.iter().any(|read| read.range.start == owners[7]), "no owner was read ahead");
     pair.must_be_equal();
 }
+
+#[test]
+fn what_was_written_last_before_an_outage_is_known_as_mirrored_without_any_history() {
+    const OWN: &str = "/registry/configmaps/own/";
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.put(MAP, false);
+    pair.run();
+    // The standby's watch brings nothing meanwhile.
+    for number in 0..3 {
+        pair.standby.write(vec![put(&format!("{OWN}{number}"), false)]);
+        pair.put(&format!("{MAP}-{number}"), false);
+        while pair.watch(Side::Primary) || pair.commit() {}
+    }
+    assert_eq!(pair.count(MAP), 4);
+    pair.delete_below(&format!("{MAP}-"));
+    pair.standby.write(vec![put(POD, false)]);
+    pair.primary.compact(pair.primary.revision);
+    pair.standby.compact(pair.standby.revision);
+    pair.take_over();
+    assert_eq!((pair.count(MAP), pair.count(OWN), pair.daemon.unknown_origin), (1, 3, 3));
+}

@@ -1,5 +1,6 @@
 //! Records for the unit tests.
 
+use etcd_sync_core::link::own_revisions::OwnRevisions;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 
 /// The checkpoint of a link that streams from the cluster `c1`.
@@ -15,6 +16,7 @@ pub fn checkpoint() -> Checkpoint {
         witness: None,
         scope: String::new(),
         seen: 1,
+        own: OwnRevisions::default(),
         base: 0,
         at_ms: 0,
         accepted_deletions: None,

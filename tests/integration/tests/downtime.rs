@@ -57,6 +57,8 @@ async fn deletions_arrive(compacted: Compacted) -> Result<()> {
         daemon.kill()?;
 
         delete_all(&client, doomed).await?;
+        // It came with the last transaction, which the daemon had not seen in the standby's history when it wrote the record.
+        delete_all(&client, &[format!("/registry/configmaps/apps/more-{round}").into()]).await?;
         put_all(
             &link.primary,
             &[&format!("/registry/configmaps/apps/new-{round}")[..], "/registry/configmaps/apps/c-0500"],

@@ -180,7 +180,7 @@ async fn callers_share_comparisons() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_verdict_is_right_while_both_sides_are_compacted_and_members_die() -> Result<()> {
     let three = ClusterOptions::three;
-    let (link, _daemon, monitor) = link(2_000, [three(), three()]).await?;
+    let (link, daemon, monitor) = link(2_000, [three(), three()]).await?;
     let writer = writer(&link, 2_000)?;
     let mut moments = BTreeSet::new();
     for round in 0..30 {
@@ -198,7 +198,12 @@ async fn the_verdict_is_right_while_both_sides_are_compacted_and_members_die() -
         let (status, report) = report?;
         // A cluster may be without a leader for longer than anybody waits: that is no verdict, but no wrong one either.
         if status != 503 {
-            assert_eq!((status, &report["consistent"]), (200, &json!(true)), "round {round}: {report:#}");
+            let differences = (status, &report["missed"], &report["mismatched"], &report["unproved"]);
+            assert_eq!(differences, (200, &json!(0), &json!(0), &json!(0)), "round {round}: {report:#}");
+            // Invariant 6: what a copy wrote just before it broke stays when its history is compacted. That is a true surplus.
+            let kept = daemon.metric("etcd_sync_unknown_origin_total").await.context("it counts")?;
+            assert!(report["consistent"] == true || kept > 0.0, "round {round}: {report:#}");
+            assert!(report["surplus"].as_f64() <= Some(kept), "round {round}, {kept} of unknown origin: {report:#}");
         }
         println!("round {round}: {status}, {} moments in {} ms", report["moments"], report["tookMilliseconds"]);
         moments.insert(report["moments"].as_u64());

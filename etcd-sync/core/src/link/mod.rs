@@ -8,6 +8,7 @@ pub mod history;
 pub mod ledger;
 pub mod members;
 pub mod overlap;
+pub mod own_revisions;
 pub mod paused;
 pub mod provenance;
 pub mod question;

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::{Compare, Op, Txn};
+use crate::link::own_revisions::OwnRevisions;
 use crate::link::state::{BadRecord, Checkpoint, Phase, ROLE_STANDBY, StateKeys};
 
 /// What is written down in the old primary while it rejoins, so that another run can go on.
@@ -72,6 +73,7 @@ pub fn take_role(
         scope: scope.to_owned(),
         // Whatever was made here later is in no file, and stays as this cluster's own.
         seen: rejoining.from,
+        own: OwnRevisions::default(),
         // As after a complete first sync: what is older may be mirrored.
         base: 0,
         at_ms: rejoining.at_ms,

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::format;
 use super::history::Witness;
+use super::own_revisions::OwnRevisions;
 use crate::etcd::kv::Revision;
 
 /// `role` of a cluster that receives: the only role under which a synchronizer may write.
@@ -205,6 +206,9 @@ pub struct Checkpoint {
     pub scope: String,
     /// Every foreign creation on the standby up to this revision of the standby is in the ledger of local keys.
     pub seen: Revision,
+    /// Commits behind `seen` whose answers had come when this record was made.
+    #[serde(default, skip_serializing_if = "OwnRevisions::is_empty")]
+    pub own: OwnRevisions,
     /// The standby's revision before this link wrote anything: what is older was never ours.
     pub base: Revision,
     /// When it was written, in Unix milliseconds, by the writer's clock.
@@ -322,6 +326,7 @@ mod tests {
             witness: Witness::new(b"/registry/a", 12, Some(b"v"), true),
             scope: "00".into(),
             seen: 9,
+            own: OwnRevisions::default(),
             base: 1,
             at_ms: 1,
             accepted_deletions: None,

@@ -58,6 +58,8 @@ impl Shared {
         checkpoint.epoch = self.fence.epoch;
         checkpoint.writes = ahead.writes + 1;
         checkpoint.at_ms = self.unix_ms;
+        checkpoint.own = self.own.clone();
+        checkpoint.own.forget_until(checkpoint.seen);
         let value = checkpoint.encode();
         let Changes { writes, mut ops, compares, purpose } = changes;
         ops.push(Op::Put { key: self.fence.keys.checkpoint.clone(), value: value.clone(), lease: 0 });

@@ -20,6 +20,7 @@ use crate::etcd::request::ReadRange;
 use crate::link::fence::Fence;
 use crate::link::finished::Finished;
 use crate::link::ledger::Ledger;
+use crate::link::own_revisions::OwnRevisions;
 use crate::link::paused::Skew;
 use crate::link::provenance::{LOCAL_KEYS_MAX, Moments};
 use crate::link::question::{Acceptance, Losses};
@@ -62,6 +63,8 @@ pub(super) struct Shared {
     pub(super) released: BTreeSet<Bytes>,
     pub(super) skew: Skew,
     pub(super) moments: Moments,
+    /// For the next record.
+    pub(super) own: OwnRevisions,
     pub(super) kinds: Kinds,
     /// All CRDs of the primary were read.
     pub(super) kinds_known: bool,
@@ -170,6 +173,9 @@ impl Shared {
             last_write: start.last_write,
             began: start.standby_revision,
         };
+        let mut own = checkpoint.own.clone();
+        // No record knows the revision of its own commit, but its key does.
+        own.add(start.last_write);
         let belongings: BTreeSet<Bytes> =
             start.waiting.keys().filter(|key| kind_of(&scope, key).is_none()).cloned().collect();
         // Resumed, or the lists on record are of the same history.
@@ -208,6 +214,7 @@ impl Shared {
             checkpoint_value: start.checkpoint,
             ledger: Ledger::new(start.local_keys),
             moments,
+            own,
             kinds: start.carried.kinds,
             kinds_known: start.carried.kinds_known,
             primary_revision: start.primary_revision,

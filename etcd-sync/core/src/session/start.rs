@@ -305,6 +305,7 @@ pub fn open(start: &Start, scope_fingerprint: &str) -> Result<Beginning, Refusal
             .as_ref()
             .filter(|recorded| recorded.scope == scope_fingerprint)
             .map_or(0, |recorded| recorded.seen),
+        own: recorded.as_ref().map(|recorded| recorded.own.clone()).unwrap_or_default(),
         base: recorded.as_ref().map_or(start.standby_revision, |recorded| recorded.base),
         at_ms: start.now.unix_ms,
         accepted_deletions: recorded

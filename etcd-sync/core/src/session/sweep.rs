@@ -2,6 +2,7 @@
 //! a local one is put on record; one whose origin is unknown stays.
 
 mod end;
+mod history;
 mod live;
 mod save;
 
@@ -10,16 +11,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use self::history::read_marks;
 use self::live::LiveKeys;
 use super::commit::Changes;
 use super::examine::{Change, decide, is_key_in_scope};
 use super::flight::Purpose;
 use super::shared::{ReadFor, Shared};
 use super::trail::Trail;
-use super::{Ended, Note, ReadFailure};
-use crate::etcd::kv::{Event, KeyRange, KeyValue, Revision, successor};
-use crate::etcd::request::{Compare, Op, Page, ReadRange};
-use crate::link::provenance::{Origin, Question, revision_is_ours};
+use super::{Ended, ReadFailure};
+use crate::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use crate::etcd::request::{Compare, Op, Page};
+use crate::link::provenance::{Origin, Question};
 use crate::link::side::Side;
 use crate::scope::Decision;
 use crate::session::batch::{Live, Write};
@@ -318,7 +320,7 @@ impl Sweeping {
         match shared.moments.origin(shared.ledger.holds(&key), create_revision, mod_revision) {
             Origin::Local => shared.ledger.add(key, 0, 0),
             Origin::Mirrored => self.doom(shared, key, create_revision, mod_revision),
-            Origin::AskHistory => drop(self.queue(shared.moments.question(key, create_revision, mod_revision))),
+            Origin::AskHistory => self.ask(shared, shared.moments.question(key, create_revision, mod_revision)),
         }
     }
 
@@ -334,35 +336,6 @@ impl Sweeping {
     /// Keys that are to be deleted.
     fn to_go(&self) -> usize {
         self.deletes.len() + self.unproved.len()
-    }
-
-    /// Queues the next thing to read; gives the question back when there is none.
-    fn queue(&mut self, mut question: Question) -> Option<Question> {
-        let Some(next) = question.ask.pop() else { return Some(question) };
-        self.questions.entry(next).or_default().push(question);
-        None
-    }
-
-    /// The marks at a past revision of the standby, or the news that it is compacted.
-    pub(super) fn on_marks(&mut self, shared: &mut Shared, revision: Revision, result: Result<Page, ReadFailure>) {
-        let ours = result.as_ref().is_ok_and(|page| {
-            let marks: Vec<_> = page.kvs.iter().map(|kv| kv.mod_revision).collect();
-            revision_is_ours(revision, &marks)
-        });
-        for mut question in self.questions.remove(&revision).unwrap_or_default() {
-            question.compacted |= result.is_err();
-            if ours {
-                let Question { key, create_revision, mod_revision, .. } = question;
-                self.doom(shared, key, create_revision, mod_revision);
-            } else if let Some(question) = self.queue(question) {
-                if question.compacted {
-                    shared.stats.unknown_origin += 1;
-                    shared.note(Note::UnknownOrigin { key: question.key.clone() });
-                }
-                // Also what nobody knows goes on record: the next sweep would take it for ours by its age.
-                shared.ledger.add(question.key, 0, 0);
-            }
-        }
     }
 
     /// Goes on with whatever is next: the history, waiting changes, pages, deletions, and at last the record.
@@ -434,13 +407,4 @@ impl Sweeping {
             shared.read(ask.side, request, ReadFor::Walk(ask));
         }
     }
-}
-
-/// Reads our marks as they were at a revision of the standby.
-fn read_marks(shared: &mut Shared, revision: Revision) {
-    let (checkpoint, copied) = (shared.fence.keys.checkpoint.clone(), shared.fence.keys.copied.clone());
-    let (first, last) = if checkpoint < copied { (checkpoint, copied) } else { (copied, checkpoint) };
-    let range = KeyRange { start: first, end: successor(&last) };
-    let request = ReadRange { range, limit: 0, keys_only: true, revision };
-    shared.read(Side::Standby, request, ReadFor::Marks(revision));
 }

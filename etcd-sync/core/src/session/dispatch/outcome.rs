@@ -24,6 +24,8 @@ impl Session {
             return self.on_refused_commit(id, fenced, flight, reply.revision);
         }
         shared.last_commit_revision = shared.last_commit_revision.max(reply.revision);
+        shared.own.forget_until(shared.checkpoint.seen);
+        shared.own.add(reply.revision);
         shared.stats.transactions += 1;
         match &mut self.stage {
             Stage::Copying(copying) => copying.on_committed(reply.revision),
