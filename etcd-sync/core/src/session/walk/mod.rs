@@ -191,9 +191,10 @@ impl Walk {
 
     fn next_lead_page(&mut self) -> Option<(Ask, ReadRange)> {
         let under_way = self.lanes.iter().filter(|lane| lane.is_reading).count();
-        let pages_max = self.lanes_max.now() + usize::from(self.options.prefetch);
+        let lanes_max = self.lanes_max.within(self.options.page_bytes_max);
+        let pages_max = lanes_max + usize::from(self.options.prefetch);
         let waiting = self.lead_pages.len();
-        if under_way >= self.lanes_max.now() || waiting + under_way >= pages_max || waiting > FOLLOWED_AT_ONCE {
+        if under_way >= lanes_max || waiting + under_way >= pages_max || waiting > FOLLOWED_AT_ONCE {
             return None;
         }
         if under_way == self.lanes.len() {
@@ -215,6 +216,7 @@ impl Walk {
         }
         if ask.side == self.options.lead {
             self.lanes_max.came(ask.took_ms);
+            self.lanes_max.met(page.size_bytes());
             self.lead_page(ask, page);
             return None;
         }
@@ -252,6 +254,8 @@ impl Walk {
 
     /// An answer was larger than may be received: the same range is read again with fewer keys.
     pub fn too_large(&mut self, ask: Ask) {
+        // About where its reader gives up.
+        self.lanes_max.met(3 * self.options.page_bytes_max);
         self.read_again(ask).too_large(ask.limit);
     }
 

@@ -134,15 +134,27 @@ pub(super) struct Lanes {
     now: usize,
     most: usize,
     good: u32,
+    /// Bytes of the largest page lately.
+    largest: usize,
 }
 
 impl Lanes {
     pub(super) fn new(most: usize, begin: usize) -> Self {
-        Lanes { now: begin.clamp(1, most.max(1)), most: most.max(1), good: 0 }
+        Lanes { now: begin.clamp(1, most.max(1)), most: most.max(1), good: 0, largest: 0 }
     }
 
     pub(super) fn now(&self) -> usize {
         self.now
+    }
+
+    /// Fewer than that while some pages are much larger than `page_bytes`: those under way may all be so.
+    pub(super) fn within(&self, page_bytes: usize) -> usize {
+        (self.most * (page_bytes + page_bytes / 4) / self.largest.max(1)).clamp(1, self.now)
+    }
+
+    /// A page had so many bytes.
+    pub(super) fn met(&mut self, bytes: usize) {
+        self.largest = bytes.max(self.largest - self.largest / 128);
     }
 
     pub(super) fn came(&mut self, took_ms: u64) {

@@ -194,6 +194,36 @@ fn few_pages_are_too_large_where_large_values_lie_among_small_ones() {
     assert!(walk.finished() && refused < received / 3, "{refused} bytes refused, {received} received");
 }
 
+#[test]
+fn fewer_pages_are_under_way_once_some_were_much_larger_than_others() {
+    const LANES: usize = 12;
+    const PAGE_BYTES: usize = 1 << 20;
+    let value = Bytes::from(vec![0; 500_000]);
+    let secret = |number: usize| {
+        let key = format!("/r/secrets/n{:02}/{number:05}", number / 304);
+        (key.into(), value.slice(..if number % 304 < 300 { 2_000 } else { value.len() }))
+    };
+    let model: Model = (0..30_400).map(secret).collect();
+    let options = WalkOptions { lanes: LANES, page_bytes_max: PAGE_BYTES, ..WalkOptions::new(Side::Primary) };
+    let (mut walk, mut rounds) = (Walk::new(&[KeyRange::prefix(b"/r/")], options), Vec::<usize>::new());
+    while !walk.finished() {
+        let mut under_way = Vec::new();
+        while let Some((ask, read)) = walk.next_read() {
+            match ask.side {
+                Side::Standby => drop(walk.page(ask, serve(&Model::new(), &read, 1))),
+                Side::Primary => under_way.push((ask, serve(&model, &read, i64::MAX))),
+            }
+        }
+        rounds.push(under_way.iter().map(|(_, page)| page.size_bytes().min(3 * PAGE_BYTES)).sum());
+        for (ask, page) in under_way {
+            if page.size_bytes() > 3 * PAGE_BYTES { walk.too_large(ask) } else { drop(walk.page(ask, page)) }
+        }
+    }
+    // Nothing tells of the first ones.
+    let surprises = rounds.iter().filter(|&&bytes| bytes > LANES * PAGE_BYTES * 5 / 4).count();
+    assert!(surprises <= 1, "bytes under way: {rounds:?}");
+}
+
 /// What it costs to copy these keys, with all reads that are under way answered together: keys that etcd counts, probes, pages, round trips.
 fn costs(keys: &[Bytes]) -> [usize; 4] {
     let (mut walk, [mut counted, mut probes, mut pages, mut rounds, mut seen]) = (copy_walk(PageBudget::FULL), [0; 5]);
