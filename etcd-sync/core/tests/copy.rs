@@ -53,6 +53,14 @@ fn phase(pair: &Pair) -> Phase {
     pair.daemon.session.as_ref().expect("it goes on").checkpoint().phase
 }
 
+/// As after a long outage.
+fn compact_both(pair: &mut Pair) {
+    for model in [&mut pair.primary, &mut pair.standby] {
+        (0..2).for_each(|_| model.write(vec![put(POD, false)]));
+        model.compact(model.revision);
+    }
+}
+
 /// How many pages had the key's place.
 fn pages_with(reads: &[ReadRange], key: &str) -> usize {
     reads.iter().filter(|read| read.limit > 1 && read.range.contains(key.as_bytes())).count()
@@ -189,9 +197,48 @@ fn what_was_written_last_before_an_outage_is_known_as_mirrored_without_any_histo
     }
     assert_eq!(pair.count(MAP), 4);
     pair.delete_below(&format!("{MAP}-"));
-    pair.standby.write(vec![put(POD, false)]);
-    pair.primary.compact(pair.primary.revision);
-    pair.standby.compact(pair.standby.revision);
+    compact_both(&mut pair);
     pair.take_over();
     assert_eq!((pair.count(MAP), pair.count(OWN), pair.daemon.unknown_origin), (1, 3, 3));
+}
+
+#[test]
+fn what_a_copy_wrote_before_a_long_outage_is_known_as_mirrored() {
+    const COPIED: usize = 200;
+    let mut pair = Pair::new(&ScopeConfig::default());
+    let keys: Vec<String> = (0..2 * COPIED).map(|number| format!("{MAP}-{number:03}")).collect();
+    keys.iter().for_each(|key| pair.put(key, false));
+    assert!(pair.daemon.campaign(&mut pair.standby));
+    pair.daemon.begin(&pair.primary, &mut pair.standby, pair.now_ms.into(), 1);
+    while pair.count(MAP) < COPIED {
+        while let Some(read) = pair.daemon.reads.pop() {
+            pair.answer(read);
+        }
+        pair.commit();
+        // A live standby: no two of our revisions are neighbours.
+        pair.standby.write(vec![put(POD, false)]);
+        pair.tick();
+    }
+    assert_eq!(phase(&pair), Phase::FirstSync);
+    pair.daemon.drop_session();
+    keys[..COPIED].iter().step_by(20).for_each(|key| pair.delete(key));
+    compact_both(&mut pair);
+    pair.again();
+    assert_eq!((pair.count(MAP), pair.daemon.unknown_origin), (2 * COPIED - COPIED / 20, 0));
+}
+
+#[test]
+fn a_local_key_that_had_a_lease_during_the_copy_is_never_deleted() {
+    const OWN: &str = "/registry/configmaps/apps/own";
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.put(MAP, false);
+    pair.standby.write(vec![Op::Put { key: OWN.into(), value: "leased".into(), lease: 7 }]);
+    pair.run();
+    pair.standby.write(vec![put(OWN, false)]);
+    pair.wait(100_000);
+    pair.daemon.drop_session();
+    pair.put(MAP, false);
+    compact_both(&mut pair);
+    pair.take_over();
+    assert_eq!((phase(&pair), pair.count(OWN)), (Phase::Streaming, 1));
 }

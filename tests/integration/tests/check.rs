@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_integration::daemon::{Daemon, Output, run_command};
 use etcd_sync_integration::data::Item;
 use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
@@ -127,6 +128,24 @@ async fn without_a_synchronizer_the_newest_revisions_are_compared() -> Result<()
     let report = report(&output)?;
     assert_eq!((output.code, &report["basis"]), (Some(1), &json!("head")));
     assert_eq!(report["localMissedKeys"], json!(["/registry/configmaps/apps/c0099"]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn values_that_no_synchronizer_has_applied_are_named_without_a_deep_check_however_large() -> Result<()> {
+    let (link, daemon) = link(100).await?;
+    link.await_caught_up(PATIENCE).await?;
+    daemon.terminate(PATIENCE).await?;
+    link.primary.put(&key(0), vec![b'v'; 300]).await?;
+    link.primary.put(&key(1), b"another value").await?;
+    for number in 20..100 {
+        link.primary.put(&key(number), vec![b'w'; 300_000]).await?;
+    }
+    let changed: Vec<String> = [1].into_iter().chain(20..100).map(|number| printable(&key(number))).collect();
+    for flags in [&["-o", "json"][..], &["-o", "json", "--deep"]] {
+        let output = check(&link, flags).await?;
+        assert_eq!((output.code, &report(&output)?["mismatchedKeys"]), (Some(1), &json!(changed)), "{flags:?}");
+    }
     Ok(())
 }
 

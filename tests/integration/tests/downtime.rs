@@ -114,6 +114,8 @@ async fn a_key_of_unknown_origin_is_never_deleted() -> Result<()> {
     let daemon = link.daemon(&[])?;
     daemon.wait_line(SYNCED, PATIENCE).await?;
     link.verify(&local).await?;
+    let report = link.run("check", &[]).await?.stdout;
+    ensure!(report.matches("(mirrored once, or of unknown origin)").count() == local.len(), "{report}");
     daemon.kill()?;
 
     delete_all(&client, &keys[..10]).await?;

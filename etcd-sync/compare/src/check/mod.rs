@@ -41,7 +41,7 @@ pub const DESCRIBED_MAX: usize = 10_000;
 pub enum SurplusReason {
     /// On record as made on the standby.
     Local,
-    /// Not on record: mirrored once and deleted on the primary since, or of unknown origin.
+    /// Mirrored once and deleted on the primary since, or of unknown origin.
     Leftover,
     /// The standby's own, such as a pod, in a namespace that was deleted: no controller will remove it.
     Orphan,
@@ -163,6 +163,13 @@ impl Comparison {
     /// suspected.
     pub fn since(revisions: (Revision, Revision)) -> Self {
         Comparison { deep: true, since: Some(revisions), ..Self::default() }
+    }
+
+    /// For the next chunks: what the primary has changed behind this revision was not applied, which shows without values too.
+    pub fn applied_until(&mut self, revision: Option<Revision>) {
+        if !self.deep {
+            self.since = revision.map(|revision| (revision, Revision::MAX));
+        }
     }
 
     fn is_written_since(&self, primary: Option<&KeyValue>, standby: Option<&KeyValue>) -> bool {

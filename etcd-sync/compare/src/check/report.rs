@@ -91,7 +91,7 @@ pub struct Report {
     pub finished: Kept,
     /// Only on the standby.
     pub surplus: Kept,
-    /// On both, with other values; only when `deep`.
+    /// On both, with other values: all of them when `deep`, else those that are known or were not applied.
     pub mismatched: Kept,
     /// On both, with another status only: what a live standby's controllers write; no difference. Only when `deep`.
     pub status: Kept,

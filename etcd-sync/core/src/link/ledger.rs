@@ -10,6 +10,9 @@ use crate::etcd::kv::Revision;
 /// Most mirrored keys on record that others have changed on the standby. With more, no key counts as untouched any more.
 pub const EDITED_KEYS_MAX: usize = 20_000;
 
+/// The entry of a key that is kept like a local one because nothing tells whose it is. Other entries are empty.
+pub const UNKNOWN_ORIGIN: Bytes = Bytes::from_static(b"unknown origin");
+
 /// The keys on record as local, and what of it is not written to the standby yet.
 #[derive(Debug, Default)]
 pub struct Ledger {

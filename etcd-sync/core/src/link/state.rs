@@ -71,7 +71,7 @@ pub struct StateKeys {
     pub runner_prefix: Bytes,
     /// Prefix of the election's keys.
     pub leader_prefix: Bytes,
-    /// Prefix of the ledger of local keys: one empty key for each.
+    /// Prefix of the ledger of local keys: one key for each, empty or [`super::ledger::UNKNOWN_ORIGIN`].
     pub local_prefix: Bytes,
     /// Prefix of the record of mirrored keys that others have changed on the standby: one empty key for each; and of those whose value the
     /// standby refuses ([`super::too_large::TooLarge`]).

@@ -9,6 +9,7 @@ use crate::etcd::kv::Revision;
 use crate::etcd::request::{Compare, Op, ReadRange, Txn};
 use crate::link::finished::Finished;
 use crate::link::history::Witness;
+use crate::link::ledger::UNKNOWN_ORIGIN;
 use crate::link::side::Side;
 use crate::link::state::{Checkpoint, Phase};
 use crate::object::foreign::Damage;
@@ -58,8 +59,7 @@ impl Shared {
         checkpoint.epoch = self.fence.epoch;
         checkpoint.writes = ahead.writes + 1;
         checkpoint.at_ms = self.unix_ms;
-        checkpoint.own = self.own.clone();
-        checkpoint.own.forget_until(checkpoint.seen);
+        checkpoint.own = self.own.to_record(checkpoint.seen);
         let value = checkpoint.encode();
         let Changes { writes, mut ops, compares, purpose } = changes;
         ops.push(Op::Put { key: self.fence.keys.checkpoint.clone(), value: value.clone(), lease: 0 });
@@ -105,8 +105,11 @@ impl Shared {
             return Some(seen);
         }
         // On its own, so that a large change of the primary still has the whole transaction for itself.
-        let local = patch.into_iter().map(|(key, added)| self.ledger_op(&key, added));
+        let local = patch.iter().map(|(key, &added)| self.ledger_op(key, added));
         let ops = local.chain(edits.into_iter().map(|(key, added)| self.edited_op(&key, added))).collect();
+        for key in patch.keys() {
+            self.of_unknown_origin.remove(key);
+        }
         self.commit_checkpoint(Checkpoint { seen, ..self.checkpoint.clone() }, Changes { ops, ..Changes::default() });
         None
     }
@@ -169,8 +172,9 @@ impl Shared {
 
     /// The operation that puts a key on the written record of local keys, or takes it off.
     pub(super) fn ledger_op(&self, key: &Bytes, local: bool) -> Op {
+        let value = if self.of_unknown_origin.contains(key) { UNKNOWN_ORIGIN } else { Bytes::new() };
         let key = self.fence.keys.local_entry(key);
-        if local { Op::Put { key, value: Bytes::new(), lease: 0 } } else { Op::Delete { key } }
+        if local { Op::Put { key, value, lease: 0 } } else { Op::Delete { key } }
     }
 
     /// The operation that puts a mirrored key on the record of edited ones, or takes it off.

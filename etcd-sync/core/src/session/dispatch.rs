@@ -220,6 +220,7 @@ impl Session {
             audit,
             page_budget,
             brake,
+            own: self.shared.own.clone(),
         }
     }
 

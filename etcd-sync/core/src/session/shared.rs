@@ -63,8 +63,10 @@ pub(super) struct Shared {
     pub(super) released: BTreeSet<Bytes>,
     pub(super) skew: Skew,
     pub(super) moments: Moments,
-    /// For the next record.
+    /// All that this session wrote and the record of local keys does not cover, and what is known of those before it.
     pub(super) own: OwnRevisions,
+    /// Keys whose origin nothing tells, until their entries in that record say so.
+    pub(super) of_unknown_origin: BTreeSet<Bytes>,
     pub(super) kinds: Kinds,
     /// All CRDs of the primary were read.
     pub(super) kinds_known: bool,
@@ -173,9 +175,7 @@ impl Shared {
             last_write: start.last_write,
             began: start.standby_revision,
         };
-        let mut own = checkpoint.own.clone();
-        // No record knows the revision of its own commit, but its key does.
-        own.add(start.last_write);
+        let own = start.own_revisions(&checkpoint);
         let belongings: BTreeSet<Bytes> =
             start.waiting.keys().filter(|key| kind_of(&scope, key).is_none()).cloned().collect();
         // Resumed, or the lists on record are of the same history.
@@ -215,6 +215,7 @@ impl Shared {
             ledger: Ledger::new(start.local_keys),
             moments,
             own,
+            of_unknown_origin: BTreeSet::new(),
             kinds: start.carried.kinds,
             kinds_known: start.carried.kinds_known,
             primary_revision: start.primary_revision,

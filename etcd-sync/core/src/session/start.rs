@@ -15,6 +15,7 @@ use crate::etcd::request::{Compare, Op, Txn};
 use crate::link::fence::Fence;
 use crate::link::finished::Finished;
 use crate::link::history::{Contradiction, Verdict, judge};
+use crate::link::own_revisions::OwnRevisions;
 use crate::link::paused::Skew;
 use crate::link::question::Topic;
 use crate::link::side::Side;
@@ -93,6 +94,8 @@ pub struct Carried {
     pub catch_up: CatchUp,
     /// What the brake has counted.
     pub(super) brake: Counted,
+    /// The checkpoint has few of them, and none of the last puts of a copy.
+    pub(super) own: OwnRevisions,
 }
 
 impl Carried {
@@ -160,6 +163,19 @@ pub struct Start {
     pub force_copy: bool,
     /// When.
     pub now: Now,
+}
+
+impl Start {
+    /// The revisions of the standby that are known to be ours, by this record and the session before.
+    pub(super) fn own_revisions(&self, checkpoint: &Checkpoint) -> OwnRevisions {
+        // A standby that was restored uses its revisions again.
+        let carried = self.carried.own.iter().filter(|_| self.history.standby.contradiction.is_none());
+        let known = carried.chain(checkpoint.own.iter()).filter(|&revision| revision < self.last_write);
+        let mut own = OwnRevisions::default();
+        // No record knows the revision of its own commit, but its key does.
+        known.chain([self.last_write]).for_each(|revision| own.add(revision));
+        own
+    }
 }
 
 /// Creates the role of a cluster in which no link has ever run. Does nothing when there is a role or a checkpoint. Only for a start

@@ -147,7 +147,6 @@ impl Sweeping {
     /// A transaction of this session was applied.
     pub(super) fn on_committed(&mut self, shared: &Shared, writes: &[Write], revision: Revision) {
         self.live.on_applied(shared, writes, revision);
-        self.trail.own_revisions.insert(revision);
     }
 
     /// Changes of the primary have come.
@@ -244,6 +243,9 @@ impl Sweeping {
         ask: Ask,
         result: Result<Page, ReadFailure>,
     ) -> Result<(), Ended> {
+        if let (Side::Standby, Ok(page)) = (ask.side, &result) {
+            record_leased(shared, &page.kvs);
+        }
         let alike = |range: &KeyRange, standby: &[KeyValue]| {
             let in_scope = standby.iter().filter(|kv| shared.scope.decide_kv(kv) == Decision::InScope);
             Some(in_scope.cloned().collect::<Vec<_>>()).filter(|kvs| self.trail.key_sets.holds(range, kvs))
@@ -275,10 +277,10 @@ impl Sweeping {
                 Joined::Both(standby, _) => {
                     shared.mirrored += 1;
                     self.live.add(shared, &standby);
-                    if self.is_made_meanwhile(shared, &standby) {
+                    if is_made_meanwhile(shared, &standby) {
                         shared.ledger.add(standby.key, 0, 0);
                         self.trail.audit_due = true;
-                    } else if self.is_edited_meanwhile(shared, &standby) {
+                    } else if is_edited_meanwhile(shared, &standby) {
                         shared.healing.suspect(&standby.key, standby.mod_revision, shared.now_ms);
                         shared.edited.add_edited(standby.key, 0);
                     }
@@ -291,20 +293,6 @@ impl Sweeping {
             }
         }
         shared.guard_ledger()
-    }
-
-    /// Whether somebody else made the key while this copy ran: in place of what we wrote, or an object of the same name,
-    /// created independently, as something filtered.
-    fn is_made_meanwhile(&self, shared: &Shared, standby: &KeyValue) -> bool {
-        let ours = |revision| self.trail.own_revisions.contains(&revision);
-        let made = standby.create_revision;
-        made > shared.moments.began && !ours(made) && !ours(standby.mod_revision)
-    }
-
-    /// Whether somebody else changed the key while this copy ran, after it was written or compared.
-    fn is_edited_meanwhile(&self, shared: &Shared, standby: &KeyValue) -> bool {
-        let changed = standby.mod_revision;
-        changed > shared.moments.began && !self.trail.own_revisions.contains(&changed)
     }
 
     /// Judges what is live where a value has begun to wait since the page; whether there was any.
@@ -405,6 +393,29 @@ impl Sweeping {
             }
             let Some((ask, request)) = self.walk.next_read() else { return };
             shared.read(ask.side, request, ReadFor::Walk(ask));
+        }
+    }
+}
+
+/// Whether somebody else made the key while this copy ran: in place of what we wrote, or an object of the same name,
+/// created independently, as something filtered.
+fn is_made_meanwhile(shared: &Shared, standby: &KeyValue) -> bool {
+    let made = standby.create_revision;
+    made > shared.moments.began && !shared.own.holds(made) && !shared.own.holds(standby.mod_revision)
+}
+
+/// Whether somebody else changed the key while this copy ran, after it was written or compared.
+fn is_edited_meanwhile(shared: &Shared, standby: &KeyValue) -> bool {
+    standby.mod_revision > shared.moments.began && !shared.own.holds(standby.mod_revision)
+}
+
+/// Puts what others have made under a lease on record: it is out of scope today, and would look mirrored when it loses the lease.
+fn record_leased(shared: &mut Shared, standby: &[KeyValue]) {
+    for kv in standby.iter().filter(|kv| kv.lease != 0) {
+        let is_mirrored = shared.own.holds(kv.create_revision)
+            || shared.moments.origin(false, kv.create_revision, kv.mod_revision) == Origin::Mirrored;
+        if !is_mirrored && shared.scope.in_scope(&kv.key) {
+            shared.ledger.add(kv.key.clone(), 0, 0);
         }
     }
 }

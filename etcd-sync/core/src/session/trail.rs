@@ -13,8 +13,6 @@ use crate::link::history::Witness;
 pub(super) struct Trail {
     /// The newest change in scope that was met, for the witness of the record that ends the copy.
     newest_change: Option<Witness>,
-    /// Revisions of the standby that this session wrote: what else was made meanwhile is not ours.
-    pub(super) own_revisions: HashSet<Revision>,
     /// Keys on the standby whose object on the primary is out of scope by its content: the sweep decides whose they are, and
     /// counts them as surplus.
     pub(super) leaving_scope: HashSet<Bytes>,

@@ -127,6 +127,7 @@ impl Run<'_> {
         );
         let mut suspects = Vec::new();
         loop {
+            comparison.applied_until(self.moment.applied);
             let each = |chunk: Chunk, (done, total)| {
                 found.add(&chunk.lead);
                 standing.chunk(scope, &chunk, &self.known.waiting);
@@ -196,8 +197,9 @@ impl Run<'_> {
             let mut again = Vec::new();
             let mut judged = stream::iter(suspects)
                 .map(|suspect| async {
-                    let judge =
-                        Judge { deep: self.options.deep || self.mismatched.contains(&suspect.key), ..self.judge() };
+                    let may_differ = matches!(suspect.difference, Difference::Mismatched(_))
+                        || self.mismatched.contains(&suspect.key);
+                    let judge = Judge { deep: self.options.deep || may_differ, ..self.judge() };
                     match Instant::now() < until {
                         true => (Some(judge.key(&suspect.key).await), suspect),
                         false => (None, suspect),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use etcd_sync_compare::check::{Changes, ComparedAt, Report};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
@@ -76,7 +77,7 @@ pub struct Follower {
 enum Note {
     /// It is live since, or no longer.
     Counted(i64),
-    /// It is on the record of local keys since, or no longer.
+    /// It is on record as made on the standby since, or no longer.
     Local(bool),
     Waiting,
     Edited,
@@ -240,7 +241,7 @@ impl Follower {
             let checkpoint = now.and_then(|kv| Checkpoint::decode(&kv.value).ok());
             lost_if(checkpoint.is_none_or(|checkpoint| checkpoint.phase != Phase::Streaming), "a copy has begun")?;
         } else if let Some(key) = keys.local_key(key) {
-            note(&key, Note::Local(now.is_some()));
+            note(&key, Note::Local(now.is_some_and(|entry| entry.value != UNKNOWN_ORIGIN)));
         } else if let Some(key) = keys.waiting_key(key) {
             note(&key, Note::Waiting);
         } else if let Some(key) = key.strip_prefix(&keys.edited_prefix[..]) {

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use etcd_sync_compare::check::{Changed, Checked, Difference, Judged, Object, SurplusReason, Verdict, difference};
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::provenance::Origin;
@@ -14,18 +14,22 @@ use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::drift::Drift;
 use etcd_sync_core::scope::content::{self, CRDS, Decoded, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
+use tokio::sync::Mutex;
 
 use super::moment::Moment;
 use super::namespaces::Namespaces;
-use crate::client::Error;
+use crate::client::{Error, MAX_ANSWER_BYTES};
 use crate::link::pace::{Paced, Work};
 use crate::link::pair::Pair;
-use crate::link::record::{damaged_keys, finished_keys, local_keys, too_large_keys};
+use crate::link::record::{damaged_keys, finished_keys, keys_made_here, too_large_keys};
 use crate::link::waiting::waiting;
 use etcd_sync_kms::Encryption;
 
 /// Keys that are read at once.
 pub(super) const AT_ONCE: usize = 64;
+
+/// A key with a longer answer is read again, alone: [`AT_ONCE`] values of a megabyte, of both sides, would be 128 MiB.
+const SMALL_ANSWER_BYTES: usize = 128 * 1024;
 
 /// CRDs read at once: they are large.
 const CRDS_PAGE: i64 = 50;
@@ -45,6 +49,8 @@ pub(super) struct Known {
     finished: HashMap<Bytes, Finished>,
     /// Values that others have changed there.
     pub(super) changed: Option<Changed>,
+    /// Held while a key with a large value is judged.
+    large: Mutex<()>,
 }
 
 impl Known {
@@ -52,7 +58,7 @@ impl Known {
     pub(super) async fn read(pair: &Pair, scope: &Scope, moment: &Moment) -> Result<Known, Error> {
         let Pair { standby, keys, .. } = pair;
         let (local, namespaces, waiting) = tokio::try_join!(
-            local_keys(standby, keys),
+            keys_made_here(standby, keys),
             Namespaces::read(standby, scope),
             waiting(standby, keys, moment.standby)
         )?;
@@ -95,10 +101,20 @@ impl Judge<'_> {
             let verdict = self.orphan(key).await?.unwrap_or(Verdict::Same);
             return Ok(Judged { on_primary: false, is_live: false, waits: false, verdict });
         }
+        match self.key_within(key, SMALL_ANSWER_BYTES).await {
+            Err(Error::MessageTooLarge { .. }) => {
+                let _alone = self.known.large.lock().await;
+                self.key_within(key, MAX_ANSWER_BYTES).await
+            }
+            judged => judged,
+        }
+    }
+
+    async fn key_within(&self, key: &Bytes, bytes_max: usize) -> Result<Judged, Error> {
         let (primary, live, waiting) = tokio::try_join!(
-            self.value(Side::Primary, key, self.moment.primary),
-            self.value(Side::Standby, key, self.moment.standby),
-            self.waiting_value(key)
+            self.value(Side::Primary, key, bytes_max),
+            self.value(Side::Standby, key, bytes_max),
+            self.waiting_value(key, bytes_max)
         )?;
         let (on_primary, is_live, waits) = (primary.is_some(), live.is_some(), waiting.is_some());
         Ok(Judged { on_primary, is_live, waits, verdict: self.values(key, primary, waiting.or(live)).await? })
@@ -144,11 +160,10 @@ impl Judge<'_> {
     /// Whether the standby has the key in a namespace that neither side has.
     async fn orphan(&self, key: &Bytes) -> Result<Option<Verdict>, Error> {
         let Some(namespace) = self.known.namespaces.absent(self.scope, key) else { return Ok(None) };
-        let Moment { primary, standby, .. } = *self.moment;
         let (there, here, object) = tokio::try_join!(
-            self.value(Side::Primary, &namespace, primary),
-            self.value(Side::Standby, &namespace, standby),
-            self.pair.standby.read(ReadRange::single(key.clone(), true, standby))
+            self.value(Side::Primary, &namespace, MAX_ANSWER_BYTES),
+            self.value(Side::Standby, &namespace, MAX_ANSWER_BYTES),
+            self.pair.standby.read(ReadRange::single(key.clone(), true, self.moment.standby))
         )?;
         let is_orphan = there.is_none() && here.is_none() && !object.kvs.is_empty();
         Ok(is_orphan.then(|| Verdict::Differs(Difference::Surplus(SurplusReason::Orphan), Checked::default())))
@@ -178,18 +193,20 @@ impl Judge<'_> {
     }
 
     /// The value that waits for a key, if one does.
-    async fn waiting_value(&self, key: &Bytes) -> Result<Option<KeyValue>, Error> {
+    async fn waiting_value(&self, key: &Bytes, bytes_max: usize) -> Result<Option<KeyValue>, Error> {
         if !self.known.waiting.holds(key) {
             return Ok(None);
         }
         let entry = self.pair.keys.waiting_entry(key);
-        let page = self.pair.standby.read(ReadRange::single(entry, false, self.moment.standby)).await?;
+        let page =
+            self.pair.standby.read_within(ReadRange::single(entry, false, self.moment.standby), bytes_max).await?;
         Ok(page.kvs.into_iter().next().map(|kv| KeyValue { key: key.clone(), ..kv }))
     }
 
-    /// The key in scope at a revision of a side.
-    async fn value(&self, side: Side, key: &Bytes, revision: Revision) -> Result<Option<KeyValue>, Error> {
-        let page = self.pair.etcd(side).read(ReadRange::single(key.clone(), false, revision)).await?;
+    /// The key in scope on one side, at the moment compared.
+    async fn value(&self, side: Side, key: &Bytes, bytes_max: usize) -> Result<Option<KeyValue>, Error> {
+        let revision = if side == Side::Primary { self.moment.primary } else { self.moment.standby };
+        let page = self.pair.etcd(side).read_within(ReadRange::single(key.clone(), false, revision), bytes_max).await?;
         self.pay(if side == Side::Primary { Work::far(&page.kvs) } else { Work::near(&page.kvs) }).await;
         self.encryption.unwrap_keys(&page.kvs).await;
         Ok(page.kvs.into_iter().next().filter(|kv| self.scope.decide_kv(kv) == Decision::InScope))

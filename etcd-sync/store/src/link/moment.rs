@@ -32,6 +32,8 @@ pub(super) struct Moment {
     pub(super) synchronizer: bool,
     pub(super) paused: Option<String>,
     pub(super) paused_kinds: Paused,
+    /// The standby has nothing of the primary behind this revision; not known during a copy.
+    pub(super) applied: Option<Revision>,
     /// Revision of the checkpoint's last write.
     pub(super) checkpoint: Revision,
     /// What the record says about the origin of a key.
@@ -49,6 +51,7 @@ impl Moment {
             synchronizer: !record.candidates.is_empty(),
             paused: record.condition.as_ref().map(|condition| condition.paused.clone()),
             paused_kinds: record.paused_kinds.clone(),
+            applied: (checkpoint.phase == Phase::Streaming).then(|| checkpoint.applied()),
             checkpoint: record.checkpoint.as_ref().map_or(0, |kv| kv.mod_revision),
             moments: Moments {
                 base: checkpoint.base,

@@ -6,9 +6,11 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::session::walk::{Ask, Chunk, Walk};
 use tokio::task::JoinSet;
 
-use crate::client::Error;
-use crate::client::Etcd;
+use crate::client::{Error, Etcd, MAX_ANSWER_BYTES};
 use crate::link::pace::{Paced, Work};
+
+/// Twice what a page should have. A longer one has met values much larger than those before, and is read again with fewer keys.
+const PAGE_BYTES_MAX: usize = 4 << 20;
 
 /// A walk over both clusters.
 pub struct Chunks<'a> {
@@ -46,7 +48,8 @@ impl Chunks<'_> {
     fn ask(&mut self) {
         while let Some((ask, request)) = self.walk.next_read() {
             let etcd = self.pair.etcd(ask.side).clone();
-            self.reads.spawn(async move { (ask, etcd.read(request).await) });
+            let bytes_max = if request.limit > 1 { PAGE_BYTES_MAX } else { MAX_ANSWER_BYTES };
+            self.reads.spawn(async move { (ask, etcd.read_within(request, bytes_max).await) });
         }
     }
 }

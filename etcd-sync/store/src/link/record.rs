@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::history::{Found, HistoryRecord, Sightings, Witness};
+use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::provenance::LOCAL_KEYS_MAX;
 use etcd_sync_core::link::question::{Acceptance, Question};
@@ -211,6 +212,15 @@ pub async fn local_keys(standby: &Etcd, keys: &StateKeys) -> Result<HashSet<Byte
     entries(standby, &keys.local_prefix).await
 }
 
+/// Those of them that are known to be made there, and not of unknown origin.
+///
+/// # Errors
+/// Why the standby cannot be read.
+pub async fn keys_made_here(standby: &Etcd, keys: &StateKeys) -> Result<HashSet<Bytes>, Error> {
+    let made_here = decoded_entries(standby, &keys.local_prefix, |entry| (entry != UNKNOWN_ORIGIN).then_some(()));
+    Ok(made_here.await?.into_keys().collect())
+}
+
 /// Mirrored keys on record that others have changed on the standby.
 ///
 /// # Errors
@@ -224,7 +234,7 @@ pub async fn edited_keys(standby: &Etcd, keys: &StateKeys) -> Result<HashSet<Byt
 /// # Errors
 /// Why the standby cannot be read.
 pub async fn too_large_keys(standby: &Etcd, keys: &StateKeys) -> Result<HashMap<Bytes, TooLarge>, Error> {
-    edited_entries(standby, keys, TooLarge::decode).await
+    decoded_entries(standby, &keys.edited_prefix, TooLarge::decode).await
 }
 
 /// Keys on record that others have deleted or changed on the standby and that are not put back.
@@ -232,7 +242,7 @@ pub async fn too_large_keys(standby: &Etcd, keys: &StateKeys) -> Result<HashMap<
 /// # Errors
 /// Why the standby cannot be read.
 pub async fn damaged_keys(standby: &Etcd, keys: &StateKeys) -> Result<HashMap<Bytes, Damage>, Error> {
-    edited_entries(standby, keys, Damage::decode).await
+    decoded_entries(standby, &keys.edited_prefix, Damage::decode).await
 }
 
 /// Jobs on record that the standby has run to their end and removed.
@@ -240,21 +250,21 @@ pub async fn damaged_keys(standby: &Etcd, keys: &StateKeys) -> Result<HashMap<By
 /// # Errors
 /// Why the standby cannot be read.
 pub async fn finished_keys(standby: &Etcd, keys: &StateKeys) -> Result<HashMap<Bytes, Finished>, Error> {
-    edited_entries(standby, keys, Finished::decode).await
+    decoded_entries(standby, &keys.edited_prefix, Finished::decode).await
 }
 
-/// The entries of the record of edited keys that say more than that.
-async fn edited_entries<T>(
+/// The entries of a record that `decode` knows, by their keys.
+async fn decoded_entries<T>(
     standby: &Etcd,
-    keys: &StateKeys,
+    prefix: &Bytes,
     decode: impl Fn(&[u8]) -> Option<T>,
 ) -> Result<HashMap<Bytes, T>, Error> {
     let mut found = HashMap::new();
-    let range = KeyRange::prefix(&keys.edited_prefix);
+    let range = KeyRange::prefix(prefix);
     let mut pages = standby.pages(ReadRange { range, limit: LEDGER_PAGE, keys_only: false, revision: 0 });
     while let Some(page) = pages.next().await? {
         let entries = page.kvs.iter().filter_map(|kv| Some((kv, decode(&kv.value)?)));
-        found.extend(entries.map(|(kv, one)| (Bytes::copy_from_slice(&kv.key[keys.edited_prefix.len()..]), one)));
+        found.extend(entries.map(|(kv, one)| (Bytes::copy_from_slice(&kv.key[prefix.len()..]), one)));
     }
     Ok(found)
 }

@@ -141,11 +141,6 @@ impl Copying {
         self.walk.budget()
     }
 
-    /// A transaction of this copy was applied.
-    pub(super) fn on_committed(&mut self, revision: Revision) {
-        self.trail.own_revisions.insert(revision);
-    }
-
     pub(super) fn on_page(
         &mut self,
         shared: &mut Shared,

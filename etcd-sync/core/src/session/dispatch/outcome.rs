@@ -27,11 +27,8 @@ impl Session {
         shared.own.forget_until(shared.checkpoint.seen);
         shared.own.add(reply.revision);
         shared.stats.transactions += 1;
-        match &mut self.stage {
-            Stage::Copying(copying) => copying.on_committed(reply.revision),
-            Stage::Sweeping(sweeping) => sweeping.on_committed(shared, flight.writes(), reply.revision),
-            // Planning writes nothing, and the first record carries no data.
-            Stage::Opening { .. } | Stage::Planning(_) | Stage::Streaming(_) => {}
+        if let Stage::Sweeping(sweeping) = &mut self.stage {
+            sweeping.on_committed(shared, flight.writes(), reply.revision);
         }
         match flight {
             Flight::Puts(puts) => {

@@ -1,5 +1,7 @@
 //! Surplus keys that the record of local keys cannot know of: whose they are is asked of the standby's history.
 
+use bytes::Bytes;
+
 use super::Sweeping;
 use crate::etcd::kv::{KeyRange, Revision, successor};
 use crate::etcd::request::{Page, ReadRange};
@@ -44,6 +46,7 @@ impl Sweeping {
             } else if let Some(question) = self.queue(question) {
                 if question.compacted {
                     shared.stats.unknown_origin += 1;
+                    shared.of_unknown_origin.insert(Bytes::copy_from_slice(&question.key));
                     shared.note(Note::UnknownOrigin { key: question.key.clone() });
                 }
                 // Also what nobody knows goes on record: the next sweep would take it for ours by its age.
