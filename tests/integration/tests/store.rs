@@ -8,7 +8,7 @@ use etcd_sync_integration::compare::await_true;
 use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
 use etcd_sync_integration::exact::PATIENCE;
 use etcd_sync_integration::tools::EtcdVersion;
-use etcd_sync_store::{Etcd, Side, WatchMessage};
+use etcd_sync_store::{Compression, Etcd, Options, Side, WatchMessage};
 
 /// etcd lets a token of the former life wait for a log index that may never come again.
 #[tokio::test]
@@ -53,5 +53,22 @@ async fn a_watch_on_a_quiet_cluster_is_told_progress_and_misses_nothing() -> Res
         };
         assert_eq!(told.iter().map(Event::revision).collect::<Vec<_>>(), [next]);
     }
+    Ok(())
+}
+
+/// Or 20,000 small changes that wait for the standby take 150 MiB.
+#[tokio::test]
+async fn a_change_does_not_keep_the_buffer_that_it_came_in() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::default()).await?;
+    let client = Etcd::new(Options { compression: Compression::Gzip, ..cluster.store_options(Side::Primary) })?;
+    let revision = cluster.put(b"/registry/a", b"small").await?;
+    let mut watch = client.watch(KeyRange::prefix(b"/registry/"), revision).await?;
+    let mut events = loop {
+        if let WatchMessage::Events { events, .. } = tokio::time::timeout(PATIENCE, watch.next()).await?? {
+            break events;
+        }
+    };
+    let Some(Event::Put(kv)) = events.pop() else { panic!("a put") };
+    assert_eq!(kv.value.try_into_mut().map(|value| value.capacity()), Ok(b"small".len()));
     Ok(())
 }

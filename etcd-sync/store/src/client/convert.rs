@@ -27,13 +27,18 @@ pub(crate) fn key_value(kv: proto::KeyValue) -> KeyValue {
 
 /// An event, and what its key held before it where that was asked for; `None` when etcd sent one without a key, which it never does.
 pub(crate) fn event(event: proto::Event) -> Option<(Event, Option<KeyValue>)> {
-    let kv = event.kv?;
+    // Queues count the bytes of a change. A slice would keep its whole answer in memory: with gzip 8 KiB at least.
+    let own = |kv: proto::KeyValue| {
+        let (key, value) = (Bytes::copy_from_slice(&kv.key), Bytes::copy_from_slice(&kv.value));
+        KeyValue { key, value, ..key_value(kv) }
+    };
+    let kv = own(event.kv?);
     let change = if event.r#type == proto::EVENT_DELETE {
         Event::Delete { key: kv.key, revision: kv.mod_revision }
     } else {
-        Event::Put(key_value(kv))
+        Event::Put(kv)
     };
-    Some((change, event.prev_kv.map(key_value)))
+    Some((change, event.prev_kv.map(own)))
 }
 
 pub(crate) fn txn(txn: Txn) -> proto::TxnRequest {
