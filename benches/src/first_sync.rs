@@ -90,7 +90,7 @@ pub async fn measure(args: &Args) -> Result<Section> {
         if (keys, value_bytes) == (1e6, 256) {
             let mut add = |what, of: fn(&Run) -> f64| {
                 let bound = format!(
-                    "etcd's index and database: for the pipe the ratio is {:.2}",
+                    "etcd's index, database and garbage, and our counts; for the pipe the ratio is {:.2}",
                     of(&raw) / of(&before[1]) / 10.0
                 );
                 section
@@ -147,6 +147,8 @@ async fn beside_the_pipes(args: &Args, items: &[(Bytes, Bytes)], rounds: u8) -> 
     let (primary, pages, sweep) =
         (Cluster::start(real()).await?, peers::pages(items, false), peers::pages(items, true));
     peers::fill(&primary, items).await?;
+    // Or whoever goes first pays for what the fill has left to do.
+    peers::raw_read(&primary, &pages).await?;
     let (mut ours, mut raw, mut safe) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..rounds {
         raw.push(copy(&primary, async |standby| peers::raw_pipe(&primary, standby, &pages).await).await?);

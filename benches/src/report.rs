@@ -66,7 +66,8 @@ impl Section {
     /// The most that a program has held in all of the section.
     pub fn add_memory(&mut self, program: &str, rss_bytes: u64) {
         let what = format!("peak memory of the {program}");
-        self.add(what, rss_bytes as f64 / 1_048_576.0, "MiB", "its named limits").target(Target::AtMost(64.0));
+        self.add(what, rss_bytes as f64 / 1_048_576.0, "MiB", "pages, buffers and queues, with these values")
+            .target(Target::AtMost(64.0));
     }
 
     /// A table in Markdown.

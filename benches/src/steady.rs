@@ -68,10 +68,7 @@ pub async fn measure(args: &Args) -> Result<Section> {
                 "ms",
                 format!("a commit on each side; a fenced mirror takes {fenced:.2} ms"),
             );
-            figure.beside("make-mirror", mirror);
-            if rate == 1_000 {
-                figure.target(AtMost(1.0));
-            }
+            figure.beside("make-mirror", mirror).target(AtMost(1.0));
         }
     }
     let (pipelined, single) = (slow_standby(&[]).await?, slow_standby(&["--transactions-in-flight=1"]).await?);
