@@ -35,7 +35,7 @@ use crate::session::families::Families;
 use crate::session::walk::{Ask, Chunk, Joined, PageBudget, Walk, WalkOptions, join};
 
 /// Pages of the primary under way at once, and the size of each: together what a standby takes in while a page is on its way.
-const LANES: usize = 12;
+const LANES: usize = 9;
 const PAGE_BYTES: usize = 1024 * 1024;
 
 /// Values read but not sent yet, at most.
