@@ -22,7 +22,7 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let mut section = Section::new("Backlog of 1,000,000 changes to 50,000 keys, over 100 Mbit/s and 100 ms", "links");
     let (link, items) = (Link::start(real(), real()).await?, data::items(KEYS, 300, Layout::USUAL));
     peers::fill(&link.primary, &items).await?;
-    let way = way_to(&link.primary, 100).await?;
+    let way = way_to(&link.primary).await?;
     let catch_up = async || {
         let daemon = args.daemon(&url(&way), &link.standby, &[])?;
         link.await_caught_up(WAIT).await?;

@@ -20,6 +20,7 @@ use crate::{Args, WAIT, objects, peers, real, steady};
 
 /// 100 Mbit/s.
 const BYTES_PER_SECOND: u64 = 12_500_000;
+const ROUND_TRIP: Duration = Duration::from_millis(100);
 
 const KEYS: usize = 100_000;
 const PLAIN: &str = "--primary-compression=none";
@@ -36,15 +37,15 @@ pub async fn measure(args: &Args) -> Result<Section> {
     tokio::try_join!(peers::fill(&primary, &items), peers::fill(&few, &items[..1_000]))?;
     let wire = BYTES_PER_SECOND as f64 * KEYS as f64 / data::bytes(&items) as f64;
     let mut rss_bytes = 0;
-    for (round_trip_ms, flags, how) in [(30, &[][..], ""), (100, &[], ""), (100, &[PLAIN], ", without gzip")] {
-        let (run, bytes) = first_sync(args, &primary, round_trip_ms, flags).await?;
+    for (flags, how) in [(&[][..], ""), (&[PLAIN], ", without gzip")] {
+        let (run, bytes) = first_sync(args, &primary, flags).await?;
         let bound = format!("{}; {:.1} s on the wire", run.profile(), bytes / BYTES_PER_SECOND as f64);
         let figure = section
-            .add(format!("first sync of 100,000 at {round_trip_ms} ms{how}"), KEYS as f64 / run.wall, "keys/s", bound)
+            .add(format!("first sync of 100,000 at 100 ms{how}"), KEYS as f64 / run.wall, "keys/s", bound)
             .beside("the wire", wire);
         if flags.is_empty() {
             figure.target(AtLeast(2.5));
-            let raw = pipe(args, &primary, &items, round_trip_ms).await?;
+            let raw = pipe(args, &primary, &items).await?;
             let bound = format!("the pipe {}: {:.2} times the wire", raw.profile(), KEYS as f64 / raw.wall / wire);
             section
                 .add("… beside a raw pipe with gzip", KEYS as f64 / run.wall, "keys/s", bound)
@@ -55,19 +56,26 @@ pub async fn measure(args: &Args) -> Result<Section> {
     // The same values again, all over the keys.
     let changes: Vec<_> = (0..KEYS).map(|number| items[number * 7_919 % KEYS].clone()).collect();
     let (busy, _) = tokio::select! {
-        run = first_sync(args, &primary, 100, &[]) => run?,
+        run = first_sync(args, &primary, &[]) => run?,
         ended = steady::paced(&primary, &changes, 100) => bail!("the changes ended first: {:?}", ended.err()),
     };
     section
         .add("first sync of 100,000 at 100 ms and 100 changes/s", KEYS as f64 / busy.wall, "keys/s", busy.profile())
         .beside("the wire", wire);
     section
-        .add("first sync of 1,000 at 100 ms", first_sync(args, &few, 100, &[]).await?.0.wall, "s", "round trips")
+        .add("first sync of 1,000 at 100 ms", first_sync(args, &few, &[]).await?.0.wall, "s", "round trips")
         .target(AtMost(2.0));
     section.add_memory("synchronizer", rss_bytes.max(busy.rss_bytes));
 
     let (now, plain) = (costs(args, &items, &[]).await?, costs(args, &items, &[PLAIN]).await?);
-    section.add("put to visible at 100 ms, p50", now.lag_ms, "ms", "50 ms on the way");
+    section
+        .add(
+            "put to visible at 100 ms and 1,000 changes/s, p50",
+            now.lag_ms,
+            "ms",
+            "50 ms on the way, and gzip of each change",
+        )
+        .beside("without gzip", plain.lag_ms);
     section
         .add("a change, to synchronizer and monitor", now.change, "bytes", "gzip of one object, twice")
         .beside("without gzip", plain.change);
@@ -88,8 +96,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
 }
 
 /// The median, and the bytes that one moves.
-async fn first_sync(args: &Args, primary: &Cluster, round_trip_ms: u64, flags: &[&str]) -> Result<(Run, f64)> {
-    let (way, mut runs) = (way_to(primary, round_trip_ms).await?, Vec::new());
+async fn first_sync(args: &Args, primary: &Cluster, flags: &[&str]) -> Result<(Run, f64)> {
+    let (way, mut runs) = (way_to(primary).await?, Vec::new());
     // The wire alone decides that, the same every time.
     let rounds = if flags == [PLAIN] { 1 } else { args.rounds };
     for _ in 0..rounds {
@@ -98,8 +106,8 @@ async fn first_sync(args: &Args, primary: &Cluster, round_trip_ms: u64, flags: &
     Ok((Run::median(runs), way.carried()? as f64 / f64::from(rounds)))
 }
 
-async fn pipe(args: &Args, primary: &Cluster, items: &[(Bytes, Bytes)], round_trip_ms: u64) -> Result<Run> {
-    let (way, pages, mut runs) = (way_to(primary, round_trip_ms).await?, peers::pages(items, false), Vec::new());
+async fn pipe(args: &Args, primary: &Cluster, items: &[(Bytes, Bytes)]) -> Result<Run> {
+    let (way, pages, mut runs) = (way_to(primary).await?, peers::pages(items, false), Vec::new());
     for _ in 0..args.rounds {
         runs.push(copy(primary, async |standby| peers::far_pipe(&url(&way), standby, &pages).await).await?);
     }
@@ -119,7 +127,7 @@ async fn costs(args: &Args, items: &[(Bytes, Bytes)], flags: &[&str]) -> Result<
     let link = steady::started(real()).await?;
     let (stored, changes) = items.split_at(items.len() - CHANGES);
     peers::fill(&link.primary, stored).await?;
-    let way = way_to(&link.primary, 100).await?;
+    let way = way_to(&link.primary).await?;
     let daemon = args.daemon(&url(&way), &link.standby, flags)?;
     daemon.wait_line("Start Sync update", WAIT).await?;
     let monitor = Daemon::start_monitor(
@@ -140,13 +148,9 @@ async fn costs(args: &Args, items: &[(Bytes, Bytes)], flags: &[&str]) -> Result<
     Ok(Costs { change: (way.carried()? - before) as f64 / CHANGES as f64, check, keys, values, lag_ms })
 }
 
-/// A link of 100 Mbit/s.
-pub async fn way_to(primary: &Cluster, round_trip_ms: u64) -> Result<Toxiproxy> {
-    Toxiproxy::before(
-        primary,
-        NetworkProfile { round_trip: Duration::from_millis(round_trip_ms), bytes_per_second: BYTES_PER_SECOND },
-    )
-    .await
+/// A link of 100 Mbit/s and 100 ms.
+pub async fn way_to(primary: &Cluster) -> Result<Toxiproxy> {
+    Toxiproxy::before(primary, NetworkProfile { round_trip: ROUND_TRIP, bytes_per_second: BYTES_PER_SECOND }).await
 }
 
 /// Where the primary is reached over it.

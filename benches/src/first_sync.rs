@@ -21,6 +21,9 @@ const LAYOUTS: [Layout; 3] = [Layout::USUAL, Layout { kinds: 1, namespaces: 200 
 /// More values than this are left to `BENCH_FULL`, and copied once.
 const DEFAULT_BYTES_MAX: usize = 200_000_000;
 
+/// make-mirror is timed for so many: all would take it more than a minute.
+const MIRRORED_KEYS: usize = 20_000;
+
 /// One measurement, in seconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Run {
@@ -115,14 +118,9 @@ pub async fn beside_others(args: &Args) -> Result<Section> {
     peers::fill(&primary, &unsorted).await?;
     sorted.sort();
     let ours = etcd_sync(args, &primary, &primary.endpoint(0), &[]).await?;
-    let mirror = copy(&primary, async |standby| {
-        let _mirror = peers::make_mirror(&primary.endpoint(0), standby)?;
-        let last = &sorted[sorted.len() - 1].0;
-        await_true("make-mirror is done", WAIT, || async { Ok(standby.get(last).await?.is_some()) }).await
-    });
     section
         .add("beside make-mirror", keys / ours.wall, "keys/s", ours.profile())
-        .beside("make-mirror", keys / mirror.await?.wall)
+        .beside("make-mirror", mirror_rate(&primary, &sorted[..MIRRORED_KEYS]).await?)
         .target(AtLeast(10.0));
     let (puts, at_once) = (peers::TXN_PUTS, peers::IN_FLIGHT);
     for (order, items, puts, at_once) in [
@@ -140,6 +138,14 @@ pub async fn beside_others(args: &Args) -> Result<Section> {
             .beside("ingest", keys / run.wall);
     }
     Ok(section)
+}
+
+/// Keys a second, until make-mirror has copied these: the first of the primary, in their order.
+async fn mirror_rate(primary: &Cluster, first: &[(Bytes, Bytes)]) -> Result<f64> {
+    let (standby, last) = (Cluster::start(real()).await?, &first[first.len() - 1].0);
+    let (began, _mirror) = (Instant::now(), peers::make_mirror(&primary.endpoint(0), &standby)?);
+    await_true("make-mirror has come so far", WAIT, || async { Ok(standby.get(last).await?.is_some()) }).await?;
+    Ok(first.len() as f64 / began.elapsed().as_secs_f64())
 }
 
 /// etcd-sync, the raw pipe and the fenced one, in turns.

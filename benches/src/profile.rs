@@ -66,7 +66,7 @@ pub async fn measure(args: &Args) -> Result<Section> {
         let items = if is_far { objects::real(keys).await? } else { data::items(keys, 256, Layout::USUAL) };
         let (primary, pages) = (Cluster::start(real()).await?, peers::pages(&items, false));
         peers::fill(&primary, &items).await?;
-        let way = distance::way_to(&primary, 100).await?;
+        let way = distance::way_to(&primary).await?;
         let url = if is_far { distance::url(&way) } else { primary.endpoint(0) };
         let raw = sample(&primary, async |standby| {
             match is_far {

@@ -35,10 +35,11 @@ enum Mirror {
 pub async fn measure(args: &Args) -> Result<Section> {
     let mut section = Section::new("Steady state: from the put until the standby shows it", "loopback");
     let mut rss_bytes = 0;
-    for (members, rate) in [(1, 1_000), (3, 1_000), (1, 200)] {
+    // Six members take long to start.
+    for (members, rate, times) in [(1, 1_000, args.rounds), (3, 1_000, 1), (1, 200, args.rounds)] {
         let items = data::items(SECONDS * rate, 1_024, Layout::USUAL);
         let mut rounds = [Vec::new(), Vec::new(), Vec::new()];
-        for mirror in (0..args.rounds).flat_map(|_| [Mirror::Ours, Mirror::Etcdctl, Mirror::Fenced]) {
+        for mirror in (0..times).flat_map(|_| [Mirror::Ours, Mirror::Etcdctl, Mirror::Fenced]) {
             let link = started(ClusterOptions { members, ..real() }).await?;
             let url = link.primary.endpoint(0);
             let daemon = (mirror == Mirror::Ours).then(|| args.daemon(&url, &link.standby, &[])).transpose()?;
