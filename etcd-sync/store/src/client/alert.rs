@@ -6,7 +6,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -19,6 +19,22 @@ pub(crate) struct NoteAlert<S> {
 impl<S> NoteAlert<S> {
     pub(crate) fn new(stream: S, alert: Arc<OnceLock<String>>) -> Self {
         NoteAlert { stream, alert }
+    }
+}
+
+impl<S: AsyncRead + Unpin> NoteAlert<S> {
+    /// Holds back the failure of a write until all that the server has said is read. It closes the connection right behind its
+    /// alert, and after a failed write HTTP/2 reads no more.
+    fn after_last_words<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset};
+        if matches!(&written, Poll::Ready(Err(error)) if matches!(error.kind(), BrokenPipe | ConnectionReset)) {
+            let mut bytes = [0; 4096];
+            let mut rest = ReadBuf::new(&mut bytes);
+            while ready!(Pin::new(&mut *self).poll_read(cx, &mut rest)).is_ok() && !rest.filled().is_empty() {
+                rest.clear();
+            }
+        }
+        written
     }
 }
 
@@ -35,13 +51,15 @@ impl<S: AsyncRead + Unpin> AsyncRead for NoteAlert<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for NoteAlert<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for NoteAlert<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
+        let written = Pin::new(&mut self.stream).poll_write(cx, buf);
+        self.after_last_words(cx, written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        let written = Pin::new(&mut self.stream).poll_flush(cx);
+        self.after_last_words(cx, written)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -53,10 +71,62 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for NoteAlert<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, bufs);
+        self.after_last_words(cx, written)
     }
 
     fn is_write_vectored(&self) -> bool {
         self.stream.is_write_vectored()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+
+    /// A connection that the server has closed; what its reads give, the last one first.
+    struct Closed(Vec<Poll<io::Result<&'static [u8]>>>);
+
+    impl AsyncRead for Closed {
+        fn poll_read(mut self: Pin<&mut Self>, _: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+            self.0.pop().unwrap_or(Poll::Ready(Ok(b""))).map_ok(|bytes| buf.put_slice(bytes))
+        }
+    }
+
+    impl AsyncWrite for Closed {
+        fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+            self.poll_flush(cx).map_ok(|()| buf.len())
+        }
+
+        fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()))
+        }
+
+        fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+            self.poll_flush(cx)
+        }
+    }
+
+    fn write(stream: &mut NoteAlert<Closed>) -> Poll<Result<usize, io::ErrorKind>> {
+        Pin::new(stream).poll_write(&mut Context::from_waker(Waker::noop()), b"request").map_err(|error| error.kind())
+    }
+
+    #[test]
+    fn an_alert_is_noted_although_a_write_fails_first() {
+        let said = "received fatal alert: UnknownCA";
+        let reads = vec![Poll::Ready(Err(io::Error::other(said))), Poll::Ready(Ok(&b"settings"[..])), Poll::Pending];
+        let mut stream = NoteAlert::new(Closed(reads), Arc::default());
+        assert_eq!(write(&mut stream), Poll::Pending, "the runtime does not know yet that there is something to read");
+        assert_eq!(write(&mut stream), Poll::Ready(Err(io::ErrorKind::BrokenPipe)));
+        assert_eq!(stream.alert.get().map(String::as_str), Some(said));
+    }
+
+    #[test]
+    fn a_write_fails_where_the_server_has_said_nothing() {
+        let mut stream = NoteAlert::new(Closed(Vec::new()), Arc::default());
+        assert_eq!(write(&mut stream), Poll::Ready(Err(io::ErrorKind::BrokenPipe)));
+        assert_eq!(stream.alert.get(), None);
     }
 }
