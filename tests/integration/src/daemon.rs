@@ -114,13 +114,16 @@ impl Daemon {
     }
 
     /// Waits for a line that holds `text` and was written after `mark`. Fails early when the process ends.
-    pub async fn wait_line_from(&self, mark: usize, text: &str, timeout: Duration) -> Result<String> {
+    pub async fn wait_line_from(&self, mut mark: usize, text: &str, timeout: Duration) -> Result<String> {
         let deadline = Instant::now() + timeout;
         loop {
             // Before the search: a last line written in between must still be found.
             let ended = self.ended()?;
-            if let Some(line) = lock(&self.lines)[mark..].iter().find(|line| line.contains(text)) {
-                return Ok(line.clone());
+            // Each line once, and outside the lock: a process whose lines are not taken stands still.
+            let new = lock(&self.lines)[mark..].to_vec();
+            mark += new.len();
+            if let Some(line) = new.into_iter().find(|line| line.contains(text)) {
+                return Ok(line);
             }
             if let Some(status) = ended {
                 bail!("etcd-sync ended ({status}) without the line {text:?}:\n{}", self.tail());

@@ -17,6 +17,10 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 /// Operations in a transaction that etcd takes.
 const MANY_AT_ONCE: usize = 125;
 
+/// So few in a revision that the 1,000 revisions which etcd sends at once need no fragments. It takes seconds to cut one of small
+/// changes: it measures the fragment again after each (`sendFragments` in its server/etcdserver/api/v3rpc/watch.go).
+const SEVERAL_AT_ONCE: usize = 20;
+
 /// Changes few keys very often; returns the revision before the first change.
 async fn change_often(cluster: &Cluster, keys: usize, changes: usize, at_once: usize, size: usize) -> Result<Revision> {
     let before = cluster.put(b"/registry/first", b"").await?;
@@ -114,8 +118,8 @@ async fn what_was_changed_in_large_transactions_is_copied() -> Result<()> {
 /// They may not tell: then it shows on the way.
 #[tokio::test]
 async fn a_backlog_that_turns_out_longer_than_its_revisions_is_copied() -> Result<()> {
-    let link = fall_behind(4 * BACKLOG_LEAST as usize, MANY_AT_ONCE).await?;
-    change_often(&link.primary, 500, 10, 1, 50).await?;
+    let link = fall_behind(3 * BACKLOG_LEAST as usize, SEVERAL_AT_ONCE).await?;
+    change_often(&link.primary, 500, 50, 1, 50).await?;
     let daemon = link.daemon(&[])?;
     link.await_equal(PATIENCE).await?;
     daemon.wait_line("the backlog is much longer than its revisions told", PATIENCE).await?;

@@ -214,9 +214,16 @@ async fn no_value_leaks(format: &str) -> Result<()> {
     let line = daemon.wait_line("does not fit a transaction of the standby", PATIENCE).await?;
     ensure!(line.contains("2900000") && line.contains("team-a/huge"), "{line}");
     daemon.wait_line("Start Sync update", PATIENCE).await?;
+    let mark = daemon.mark();
     link.primary.put(&keys[2], format!("streamed {SECRET}")).await?;
     link.primary.delete(&keys[3]).await?;
-    link.await_caught_up(PATIENCE).await?;
+    // A write is logged when the standby has answered, so the standby must stay until then.
+    for (key, what) in [(&keys[2], "put"), (&keys[3], "deleted")] {
+        let key = std::str::from_utf8(key)?;
+        let said =
+            if format == "json" { format!(r#""{what}","key":"{key}""#) } else { format!(r#"{what} key="{key}""#) };
+        daemon.wait_line_from(mark, &said, PATIENCE).await?;
+    }
     let mut pages = Vec::new();
     for path in ["/healthz", "/readyz", "/metrics", "/nowhere"] {
         pages.push(daemon.http(path).await?.1);
@@ -236,10 +243,6 @@ async fn no_value_leaks(format: &str) -> Result<()> {
     let lines = daemon.lines();
     let details = lines.iter().filter(|line| line.contains("settings-000"));
     ensure!(details.count() >= keys.len(), "--detail tells of no key:\n{}", daemon.tail());
-    for (key, what) in [(&keys[2], "put"), (&keys[3], "deleted")] {
-        let key = std::str::from_utf8(key)?;
-        ensure!(lines.iter().any(|line| line.contains(key) && line.contains(what)), "nothing says {key} was {what}");
-    }
     ensure!(lines.len() > 200, "the level trace tells only {} lines", lines.len());
     for text in lines.iter().chain(&pages) {
         ensure!(!leaks(text, SECRET) && !leaks(text, PASSWORD), "a value is in: {}", &text[..text.len().min(300)]);
