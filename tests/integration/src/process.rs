@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
+use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 
 /// A running program. Dropping the handle kills it, on a panic too: the wait is blocking, so no runtime is needed.
@@ -42,14 +43,20 @@ impl Process {
         Ok(self.status)
     }
 
-    /// Sends a signal. An error when the process has ended.
+    /// Sends a signal; after SIGSTOP, waits until the process stands still. An error when the process has ended.
     pub fn signal(&mut self, signal: Signal) -> Result<()> {
         // Asking first keeps the id valid: a child that was not waited for keeps it.
         if let Some(status) = self.exited()? {
             bail!("{} cannot be sent {signal}: it ended ({status})", self.name);
         }
         let pid = Pid::from_raw(i32::try_from(self.child.id()).context("a process id beyond pid_t")?);
-        nix::sys::signal::kill(pid, signal).with_context(|| format!("send {signal} to {}", self.name))
+        nix::sys::signal::kill(pid, signal).with_context(|| format!("send {signal} to {}", self.name))?;
+        if signal == Signal::SIGSTOP {
+            // Its other threads go on, and answer, until the one that got the signal has its turn on a core.
+            let until = WaitPidFlag::WSTOPPED | WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
+            waitid(Id::Pid(pid), until).with_context(|| format!("wait until {} has stopped", self.name))?;
+        }
+        Ok(())
     }
 
     /// SIGKILL, and waits for the end. Nothing happens when it has ended already.
