@@ -119,7 +119,7 @@ impl Daemon {
         loop {
             // Before the search: a last line written in between must still be found.
             let ended = self.ended()?;
-            // Each line once, and outside the lock: a process whose lines are not taken stands still.
+            // Each line once, and outside the lock: a process whose lines are not taken blocks.
             let new = lock(&self.lines)[mark..].to_vec();
             mark += new.len();
             if let Some(line) = new.into_iter().find(|line| line.contains(text)) {

@@ -43,7 +43,7 @@ impl Process {
         Ok(self.status)
     }
 
-    /// Sends a signal; after SIGSTOP, waits until the process stands still. An error when the process has ended.
+    /// Sends a signal; after SIGSTOP, waits until the process has stopped. An error when the process has ended.
     pub fn signal(&mut self, signal: Signal) -> Result<()> {
         // Asking first keeps the id valid: a child that was not waited for keeps it.
         if let Some(status) = self.exited()? {

@@ -23,7 +23,7 @@ impl<S> NoteAlert<S> {
 }
 
 impl<S: AsyncRead + Unpin> NoteAlert<S> {
-    /// Holds back the failure of a write until all that the server has said is read. It closes the connection right behind its
+    /// Delays the failure of a write until all that the server has said is read. It closes the connection right behind its
     /// alert, and after a failed write HTTP/2 reads no more.
     fn after_last_words<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         use io::ErrorKind::{BrokenPipe, ConnectionReset};
