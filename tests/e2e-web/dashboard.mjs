@@ -1,4 +1,4 @@
-// Drives Chromium against a live monitor. tests/integration/tests/dashboard.rs starts it, and plants and heals what is seen.
+// Drives Chromium against a live monitor. tests/integration/tests/etcd/dashboard.rs starts it, and plants and heals what is seen.
 // Usage: node dashboard.mjs --url URL --screenshots FOLDER [--login-url URL --token TOKEN]
 
 import assert from "node:assert/strict";

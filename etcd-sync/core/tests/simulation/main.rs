@@ -5,13 +5,18 @@
 //! beside it shows what was written to the keys that hold the text; `SIM_SEEDS=N` runs more seeds. The digest printed at the
 //! end stays the same as long as the synchronizer does the same: compare it before and after a refactoring.
 
+mod brake;
+mod controllers;
+mod copy;
 mod daemon;
 mod digest;
+mod healing;
 mod histories;
 mod links;
 mod mass;
 mod model;
 mod objects;
+mod pair;
 mod random;
 mod world;
 

@@ -9,8 +9,10 @@
 //! | `ETCD_SYNC_TEST_SEED` | the seed of that load | the time |
 
 mod clients;
+mod conflicts;
 mod crds;
 mod cut;
+mod decoding;
 mod drill;
 mod elasticsearch;
 mod encryption;

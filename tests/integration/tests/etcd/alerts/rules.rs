@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_integration::exposition::Exposition;
 use etcd_sync_integration::tools;
 
-use crate::{exported, file};
+use super::{exported, file};
 
 const RULES: &str = "charts/etcd-sync/files/alerts.yaml";
 const TESTS: &str = "charts/etcd-sync/tests/alerts_test.yaml";

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_integration::exposition::{Exposition, Metric};
 
-use crate::rules::alerts;
-use crate::{exported, file};
+use super::rules::alerts;
+use super::{exported, file};
 
 const PAGE: &str = "docs/metrics.md";
 

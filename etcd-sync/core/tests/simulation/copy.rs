@@ -1,23 +1,13 @@
 //! What a copy reads, and what it must not miss by that, over modelled clusters.
 
-#[path = "simulation/daemon.rs"]
-#[allow(dead_code, reason = "the simulation needs more of it")]
-mod daemon;
-#[path = "simulation/model.rs"]
-#[allow(dead_code, reason = "the simulation needs more of it")]
-mod model;
-#[path = "brake/pair.rs"]
-#[allow(dead_code, reason = "the brake needs more of it")]
-mod pair;
-
 use etcd_sync_core::etcd::request::{Op, ReadRange};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::scope::ScopeConfig;
 use serde_json::json;
 
-use self::daemon::Read;
-use self::pair::{Pair, delete, put};
+use crate::daemon::Read;
+use crate::pair::{Pair, delete, put};
 
 const MAP: &str = "/registry/configmaps/apps/settings";
 const POD: &str = "/registry/pods/apps/web";

@@ -1,22 +1,12 @@
 //! What the standby's own controllers make beside the copies, over modelled clusters.
 
-#[path = "simulation/daemon.rs"]
-#[allow(dead_code, reason = "the simulation needs more of it")]
-mod daemon;
-#[path = "simulation/model.rs"]
-#[allow(dead_code, reason = "the simulation needs more of it")]
-mod model;
-#[path = "brake/pair.rs"]
-#[allow(dead_code, reason = "the brake needs more of it")]
-mod pair;
-
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::session::BrakeLimits;
 
-use self::pair::{Pair, delete};
+use crate::pair::{Pair, delete};
 
 const JOB: &str = "/registry/jobs/apps/nightly";
 

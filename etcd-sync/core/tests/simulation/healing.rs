@@ -1,15 +1,5 @@
 //! What is put back on the standby while the primary goes on, over modelled clusters.
 
-#[path = "simulation/daemon.rs"]
-#[allow(dead_code, reason = "the simulation needs more of it")]
-mod daemon;
-#[path = "simulation/model.rs"]
-#[allow(dead_code, reason = "the simulation needs more of it")]
-mod model;
-#[path = "brake/pair.rs"]
-#[allow(dead_code, reason = "the brake needs more of it")]
-mod pair;
-
 use bytes::Bytes;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::mark;
@@ -17,8 +7,8 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::object::foreign::{Damage, Touch};
 use etcd_sync_core::session::{BrakeLimits, Input, RequestId};
 
-use self::daemon::Read;
-use self::pair::{Pair, delete};
+use crate::daemon::Read;
+use crate::pair::{self, Pair, delete};
 
 const OWNER: &str = "/registry/deployments/apps/web";
 const OWNED: &str = "/registry/replicasets/apps/web-1";

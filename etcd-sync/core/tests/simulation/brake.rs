@@ -1,16 +1,8 @@
 //! The brake on live updates, over modelled clusters: what stops them, what does not, and how they go on.
 
-#[path = "../simulation/daemon.rs"]
-#[allow(dead_code, reason = "the simulation needs more of it")]
-mod daemon;
-#[path = "../simulation/model.rs"]
-#[allow(dead_code, reason = "the simulation needs more of it")]
-mod model;
-mod pair;
-
 use etcd_sync_core::session::BrakeLimits;
 
-use self::pair::{Pair, delete, put};
+use crate::pair::{Pair, delete, put};
 
 /// As shipped, but with a tenth of the keys.
 const LIMITS: BrakeLimits = BrakeLimits { keys: 100, ..BrakeLimits::DEFAULT };
