@@ -1,10 +1,14 @@
 #!/usr/bin/env bash
-# Builds the pinned test programs once, outside the tree, and prints the directory of each version.
-# Usage: tools/build.sh [etcd] [kubernetes] [kwok] [prometheus] [helm] [kubeconform] [crds] [toxiproxy] [informer] [cert-manager] [crane] [actionlint]  (default: all)
-# -> lines "etcd-3.6 DIR", "kubernetes-1.34 DIR", ..., "kwok-0.8 DIR", "prometheus-0.315 DIR", "helm-4.3 DIR", "helm-3.22 DIR",
-#    "kubeconform-0.8 DIR", "crds-1 DIR", "toxiproxy-2.12 DIR", "informer-0.36 DIR", "cert-manager-1.21 DIR", "crane-0.22 DIR", "actionlint-1.7 DIR"
+# Builds the pinned test programs once, outside the tree, and prints one line for each: NAME-VERSION DIRECTORY.
+# Usage: tools/build.sh [NAME | NAME-VERSION]...     (a name alone means all its versions; default: everything)
+#
+# Programs that import client-go share a Go module, and so compile it once: kubernetes-1.36/ also has kwok, the informer and
+# cert-manager, and helm/ has both Helms and promtool.
 set -euo pipefail
 cd "$(dirname "$0")"
+
+tools=(etcd-3.6 etcd-3.5 kubernetes-1.36 kubernetes-1.34 kwok-0.8 informer-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315
+  kubeconform-0.8 crds-1 toxiproxy-2.12 crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
 
 command -v go >/dev/null || { echo "tools/build.sh: Go is missing; install it (go.dev/dl or apt-get install golang) and run again" >&2; exit 2; }
 cache="${ETCD_SYNC_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/etcd-sync/tools}"
@@ -70,19 +74,19 @@ build_kubernetes() {
 
 build_kwok() {
   local line="$1" version dir
-  version="$(pinned_version kwok sigs.k8s.io/kwok)"
+  version="$(pinned_version kubernetes-1.36 sigs.k8s.io/kwok)"
   dir="$cache/kwok-$version"
-  build_program kwok sigs.k8s.io/kwok/cmd/kwok "$dir/kwok" -ldflags "-s -w -X sigs.k8s.io/kwok/pkg/consts.Version=$version"
+  build_program kubernetes-1.36 sigs.k8s.io/kwok/cmd/kwok "$dir/kwok" -ldflags "-s -w -X sigs.k8s.io/kwok/pkg/consts.Version=$version"
   echo "kwok-$line $dir"
 }
 
-# Rules and their tests need no service discovery, and without it the build is much smaller. go.mod needs the tag, too:
-# update it with `go get -tags remove_all_sd,tools github.com/prometheus/prometheus/cmd/promtool@VERSION`, not with tidy.
+# Rules and their tests need no service discovery, and without it the build is much smaller. helm/go.mod needs the tag, too:
+# after changing a version there, run `go list -mod=mod -tags remove_all_sd -deps tool`, not `go mod tidy`.
 build_prometheus() {
   local line="$1" version dir
-  version="$(pinned_version prometheus github.com/prometheus/prometheus)"
+  version="$(pinned_version helm github.com/prometheus/prometheus)"
   dir="$cache/prometheus-$version"
-  build_program prometheus github.com/prometheus/prometheus/cmd/promtool "$dir/promtool" -tags remove_all_sd \
+  build_program helm github.com/prometheus/prometheus/cmd/promtool "$dir/promtool" -tags remove_all_sd \
     -ldflags "-s -w -X github.com/prometheus/common/version.Version=${version#v}"
   echo "prometheus-$line $dir"
 }
@@ -90,9 +94,9 @@ build_prometheus() {
 build_helm() {
   local line="$1" module version dir
   module="helm.sh/helm/v${line%.*}"
-  version="$(pinned_version "helm-$line" "$module")"
+  version="$(pinned_version helm "$module")"
   dir="$cache/helm-$version"
-  build_program "helm-$line" "$module/cmd/helm" "$dir/helm" -ldflags "-s -w -X $module/internal/version.version=$version"
+  build_program helm "$module/cmd/helm" "$dir/helm" -ldflags "-s -w -X $module/internal/version.version=$version"
   echo "helm-$line $dir"
 }
 
@@ -123,22 +127,22 @@ build_command() {
 # Our own program: built again when its source changes.
 build_informer() {
   local line="$1" dir
-  dir="$cache/informer-$(cat informer/main.go informer/go.sum | sha256sum | cut -c1-12)"
-  build_program informer . "$dir/informer"
+  dir="$cache/informer-$(cat kubernetes-1.36/{informer/main.go,go.sum} | sha256sum | cut -c1-12)"
+  build_program kubernetes-1.36 ./informer "$dir/informer" -ldflags "-s -w"
   echo "informer-$line $dir"
 }
 
 # Our own program over the module's packages, and beside it the definitions of its kinds.
 build_cert_manager() {
   local line="$1" version source dir
-  version="$(pinned_version cert-manager github.com/cert-manager/cert-manager)"
-  dir="$cache/cert-manager-$version-$(cat cert-manager/main.go cert-manager/go.sum | sha256sum | cut -c1-12)"
+  version="$(pinned_version kubernetes-1.36 github.com/cert-manager/cert-manager)"
+  dir="$cache/cert-manager-$version-$(cat kubernetes-1.36/{cert-manager/main.go,go.sum} | sha256sum | cut -c1-12)"
   if [ ! -x "$dir/cert-manager" ]; then
-    source="$(cd cert-manager && go mod download && go list -m -f '{{.Dir}}' github.com/cert-manager/cert-manager)"
+    source="$(cd kubernetes-1.36 && go mod download github.com/cert-manager/cert-manager && go list -m -f '{{.Dir}}' github.com/cert-manager/cert-manager)"
     mkdir -p "$dir/crds"
     install -m 0644 "$source"/deploy/crds/*.yaml "$dir/crds"
   fi
-  build_program cert-manager . "$dir/cert-manager" -ldflags "-s -w"
+  build_program kubernetes-1.36 ./cert-manager "$dir/cert-manager" -ldflags "-s -w"
   echo "cert-manager-$line $dir"
 }
 
@@ -157,21 +161,38 @@ build_crds() {
   echo "crds-1 $dir"
 }
 
-[ $# -gt 0 ] || set -- etcd kubernetes kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint
-for family in "$@"; do
-  case "$family" in
-    etcd) build_etcd 3.6; build_etcd 3.5 ;;
-    kubernetes) build_kubernetes 1.34; build_kubernetes 1.36 ;;
-    kwok) build_kwok 0.8 ;;
-    prometheus) build_prometheus 0.315 ;;
-    helm) build_helm 4.3; build_helm 3.22 ;;
-    kubeconform) build_kubeconform 0.8 ;;
-    crds) build_crds ;;
-    toxiproxy) build_toxiproxy 2.12 ;;
-    informer) build_informer 0.36 ;;
-    cert-manager) build_cert_manager 1.21 ;;
-    crane) build_command crane 0.22 github.com/google/go-containerregistry ;;
-    actionlint) build_command actionlint 1.7 github.com/rhysd/actionlint ;;
-    *) echo "tools/build.sh: unknown: $family; it is etcd, kubernetes, kwok, prometheus, helm, kubeconform, crds, toxiproxy, informer, cert-manager, crane or actionlint" >&2; exit 2 ;;
+# Takes conda-forge's build of a Cargo subcommand if micromamba can get it, which saves minutes. Otherwise builds it from source.
+build_cargo_command() {
+  local name="$1" version="$2" dir="$cache/$1-$2"
+  if [ ! -x "$dir/bin/$name" ]; then
+    echo "installing $name (once, into $dir)" >&2
+    rm -rf "$dir"
+    if ! { command -v micromamba && micromamba create -q -y -p "$dir.$$" --override-channels -c conda-forge "$name=$version"; } >/dev/null; then
+      rm -rf "$dir.$$"
+      CARGO_PROFILE_DEV_DEBUG=false cargo install --locked --debug --root "$dir.$$" "$name@$version" >&2
+    fi
+    mv "$dir.$$" "$dir"
+  fi
+  echo "$name-$version $dir/bin"
+}
+
+build() {
+  local name="${1%-*}" line="${1##*-}"
+  case "$name" in
+    crane) build_command crane "$line" github.com/google/go-containerregistry ;;
+    actionlint) build_command actionlint "$line" github.com/rhysd/actionlint ;;
+    cargo-*) build_cargo_command "$name" "$line" ;;
+    *) "build_${name//-/_}" "$line" ;;
   esac
+}
+
+[ $# -gt 0 ] || set -- "${tools[@]}"
+for wanted in "$@"; do
+  found=
+  for tool in "${tools[@]}"; do
+    [ "$wanted" = "$tool" ] || [ "$wanted" = "${tool%-*}" ] || continue
+    build "$tool"
+    found=1
+  done
+  [ -n "$found" ] || { echo "tools/build.sh: unknown tool: $wanted. Choose from: ${tools[*]}" >&2; exit 2; }
 done
