@@ -50,12 +50,17 @@ async function dashboard(watched) {
   await checkNow(page, planted);
   await themes(page);
 
-  await step("checked", "healed");
+  await step("checked", "keys-healed");
   // By the periodic checks of the keys.
   await row(page, planted.missed).waitFor({ state: "detached" });
   await row(page, planted.surplus).waitFor({ state: "detached" });
-  // The monitor compares values that differ again by itself, and may have done so by now.
-  await page.locator("#verdict h1", { hasText: /^(Not consistent: 1 value mismatched|Consistent)/ }).waitFor();
+  // A check of the keys must not hide the value that still differs.
+  await verdict(page, "bad", "Not consistent: 1 value mismatched");
+  await row(page, planted.mismatched).waitFor();
+
+  await step("keys-healed-seen", "healed");
+  // The monitor compares that value again by itself.
+  await verdict(page, "good", "Consistent");
   await page.locator("#check-deep").check();
   await page.locator("#check-button").click();
   await verdict(page, "good", "Consistent");

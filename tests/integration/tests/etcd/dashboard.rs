@@ -108,8 +108,14 @@ async fn a_browser_sees_differences_come_and_go() -> Result<()> {
     browser.go(&format!("planted {planted}")).await?;
 
     browser.reached("checked").await?;
-    let _daemon = link.daemon(&[])?;
+    // No daemon runs yet, so the changed value stays.
+    link.standby.put(&keys[0], config_map(&printable(&keys[0]))).await?;
     link.standby.delete(SURPLUS).await?;
+    browser.go("keys-healed").await?;
+
+    browser.reached("keys-healed-seen").await?;
+    link.standby.delete(&keys[0]).await?;
+    let _daemon = link.daemon(&[])?;
     // Its next change brings a value that was changed on the standby back.
     link.primary.put(&keys[1], config_map("changed on the primary")).await?;
     link.await_caught_up(PATIENCE).await?;
