@@ -6,12 +6,8 @@ SHELL := bash
 # rustup's directory is not on the PATH of every shell.
 export PATH := $(PATH):$(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 
-# Programs that are built once, outside the tree; tools/build.sh uses the same place.
-CACHE := $(or $(ETCD_SYNC_TOOLS_DIR),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/etcd-sync/tools)
-DENY_VERSION := 0.20.2
-DENY := $(CACHE)/cargo-deny-$(DENY_VERSION)/bin/cargo-deny
-SCRIPTS := .ci/run scripts/publish scripts/require scripts/structure scripts/suite scripts/words tests/publish tools/build.sh
-WEB := $(wildcard tests/e2e-web/*.mjs)
+# The path of a pinned program, which tools/build.sh builds once, outside the tree.
+tool = "$$(tools/build.sh $(1) | cut -d' ' -f2-)/$(1)"
 
 .PHONY: help
 help: ## Show this list
@@ -32,59 +28,55 @@ static: require-rust ## Build the files of the image into target/static, for scr
 	install -D -t $(INTO) "$${CARGO_TARGET_DIR:-target}"/$(MUSL)/release/{etcd-sync,etcd-sync-monitor}
 	install -m 0644 /etc/ssl/certs/ca-certificates.crt $(INTO)
 
+# The profile and the features of the tests, so that `make test` reuses this build. Naming an example turns on the features of the
+# dev-dependencies.
 .PHONY: demo
-demo: etcd require-rust require-protoc ## Two etcds, a first sync, a kill, a compaction, and the exact report
-	cargo build --locked --release -p etcd-sync -p etcd-sync-integration --bins
-	"$${CARGO_TARGET_DIR:-target}/release/demo"
+demo: etcd-3.6 require-rust require-protoc ## Two etcds, a first sync, a kill, a compaction, and the exact report
+	cargo build --locked --workspace --bin etcd-sync --bin demo --example packaging
+	"$${CARGO_TARGET_DIR:-target}/debug/demo"
 
 .PHONY: clusters
-clusters: etcd kubernetes kwok helm net require-rust require-protoc ## Two management clusters to try things on, with the chart installed, until Ctrl-C (as root)
+clusters: etcd-3.6 kubernetes-1.36 kwok helm net require-rust require-protoc ## Two management clusters to try things on, with the chart installed, until Ctrl-C (as root)
 	cargo build --locked --workspace --bins
 	"$${CARGO_TARGET_DIR:-target}/debug/clusters" "$${CLUSTERS:-/tmp/clusters}"
 
 .PHONY: test
-# One build of programs and tests together: `-p etcd-sync` alone would choose other features and build most crates twice.
-# Tests mostly wait, so more of them run at once than a small machine has cores.
-test: export RUST_TEST_THREADS ?= 3
-test: etcd toxiproxy kubernetes kwok prometheus helm kubeconform crds informer cert-manager crane net web require-rust require-protoc ## All tests, also those against real etcds, control planes and a browser
-	node --test tests/e2e-web/words.test.mjs
-	cargo build --locked --workspace --bins --tests
-	tests/publish "$${CARGO_TARGET_DIR:-target}/debug"
+test: require-tests crane ## All tests, also those against real etcds, control planes and a browser (as root)
 	scripts/suite
+	scripts/isolate cargo test --locked --offline --workspace --doc
+	scripts/isolate node --test tests/e2e-web/words.test.mjs
+	scripts/isolate tests/publish "$${CARGO_TARGET_DIR:-target}/debug"
 
-# Each of these has a short form in `make test`.
 .PHONY: soak
-soak: export ETCD_SYNC_SOAK = 1
-soak: etcd toxiproxy kubernetes kwok require-rust require-protoc ## The long forms: tens of thousands of simulated seeds, hundreds of kills and checks (an hour)
-	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-core --test simulation
-	PROPTEST_CASES=20000 cargo test --locked --release -p etcd-sync-core -p etcd-sync-operations --lib
-	cargo build --locked --workspace --bins --tests
-	cargo test --locked --workspace --test kill --test check --test monitor --test prune --test slow --test fault_rounds -- --nocapture
-	cargo test --locked --workspace --test kubernetes live::operator -- --nocapture
+soak: require-tests ## All tests in their long forms, with random seeds and the real Kubernetes 1.34 (hours, as root)
+	scripts/suite --soak
 
 .PHONY: bench
-bench: etcd toxiproxy kubernetes require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks.md
+bench: etcd-3.6 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks.md
 	cargo build --locked --release -p etcd-sync -p etcd-sync-monitor
 	cargo run --locked --release -p etcd-sync-benches
 
 # Without the advisories: their database is on GitHub, which not every build machine can reach. If yours can,
 # run `make advisories`.
 .PHONY: lint
-lint: require-rust require-protoc words structure workflows $(DENY) ## Formatting, clippy, words, structure, workflows, licences and banned crates
+lint: require-rust require-protoc words structure workflows lint-files cargo-deny ## Formatting, linters, words, structure, workflows, licences and banned crates
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
-	$(DENY) --locked --log-level error check --hide-inclusion-graph licenses bans sources
-	for script in $(SCRIPTS); do bash -n "$$script"; done
-	if command -v node >/dev/null; then for script in $(WEB); do node --check "$$script"; done; fi
-	if command -v shellcheck >/dev/null; then shellcheck $(SCRIPTS); fi
+	$(call tool,cargo-deny) --locked --log-level error check --hide-inclusion-graph licenses bans sources
+
+.PHONY: lint-files
+lint-files: tools/lint/node_modules/.package-lock.json ## Lint shell, JavaScript and Go, except the files in scripts/lint-exempt.txt
+	@scripts/require shellcheck go git
+	tests/lint-files
+	scripts/lint-files
 
 .PHONY: advisories
-advisories: $(DENY) ## Known vulnerabilities of the crates in use (needs GitHub)
-	$(DENY) --locked check advisories
+advisories: require-rust cargo-deny ## Known vulnerabilities of the crates in use (needs GitHub)
+	$(call tool,cargo-deny) --locked check advisories
 
 .PHONY: workflows
 workflows: actionlint ## Check GitHub's workflows, and that their actions are pinned
-	"$$(tools/build.sh actionlint | cut -d' ' -f2-)/actionlint" .github/workflows/*
+	$(call tool,actionlint) .github/workflows/*
 	@if grep -n 'uses:' .github/workflows/* | grep -vE 'uses: (\./|[^ ]+@[0-9a-f]{40} )'; then \
 		echo "pin these actions to a commit: a tag can be moved" >&2; exit 1; fi
 
@@ -96,40 +88,34 @@ structure: ## Check the direction of imports, circles, and sizes of files and cr
 words: ## Words that were replaced, in texts and identifiers (scripts/words.txt)
 	@scripts/words
 
-.PHONY: etcd kubernetes kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint
-etcd: ## Build the pinned etcds that tests, demo and benchmarks run (once, minutes)
-kubernetes: ## Build the pinned control planes that tests run (once, many minutes)
-kwok: ## Build the pinned kwok that plays nodes in tests (once, minutes)
-prometheus: ## Build the pinned promtool that tests the alerts (once, minutes)
-helm: ## Build the pinned helms that render and install the chart in tests (once, minutes)
-kubeconform: ## Build the pinned kubeconform that validates what the chart renders (once, a minute)
-crds: ## Fetch the pinned CRDs of Prometheus and cert-manager (once, seconds)
-toxiproxy: ## Build the pinned toxiproxy that makes links slow in tests and benchmarks (once, seconds)
-informer: ## Build the client that tests send from one cluster to the other (once, seconds)
-cert-manager: ## Build the pinned cert-manager that issues certificates in tests (once, a minute)
-crane: ## Build the pinned crane that pushes the image, and is the registry in tests (once, seconds)
-actionlint: ## Build the pinned actionlint that checks the workflows (once, seconds)
-etcd kubernetes kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint:
-	scripts/require go
+TOOLS := etcd etcd-3.6 kubernetes kubernetes-1.36 kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint cargo-deny
+.PHONY: $(TOOLS)
+$(TOOLS):
+	@scripts/require go
 	tools/build.sh $@
+
+.PHONY: require-tests
+require-tests: net web require-rust require-protoc
+	@scripts/require go
 
 .PHONY: net
 net: ## BIND and HAProxy, whose servers the tests run, and network tools
 	@scripts/require named nslookup nsupdate haproxy ip curl jq
 
 .PHONY: web
-web: require-web tests/e2e-web/node_modules/.package-lock.json ## Chromium and its driver, for the dashboard's test
+web: tests/e2e-web/node_modules/.package-lock.json ## Chromium and its driver, for the dashboard's test
+	@scripts/require $(or $(CHROMIUM),chromium)
 
-.PHONY: require-web
-require-web:
-	@scripts/require node npm $(or $(CHROMIUM),chromium)
+.PHONY: require-node
+require-node:
+	@scripts/require node npm
 	@node -e 'process.exit(parseInt(process.versions.node) >= 18 ? 0 : 1)' || \
 		{ echo "too old: node $$(node --version). To get it: install Node.js 18 or newer from https://nodejs.org" >&2; exit 1; }
 
 # npm writes this file when it is done.
-tests/e2e-web/node_modules/.package-lock.json: tests/e2e-web/package.json tests/e2e-web/package-lock.json | require-web
-	cd tests/e2e-web && npm ci --ignore-scripts --no-audit --no-fund || \
-		{ echo "npm could not install tests/e2e-web: it needs an npm registry (npm config get registry)" >&2; exit 1; }
+%/node_modules/.package-lock.json: %/package.json %/package-lock.json | require-node
+	cd $* && npm ci --ignore-scripts --no-audit --no-fund || \
+		{ echo "npm could not install $*: it needs an npm registry (npm config get registry)" >&2; exit 1; }
 	touch $@
 
 .PHONY: packaging
@@ -140,6 +126,10 @@ packaging: require-rust ## Shell completions and man pages into target/packaging
 clean: ## Remove target/; the tools' cache outside the tree stays
 	cargo clean
 
+.PHONY: clean-workspace
+clean-workspace: require-rust
+	cargo clean --locked --workspace
+
 # aws-lc-sys needs a C compiler; it needs no cmake on x86_64 and aarch64 Linux.
 .PHONY: require-rust
 require-rust:
@@ -149,6 +139,3 @@ require-rust:
 .PHONY: require-protoc
 require-protoc:
 	@scripts/require protoc
-
-$(DENY): | require-rust
-	cargo install --locked --root $(CACHE)/cargo-deny-$(DENY_VERSION) cargo-deny@$(DENY_VERSION)

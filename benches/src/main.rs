@@ -2,6 +2,7 @@
 
 mod backlog;
 mod check;
+mod dependents;
 mod distance;
 mod fenced;
 mod first_sync;
@@ -48,6 +49,7 @@ pub struct Args {
 enum Part {
     FirstSync,
     Peers,
+    Dependents,
     Steady,
     Backlog,
     Check,
@@ -63,6 +65,7 @@ async fn main() -> Result<()> {
         let section = match part {
             Part::FirstSync => first_sync::measure(&args).await,
             Part::Peers => first_sync::beside_others(&args).await,
+            Part::Dependents => dependents::measure(&args).await,
             Part::Steady => steady::measure(&args).await,
             Part::Backlog => backlog::measure(&args).await,
             Part::Check => check::measure(&args).await,
@@ -100,5 +103,5 @@ impl Args {
 
 /// One member that syncs its disk, as in production, with room for a history that nobody compacts.
 fn real() -> ClusterOptions {
-    ClusterOptions { no_fsync: false, quota_bytes: Some(16 << 30), ..ClusterOptions::default() }
+    ClusterOptions { no_fsync: false, save_cpu: false, quota_bytes: Some(16 << 30), ..ClusterOptions::default() }
 }

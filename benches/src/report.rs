@@ -137,7 +137,7 @@ impl Report {
                 }
                 shapes += &format!("<text x='10' y='{}'>{what}</text>\n", y + 17);
                 for ((name, own), color) in [(("etcd-sync", *value), "#2b6de5"), (peer, "#9aa3ad")] {
-                    let width = 280.0 * own / value.max(peer.1);
+                    let width = 280.0 * own / value.max(peer.1).max(f64::MIN_POSITIVE);
                     shapes += &format!("<rect x='400' y='{y}' width='{width:.0}' height='12' fill='{color}'/>");
                     shapes += &format!(
                         "<text x='{:.0}' y='{}'>{} {unit}, {name}</text>\n",

@@ -1,5 +1,5 @@
 # What the platform makes of module-plugin.yaml and scripts/plugin-config.yaml in ../etcd-sync: for readers, nobody applies it.
-# Made by a test: UPDATE_DOCS=1 cargo test -p etcd-sync-integration --test charts -- plugin::
+# Made by a test: UPDATE_DOCS=1 scripts/suite plugin::
 apiVersion: cluster.alauda.io/v1alpha1
 kind: ModuleConfig
 metadata:

@@ -239,7 +239,7 @@ async fn both(args: &Args) -> Result<()> {
         args.rounds
     );
     println!("{}", measure::machine()?);
-    let options = || ClusterOptions { no_fsync: false, ..ClusterOptions::default() };
+    let options = || ClusterOptions { no_fsync: false, save_cpu: false, ..ClusterOptions::default() };
     let (wide, narrow) = tokio::try_join!(Cluster::start(options()), Cluster::start(options()))?;
     let items = data::items(args.keys, args.value_bytes, data::Layout::USUAL);
     let all = items.iter().map(|(key, value)| (key.to_vec(), value.to_vec())).collect();

@@ -127,10 +127,7 @@ fn encrypted_objects_decrypt_with_their_own_key_at_their_own_place() {
 /// What the fuzz targets do, for a moment: no damage to any value makes anything panic.
 #[test]
 fn damaged_values_never_panic() {
-    let seed = std::env::var("ETCD_SYNC_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or_else(|| {
-        let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
-        now.as_nanos() as u64
-    });
+    let seed = std::env::var("ETCD_SYNC_SEED").map_or(1, |seed| seed.parse().expect("ETCD_SYNC_SEED is a number"));
     println!("ETCD_SYNC_SEED={seed}");
     let (keyring, mut random) = (keyring(), Random(seed));
     for folder in ["plain", "cbor", "encrypted"] {

@@ -5,6 +5,7 @@
 
 mod api;
 mod audit;
+mod collector;
 mod files;
 mod kinds;
 mod kubelet;
@@ -19,6 +20,7 @@ mod volumes;
 
 pub use api::{Answer, Api, collection, path};
 pub use audit::{AuditEvent, GARBAGE_COLLECTOR};
+pub use collector::{ballast, ready_to_collect};
 pub use kinds::{Identity, Kind, etcd_key};
 pub use kubelet::Kubelet;
 pub use kwok::{Kwok, NODE, STUCK};

@@ -8,6 +8,10 @@ use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
 
+/// Variables that make a Go program use about a third less CPU time, for more memory: fewer garbage collections, and no idle threads
+/// that spin.
+pub const GO_SAVE_CPU: [(&str, &str); 2] = [("GOGC", "400"), ("GOMAXPROCS", "1")];
+
 /// A running program. Dropping the handle kills it, on a panic too: the wait is blocking, so no runtime is needed.
 #[derive(Debug)]
 pub struct Process {

@@ -1,10 +1,11 @@
 //! Finds the programs: the pinned programs of others, and the `etcd-sync` under test.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
+use std::sync::{Mutex, PoisonError};
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 
 /// An etcd release line that the product supports; each is pinned to one release under `tools/`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,8 +29,7 @@ impl EtcdVersion {
     /// The directory with `etcd`, `etcdctl` and `etcdutl`: `ETCD_SYNC_ETCD_3_6` (or `_3_5`) when set, else what
     /// `tools/build.sh` prints. That script runs at most once per process; its first run ever takes minutes.
     pub fn directory(self) -> Result<PathBuf> {
-        static BUILT: OnceLock<Result<String, String>> = OnceLock::new();
-        find("etcd", self.line(), "etcd", &BUILT)
+        find("etcd", self.line(), "etcd")
     }
 
     /// One of the programs of this release.
@@ -44,24 +44,36 @@ pub enum KubernetesVersion {
     /// The newest line, used by default.
     #[default]
     V1_36,
-    /// Two lines before it.
+    /// Two lines before it. Only `make soak` builds it.
     V1_34,
+    /// The programs of 1.36 with `--emulated-version=1.34`: the APIs, feature gates and storage versions of 1.34.
+    Emulated1_34,
 }
 
 impl KubernetesVersion {
+    /// Kubernetes 1.34: the real release in `make soak`, and otherwise its emulation, which needs no second build.
+    pub fn older() -> KubernetesVersion {
+        if crate::soak::is_enabled() { KubernetesVersion::V1_34 } else { KubernetesVersion::Emulated1_34 }
+    }
+
+    /// The flag that makes kube-apiserver and kube-controller-manager emulate this release, if they need one.
+    pub fn emulation_flag(self) -> Option<String> {
+        (self == KubernetesVersion::Emulated1_34).then(|| format!("--emulated-version={}", self.line()))
+    }
+
     /// The release line as `tools/build.sh` prints it.
     pub fn line(self) -> &'static str {
         match self {
             KubernetesVersion::V1_36 => "1.36",
-            KubernetesVersion::V1_34 => "1.34",
+            KubernetesVersion::V1_34 | KubernetesVersion::Emulated1_34 => "1.34",
         }
     }
 
     /// The directory with `kube-apiserver`, `kube-controller-manager`, `kubectl`, and `objects`, which prints an object of every kind: `ETCD_SYNC_KUBERNETES_1_36` (or
     /// `_1_34`) when set, else what `tools/build.sh` prints.
     pub fn directory(self) -> Result<PathBuf> {
-        static BUILT: OnceLock<Result<String, String>> = OnceLock::new();
-        find("kubernetes", self.line(), "kube-apiserver", &BUILT)
+        let programs = if self == KubernetesVersion::Emulated1_34 { KubernetesVersion::V1_36 } else { self };
+        find("kubernetes", programs.line(), "kube-apiserver")
     }
 
     /// One of the programs of this release.
@@ -72,14 +84,12 @@ impl KubernetesVersion {
 
 /// `kwok`: in `ETCD_SYNC_KWOK_0_8` when set, else where `tools/build.sh` says.
 pub fn kwok() -> Result<PathBuf> {
-    static BUILT: OnceLock<Result<String, String>> = OnceLock::new();
-    Ok(find("kwok", "0.8", "kwok", &BUILT)?.join("kwok"))
+    Ok(find("kwok", "0.8", "kwok")?.join("kwok"))
 }
 
 /// Prometheus' `promtool`: in `ETCD_SYNC_PROMETHEUS_0_315` when set, else where `tools/build.sh` says.
 pub fn promtool() -> Result<PathBuf> {
-    static BUILT: OnceLock<Result<String, String>> = OnceLock::new();
-    Ok(find("prometheus", "0.315", "promtool", &BUILT)?.join("promtool"))
+    Ok(find("prometheus", "0.315", "promtool")?.join("promtool"))
 }
 
 /// A Helm that may install the chart; each is pinned to one release under `tools/`.
@@ -94,44 +104,38 @@ pub enum HelmVersion {
 
 /// `helm`: in `ETCD_SYNC_HELM_4_3` (or `_3_22`) when set, else where `tools/build.sh` says.
 pub fn helm(version: HelmVersion) -> Result<PathBuf> {
-    static BUILT: OnceLock<Result<String, String>> = OnceLock::new();
     let line = match version {
         HelmVersion::V4_3 => "4.3",
         HelmVersion::V3_22 => "3.22",
     };
-    Ok(find("helm", line, "helm", &BUILT)?.join("helm"))
+    Ok(find("helm", line, "helm")?.join("helm"))
 }
 
 /// `kubeconform`: in `ETCD_SYNC_KUBECONFORM_0_8` when set, else where `tools/build.sh` says.
 pub fn kubeconform() -> Result<PathBuf> {
-    static BUILT: OnceLock<Result<String, String>> = OnceLock::new();
-    Ok(find("kubeconform", "0.8", "kubeconform", &BUILT)?.join("kubeconform"))
+    Ok(find("kubeconform", "0.8", "kubeconform")?.join("kubeconform"))
 }
 
 /// `toxiproxy-server`: in `ETCD_SYNC_TOXIPROXY_2_12` when set, else where `tools/build.sh` says.
 pub fn toxiproxy() -> Result<PathBuf> {
-    static BUILT: OnceLock<Result<String, String>> = OnceLock::new();
-    Ok(find("toxiproxy", "2.12", "toxiproxy-server", &BUILT)?.join("toxiproxy-server"))
+    Ok(find("toxiproxy", "2.12", "toxiproxy-server")?.join("toxiproxy-server"))
 }
 
 /// `informer`, which follows objects as controllers do: in `ETCD_SYNC_INFORMER_0_36` when set, else where `tools/build.sh` says.
 pub fn informer() -> Result<PathBuf> {
-    static BUILT: OnceLock<Result<String, String>> = OnceLock::new();
-    Ok(find("informer", "0.36", "informer", &BUILT)?.join("informer"))
+    Ok(find("informer", "0.36", "informer")?.join("informer"))
 }
 
 /// The folder with `cert-manager`, which takes a kubeconfig, and with the definitions of its kinds in `crds`: `ETCD_SYNC_CERT_MANAGER_1_21` when
 /// set, else what `tools/build.sh` says.
 pub fn cert_manager() -> Result<PathBuf> {
-    static BUILT: OnceLock<Result<String, String>> = OnceLock::new();
-    find("cert-manager", "1.21", "cert-manager", &BUILT)
+    find("cert-manager", "1.21", "cert-manager")
 }
 
 /// The folder with the definitions of the kinds of Prometheus and cert-manager: `ETCD_SYNC_CRDS_1` when set, else what
 /// `tools/build.sh` says.
 pub fn crds() -> Result<PathBuf> {
-    static BUILT: OnceLock<Result<String, String>> = OnceLock::new();
-    find("crds", "1", "cert-manager.io_certificates.yaml", &BUILT)
+    find("crds", "1", "cert-manager.io_certificates.yaml")
 }
 
 /// The `etcd-sync` under test: `ETCD_SYNC_BIN` when set, else the one in the profile directory (`target/debug`) that
@@ -160,26 +164,31 @@ fn ours(name: &str, variable: &str) -> Result<PathBuf> {
     })
 }
 
-/// The directory of one release line of a family; `program` must be in it. Only that family is built.
-fn find(family: &str, line: &str, program: &str, built: &OnceLock<Result<String, String>>) -> Result<PathBuf> {
+/// The directory of one release line of a family; `program` must be in it. Only that release is built.
+fn find(family: &str, line: &str, program: &str) -> Result<PathBuf> {
+    static BUILT: Mutex<BTreeMap<String, PathBuf>> = Mutex::new(BTreeMap::new());
     let variable = format!("ETCD_SYNC_{}_{}", family.to_uppercase().replace('-', "_"), line.replace('.', "_"));
     if let Some(directory) = std::env::var_os(&variable) {
         let directory = PathBuf::from(directory);
         ensure!(directory.join(program).is_file(), "{variable} is set, but {directory:?} holds no {program}");
         return Ok(directory);
     }
-    let printed = built.get_or_init(|| build(family).map_err(|error| format!("{error:#}")));
-    let printed = printed.as_ref().map_err(|error| anyhow!("{error}"))?;
-    let wanted = format!("{family}-{line} ");
-    let found = printed.lines().find_map(|line| line.strip_prefix(&wanted));
-    found.map(PathBuf::from).with_context(|| format!("tools/build.sh printed no line for {family} {line}"))
+    let tool = format!("{family}-{line}");
+    let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
+    if !built.contains_key(&tool) {
+        built.insert(tool.clone(), build(&tool)?);
+    }
+    Ok(built[&tool].clone())
 }
 
-fn build(family: &str) -> Result<String> {
+/// Builds a tool unless it is built already, and returns its directory.
+fn build(tool: &str) -> Result<PathBuf> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tools/build.sh");
-    let output = Command::new(&script).arg(family).output().with_context(|| format!("run {script:?}"))?;
+    let output = Command::new(&script).arg(tool).output().with_context(|| format!("run {script:?}"))?;
     if !output.status.success() {
         bail!("{script:?} failed ({}): {}", output.status, String::from_utf8_lossy(&output.stderr));
     }
-    String::from_utf8(output.stdout).context("tools/build.sh printed a path that is not UTF-8")
+    let printed = String::from_utf8(output.stdout).context("tools/build.sh printed a path that is not UTF-8")?;
+    let directory = printed.trim_end_matches('\n').strip_prefix(&format!("{tool} "));
+    directory.map(PathBuf::from).with_context(|| format!("tools/build.sh printed no line for {tool}"))
 }

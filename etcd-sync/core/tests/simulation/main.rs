@@ -24,7 +24,14 @@ use histories::Histories;
 use links::Links;
 use world::World;
 
-const SEEDS: u64 = 1_000;
+/// The seeds to run: 0 to 99, or in `make soak` 50,000 from `ETCD_SYNC_SEED` on. `SIM_SEEDS` sets their number.
+fn seeds() -> std::ops::Range<u64> {
+    let number =
+        |name: &str| Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} must be a number")));
+    let is_soak = std::env::var_os("ETCD_SYNC_SOAK").is_some();
+    let (first, count) = if is_soak { (number("ETCD_SYNC_SEED").unwrap_or(0), 50_000) } else { (0, 100) };
+    first..first + number("SIM_SEEDS").unwrap_or(count)
+}
 
 #[test]
 fn any_order_of_faults_leaves_the_standby_exact() {
@@ -33,16 +40,16 @@ fn any_order_of_faults_leaves_the_standby_exact() {
         println!("seed {seed}: {counts}");
         return;
     }
-    let seeds = std::env::var("SIM_SEEDS").map_or(SEEDS, |text| text.parse().expect("SIM_SEEDS is a number"));
+    let seeds = seeds();
     let mut total = world::Counts::default();
-    for seed in 0..seeds {
+    for seed in seeds.clone() {
         let run = std::panic::catch_unwind(|| World::new(seed).run());
         let Ok(counts) = run else {
             panic!("seed {seed} failed; replay: SIM_SEED={seed} cargo test -p etcd-sync-core --test simulation");
         };
         total += counts;
     }
-    println!("{seeds} seeds: {total}");
+    println!("seeds {seeds:?}: {total}");
     total.must_have_tried_everything();
 }
 
@@ -53,9 +60,9 @@ fn no_restore_loses_what_no_word_was_given_for() {
         println!("seed {seed}: {counts}");
         return;
     }
-    let seeds = std::env::var("SIM_SEEDS").map_or(SEEDS, |text| text.parse().expect("SIM_SEEDS is a number"));
+    let seeds = seeds();
     let mut total = world::Counts::default();
-    for seed in 0..seeds {
+    for seed in seeds.clone() {
         let run = std::panic::catch_unwind(|| Histories::new(seed).run());
         let Ok(counts) = run else {
             panic!(
@@ -64,16 +71,16 @@ fn no_restore_loses_what_no_word_was_given_for() {
         };
         total += counts;
     }
-    println!("{seeds} seeds with restores: {total}");
+    println!("seeds {seeds:?} with restores: {total}");
     histories::must_have_tried_everything(&total);
 }
 
 #[test]
 fn the_promotion_of_one_link_ends_all() {
-    let seeds = std::env::var("SIM_SEEDS").map_or(SEEDS, |text| text.parse().expect("SIM_SEEDS is a number"));
+    let seeds = seeds();
     let one = std::env::var("SIM_SEED").ok().map(|text| text.parse().expect("SIM_SEED is a number"));
     let mut total = world::Counts::default();
-    for seed in one.map_or(0..seeds, |seed| seed..seed + 1) {
+    for seed in one.map_or(seeds, |seed| seed..seed + 1) {
         let run = std::panic::catch_unwind(|| Links::new(seed).run());
         let Ok(counts) = run else {
             panic!("seed {seed} failed; replay: SIM_SEED={seed} cargo test -p etcd-sync-core --test simulation links");

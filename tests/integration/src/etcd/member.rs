@@ -12,7 +12,7 @@ use nix::sys::signal::Signal;
 use crate::certs::Certs;
 use crate::etcd::ClusterOptions;
 use crate::http;
-use crate::process::Process;
+use crate::process::{GO_SAVE_CPU, Process};
 
 /// What all members of a cluster share.
 #[derive(Debug)]
@@ -100,6 +100,9 @@ impl Member {
         let mut command = Command::new(plan.options.version.program("etcd")?);
         // Neither this machine's proxies nor ETCD_* variables may reach it.
         command.env_clear().args(self.args(plan)).current_dir(&plan.folder);
+        if plan.options.save_cpu {
+            command.envs(GO_SAVE_CPU);
+        }
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         *self.process() = Some(Process::spawn(format!("etcd member {}", self.name), command)?);
         Ok(())
@@ -112,7 +115,7 @@ impl Member {
         let listen = if plan.certs.is_some() { format!("{client},{}", self.plain_url(plan)) } else { client.clone() };
         let peer = self.peer_url(plan.scheme());
         // A lone member may elect itself at once. Three share a busy machine: too short and they elect forever.
-        let (heartbeat, election) = if options.members == 1 { (10, 100) } else { (100, 1_000) };
+        let (heartbeat, election) = if options.members == 1 { (25, 125) } else { (100, 1_000) };
         let mut args = vec![
             format!("--name={}", self.name),
             format!("--data-dir={}", self.data_dir(plan).display()),

@@ -26,6 +26,8 @@ pub struct ClusterOptions {
     pub quota_bytes: Option<u64>,
     /// Start with `--unsafe-no-fsync`, which is kind to the machine. A SIGKILL loses nothing: the page cache stays.
     pub no_fsync: bool,
+    /// Tune Go's runtime to save CPU time. Measurements turn this off.
+    pub save_cpu: bool,
     /// Flags added last, so that they win.
     pub extra_args: Vec<String>,
     /// The cluster token. `None` is a unique one, so that two clusters never have the same cluster id.
@@ -42,6 +44,7 @@ impl Default for ClusterOptions {
             auth: false,
             quota_bytes: None,
             no_fsync: true,
+            save_cpu: true,
             extra_args: Vec::new(),
             token: None,
         }

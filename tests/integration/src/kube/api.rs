@@ -117,6 +117,7 @@ impl Api {
             return Ok(sender.clone());
         }
         let stream = TcpStream::connect(("127.0.0.1", self.port)).await?;
+        stream.set_nodelay(true)?;
         let stream = self.tls.connect(ServerName::try_from("127.0.0.1")?, stream).await?;
         let (sender, connection) =
             hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;

@@ -20,7 +20,7 @@ use super::kubelet::LABEL;
 use super::plane::ControlPlane;
 use crate::bind::{Bind, nslookup};
 use crate::compare::await_until;
-use crate::process::Process;
+use crate::process::{GO_SAVE_CPU, Process};
 use crate::{ports, tools};
 
 /// The node that every pod of a test runs on.
@@ -92,7 +92,12 @@ impl Kwok {
         let port = ports::free(1)?[0];
         let log = File::create(folder.path().join("log")).context("make kwok's log")?;
         let mut command = Command::new(tools::kwok()?);
-        command.env_clear().env("HOME", folder.path()).env("PATH", &programs).current_dir(folder.path());
+        command
+            .env_clear()
+            .envs(GO_SAVE_CPU)
+            .env("HOME", folder.path())
+            .env("PATH", &programs)
+            .current_dir(folder.path());
         command.arg("--config").arg(config).arg("--kubeconfig").arg(plane.kubeconfig_file());
         command.args([format!("--manage-single-node={NODE}"), "--node-ip=127.0.0.1".to_owned()]);
         // Without its lease the controllers take the node for dead after a minute.

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision, printable};
 use etcd_sync_core::scope::Scope;
 use serde_json::Value;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::options::PlaneOptions;
 use super::plane::ControlPlane;
@@ -18,9 +17,6 @@ use crate::daemon::{Daemon, run_command};
 use crate::etcd::ClusterOptions;
 use crate::exact::{Keys, PATIENCE, default_scope};
 use crate::link::Link;
-
-/// Pairs of one process that run at once: each is six servers on a small machine, and mostly waits.
-static TURNS: Semaphore = Semaphore::const_new(3);
 
 /// What pair to start.
 #[derive(Clone, Debug, Default)]
@@ -56,20 +52,18 @@ pub struct KubePair {
     pub standby: Arc<ControlPlane>,
     /// Their etcds.
     pub link: Link,
-    _turn: SemaphorePermit<'static>,
 }
 
 impl KubePair {
     /// Starts all but the daemon.
     pub async fn start(options: PairOptions) -> Result<KubePair> {
-        let turn = TURNS.acquire().await.context("nobody closes it")?;
         let link = Link::start(options.primary_etcd, options.standby_etcd).await?;
         let (primary, standby) = tokio::try_join!(
             ControlPlane::start("primary", &link.primary, options.primary),
             ControlPlane::start("standby", &link.standby, options.standby),
         )?;
         let (primary, standby) = (Arc::new(primary), Arc::new(standby));
-        Ok(KubePair { primary, standby, link, _turn: turn })
+        Ok(KubePair { primary, standby, link })
     }
 
     /// Adds the last lines of all logs to an error.

@@ -16,7 +16,7 @@ use super::options::PlaneOptions;
 use crate::compare::await_until;
 use crate::etcd::Cluster;
 use crate::ports;
-use crate::process::Process;
+use crate::process::{GO_SAVE_CPU, Process};
 
 /// How long a program may take to serve. Generous: test machines are small and busy.
 const START_TIMEOUT: Duration = Duration::from_secs(240);
@@ -179,7 +179,7 @@ impl ControlPlane {
     /// Runs kubectl as admin and returns its standard output.
     pub async fn kubectl(&self, args: &[&str]) -> Result<String> {
         let mut command = tokio::process::Command::new(self.options.version.program("kubectl")?);
-        command.env_clear().env("HOME", &self.files.folder).kill_on_drop(true).stdin(Stdio::null());
+        command.env_clear().envs(GO_SAVE_CPU).env("HOME", &self.files.folder).kill_on_drop(true).stdin(Stdio::null());
         command.arg("--kubeconfig").arg(self.kubeconfig_file()).args(args);
         let output = tokio::time::timeout(KUBECTL_TIMEOUT, command.output()).await;
         let output = output.with_context(|| format!("kubectl {args:?} took longer than {KUBECTL_TIMEOUT:?}"))??;
@@ -202,7 +202,8 @@ impl ControlPlane {
         let log = File::options().create(true).append(true).open(self.files.path(log)).context("open the log")?;
         let mut command = Command::new(self.options.version.program(program)?);
         // Neither this machine's proxies nor a KUBECONFIG may reach it.
-        command.env_clear().args(args).current_dir(&self.files.folder);
+        command.env_clear().envs(GO_SAVE_CPU).current_dir(&self.files.folder);
+        command.args(self.options.version.emulation_flag()).args(args);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         Process::spawn(format!("{program} of the {}", self.name), command)
     }
@@ -249,6 +250,8 @@ impl ControlPlane {
             // Alone, and a restarted one must work at once.
             "--leader-elect=false".to_owned(),
             "--secure-port=0".to_owned(),
+            // With the default, the requests for the controllers' own accounts delay every start by four seconds.
+            "--kube-api-burst=500".to_owned(),
             // A node that a test has paused is not dead.
             "--node-monitor-grace-period=1h".to_owned(),
         ];

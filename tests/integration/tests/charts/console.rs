@@ -11,6 +11,7 @@ use etcd_sync_integration::etcd::Cluster;
 use etcd_sync_integration::exact::PATIENCE;
 use etcd_sync_integration::kube::objects::{APPS, config_map};
 use etcd_sync_integration::sites::{ENCRYPTION_FILE, ETCD, Sites, TOKEN_SECRET, secret};
+use etcd_sync_integration::soak;
 use serde_json::json;
 
 use crate::bare::Bare;
@@ -71,6 +72,9 @@ impl Circle {
         bare.config().await.context("without a pod there")?;
         self.failover(&bare).await.context("failover")?;
         self.undo().await.context("undo")?;
+        if !soak::is_enabled() {
+            return Ok(());
+        }
         self.switchover().await.context("the way back")?;
         self.rejoin().await.context("the last rejoin")?;
         self.standby()?.await_consistent().await

@@ -5,6 +5,8 @@ use std::process::{Command, Output, Stdio};
 
 use anyhow::{Result, ensure};
 use etcd_sync_integration::kube::ControlPlane;
+use etcd_sync_integration::process::GO_SAVE_CPU;
+use etcd_sync_integration::soak;
 use etcd_sync_integration::tools::{self, HelmVersion};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -42,7 +44,7 @@ impl Helm {
     /// The command, for those who wait in another way.
     pub fn command(&self, args: &[&str]) -> Result<Command> {
         let mut command = Command::new(tools::helm(self.version)?);
-        command.env_clear().env("HOME", self.home.path()).args(args).stdin(Stdio::null());
+        command.env_clear().envs(GO_SAVE_CPU).env("HOME", self.home.path()).args(args).stdin(Stdio::null());
         Ok(command)
     }
 
@@ -86,4 +88,10 @@ impl Helm {
     pub fn home(&self) -> &Path {
         self.home.path()
     }
+}
+
+/// Flags for `install` and `upgrade`. Helm's OpenAPI validation takes seconds of CPU time, so `make test` repeats it only in the
+/// `install` tests, which cover every values file. `make soak` always validates.
+pub fn validation_flags() -> &'static [&'static str] {
+    if soak::is_enabled() { &[] } else { &["--disable-openapi-validation"] }
 }

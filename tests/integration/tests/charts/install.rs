@@ -5,6 +5,7 @@ use std::process::{Output, Stdio};
 use anyhow::{Context, Result, ensure};
 use etcd_sync_integration::compare::await_true;
 use etcd_sync_integration::exact::PATIENCE;
+use etcd_sync_integration::soak;
 use etcd_sync_integration::tools::{HelmVersion, KubernetesVersion};
 use serde_json::json;
 
@@ -21,6 +22,14 @@ async fn the_chart_and_the_plugin_serve_on_1_36() -> Result<()> {
 }
 
 #[tokio::test]
+async fn helm_3_manages_a_release_on_1_34() -> Result<()> {
+    let fixture = Fixture::start(KubernetesVersion::older()).await?;
+    fixture.namespace(NAMESPACE, &json!({})).await?;
+    a_release_comes_and_goes(&fixture, &Helm::of(HelmVersion::V3_22)?).await.with_context(|| fixture.plane.tail())
+}
+
+#[tokio::test]
+#[ignore = "runs in make soak"]
 async fn the_chart_and_the_plugin_serve_on_1_34() -> Result<()> {
     everything(KubernetesVersion::V1_34, HelmVersion::V3_22).await
 }
@@ -60,7 +69,9 @@ async fn every_rendering_is_valid(fixture: &Fixture, schemas: &Schemas, version:
             helm.values(&format!("{name}.rendered.yaml"), &helm.text(&name, &[&args[..], &known].concat())?)?;
         schemas.check(&rendered)?;
         fixture.apply(&rendered, &["--dry-run=server"]).await.with_context(|| format!("{name}, a dry run"))?;
-        fixture.apply(&rendered, &[]).await.with_context(|| name.clone())?;
+        // The dry run has validated it.
+        let flags: &[&str] = if soak::is_enabled() { &[] } else { &["--validate=false"] };
+        fixture.apply(&rendered, flags).await.with_context(|| name.clone())?;
     }
     // That this tells right from wrong.
     let slip = "apiVersion: v1\nkind: Service\nmetadata: {name: slip}\nspec: {portz: [{port: 80}]}\n";

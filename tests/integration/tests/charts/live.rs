@@ -9,10 +9,11 @@ use etcd_sync_integration::bind::Bind;
 use etcd_sync_integration::compare::await_until;
 use etcd_sync_integration::exact::PATIENCE;
 use etcd_sync_integration::kube::{ControlPlane, Kubelet, Kwok};
+use etcd_sync_integration::process::GO_SAVE_CPU;
 use etcd_sync_integration::sites::Site;
 use serde_json::Value;
 
-use crate::helm::{Helm, succeeded};
+use crate::helm::{Helm, succeeded, validation_flags};
 use crate::release::told;
 use crate::{CHART, file};
 
@@ -58,7 +59,7 @@ impl Live {
     async fn helm(&self, helm: &Helm, command: &str, values: &Value, more: &[&str]) -> Result<()> {
         let (values, chart) = (helm.values("live.json", &values.to_string())?, file(CHART));
         let args = [command, "etcd-sync", &chart.to_string_lossy(), "--values", &values.to_string_lossy()];
-        let command = helm.at(&self.plane, &[&args[..], &["--timeout=4m"], more].concat())?;
+        let command = helm.at(&self.plane, &[&args[..], &["--timeout=4m"], validation_flags(), more].concat())?;
         let output = tokio::process::Command::from(command).kill_on_drop(true).output().await?;
         succeeded(output).map(drop).with_context(|| self.kubelet.logs(""))
     }
@@ -78,7 +79,7 @@ impl Live {
         let path = format!("{}:{}:/usr/sbin:/usr/bin:/sbin:/bin", folder.path().display(), kubectl.display());
         let mut shell = tokio::process::Command::new("bash");
         shell.env_clear().env("PATH", path).env("HOME", folder.path()).env("KUBECONFIG", self.plane.kubeconfig_file());
-        shell.args(["-c", script]).stdin(Stdio::null()).kill_on_drop(true);
+        shell.envs(GO_SAVE_CPU).args(["-c", script]).stdin(Stdio::null()).kill_on_drop(true);
         tokio::time::timeout(SCRIPT, shell.output())
             .await
             .with_context(|| format!("{script}: longer than {SCRIPT:?}"))?

@@ -31,7 +31,7 @@ const CONFIG: &str = "scripts/plugin-config.yaml";
 const UPDATE: &str = "UPDATE_DOCS";
 const HEADER: &str = "\
 # What the platform makes of module-plugin.yaml and scripts/plugin-config.yaml in ../etcd-sync: for readers, nobody applies it.
-# Made by a test: UPDATE_DOCS=1 cargo test -p etcd-sync-integration --test charts -- plugin::
+# Made by a test: UPDATE_DOCS=1 scripts/suite plugin::
 ";
 
 /// Held against the platform's schemas, then applied, dry and for real.

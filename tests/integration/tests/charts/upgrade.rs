@@ -18,7 +18,7 @@ use etcd_sync_integration::ports;
 use etcd_sync_integration::sites::{Sites, secret};
 use serde_json::{Value, json};
 
-use crate::helm::{Helm, succeeded};
+use crate::helm::{Helm, succeeded, validation_flags};
 use crate::release::{Release, await_holder, json_of, role, told};
 use crate::sites::{run_hook, uninstall};
 use crate::{CHART, NAMESPACE, file};
@@ -199,7 +199,7 @@ pub async fn run(sites: &Sites, helm: &Helm, verb: &[&str], chart: &Path, values
 /// What helm says, and what the bootstrap Job's pod.
 async fn attempt(sites: &Sites, helm: &Helm, verb: &[&str], chart: &Path, values: &Path) -> Result<(Output, Output)> {
     let (plane, chart, values) = (&sites.pair.standby, chart.to_string_lossy(), values.to_string_lossy());
-    let args = [verb, &["etcd-sync", &chart, "--values", &values, "--timeout=5m"]].concat();
+    let args = [verb, &["etcd-sync", &chart, "--values", &values, "--timeout=5m"], validation_flags()].concat();
     let mut command = tokio::process::Command::from(helm.at(plane, &args)?);
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()?;
     let (ran, output) = tokio::join!(run_hook(sites, "etcd-sync-bootstrap"), child.wait_with_output());

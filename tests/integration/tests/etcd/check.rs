@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 /// Checks in a row without a false alarm.
 fn checks() -> usize {
-    rounds(100, 1_000)
+    rounds(20, 1_000)
 }
 
 fn key(number: usize) -> Bytes {
@@ -49,11 +49,11 @@ fn writer(link: &Link, keys: usize) -> Result<Writer> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hundred_checks_under_load_raise_no_alarm() -> Result<()> {
+async fn checks_under_load_raise_no_alarm() -> Result<()> {
     let (link, _daemon) = link(2_000).await?;
     let writer = writer(&link, 2_000)?;
     let mut revisions = std::collections::BTreeSet::new();
-    for round in 0..checks() {
+    for round in (0..).take_while(|&round| round < checks() || writer.transactions() <= 1_000) {
         let deep: &[&str] = if round % 2 == 0 { &["-o", "json", "--deep"] } else { &["-o", "json"] };
         let output = check(&link, deep).await?;
         let report = report(&output)?;

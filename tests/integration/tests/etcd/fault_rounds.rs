@@ -19,7 +19,7 @@ use etcd_sync_integration::data::Random;
 use etcd_sync_integration::etcd::ClusterOptions;
 use etcd_sync_integration::exact::PATIENCE;
 use etcd_sync_integration::link::{Link, registry};
-use etcd_sync_integration::soak::rounds;
+use etcd_sync_integration::soak::{self, rounds};
 use etcd_sync_integration::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_store::Side;
 use tempfile::TempDir;
@@ -111,11 +111,7 @@ struct Rounds {
 
 #[tokio::test]
 async fn after_each_fault_it_is_exact_or_says_why_not() -> Result<()> {
-    let seed = match std::env::var("ETCD_SYNC_SEED") {
-        Ok(seed) => seed.parse().context("ETCD_SYNC_SEED is not a number")?,
-        Err(_) => u64::from(std::process::id()) << 32 | u64::from(std::time::UNIX_EPOCH.elapsed()?.subsec_nanos()),
-    };
-    println!("ETCD_SYNC_SEED={seed}");
+    let seed = soak::seed()?;
     let standby = ClusterOptions { quota_bytes: Some(QUOTA_BYTES), ..ClusterOptions::default() };
     let link = Link::start(ClusterOptions::default(), standby).await?;
     let ways = Sides {

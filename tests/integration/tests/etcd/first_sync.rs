@@ -47,6 +47,7 @@ async fn copies_between_secured_clusters() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn copies_between_secured_clusters_3_5() -> Result<()> {
     copies_the_scope_exactly(single(EtcdVersion::V3_5).secured(), 700).await
 }

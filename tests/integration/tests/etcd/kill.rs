@@ -15,7 +15,7 @@ use etcd_sync_integration::data::{self, Random};
 use etcd_sync_integration::exact::{Keys, PATIENCE, put_all, single};
 use etcd_sync_integration::link::Link;
 use etcd_sync_integration::load::{Writer, WriterOptions, load};
-use etcd_sync_integration::soak::rounds;
+use etcd_sync_integration::soak::{self, rounds};
 use etcd_sync_integration::tools::EtcdVersion;
 
 const COUNTER: &[u8] = b"/registry/configmaps/apps/counter";
@@ -33,16 +33,13 @@ async fn repeated_kills_leave_no_trace() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn repeated_kills_leave_no_trace_3_5() -> Result<()> {
     survives_kills(EtcdVersion::V3_5).await
 }
 
 async fn survives_kills(version: EtcdVersion) -> Result<()> {
-    let seed = match std::env::var("ETCD_SYNC_SEED") {
-        Ok(seed) => seed.parse().context("ETCD_SYNC_SEED is not a number")?,
-        Err(_) => u64::from(std::process::id()) << 32 | u64::from(std::time::UNIX_EPOCH.elapsed()?.subsec_nanos()),
-    };
-    println!("ETCD_SYNC_SEED={seed}");
+    let seed = soak::seed()?;
     let mut random = Random::new(seed);
     let link = Link::start(single(version), single(version)).await?;
     let local = put_all(&link.standby, &["/registry/configmaps/apps/standby-own", "/registry/minions/standby"]).await?;

@@ -22,6 +22,7 @@ mod first_sync;
 mod following;
 mod foreign;
 mod harness;
+mod isolation;
 mod kill;
 mod leadership;
 mod links;

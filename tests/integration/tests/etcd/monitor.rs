@@ -23,7 +23,7 @@ const ANSWER: Duration = Duration::from_secs(120);
 
 /// Checks in a row without a false alarm.
 fn checks() -> usize {
-    rounds(300, 3_000)
+    rounds(60, 3_000)
 }
 
 fn key(number: usize) -> Bytes {
@@ -142,7 +142,7 @@ async fn checks_in_a_row_under_load_raise_no_alarm_and_the_next_one_sees_a_delet
     let (link, daemon, monitor) = small(2_000).await?;
     let writer = writer(&link, 2_000)?;
     let mut revisions = BTreeSet::new();
-    for round in 0..checks() {
+    for round in (0..).take_while(|&round| round < checks() || writer.transactions() <= 1_000) {
         let (status, report) = check(&monitor, if round % 3 == 0 { "&deep=1" } else { "" }).await?;
         assert_eq!((status, &report["consistent"]), (200, &json!(true)), "round {round}: {report:#}");
         assert_eq!(report["basis"], "checkpoint");

@@ -150,6 +150,7 @@ async fn goes_on_while_members_die() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn goes_on_while_members_die_3_5() -> Result<()> {
     survives_members(EtcdVersion::V3_5).await
 }

@@ -18,7 +18,7 @@ async fn the_plan_names_exactly_the_planted_conflicts() -> Result<()> {
     let mut options = PairOptions::new();
     // One network, so that addresses can collide; two releases, so that one class is stored in another version.
     options.standby.service_cidr = PlaneOptions::default().service_cidr;
-    options.primary.version = KubernetesVersion::V1_34;
+    options.primary.version = KubernetesVersion::older();
     options.standby.version = KubernetesVersion::V1_36;
     let pair = KubePair::start(options).await?;
     let outcome = planted(&pair).await;

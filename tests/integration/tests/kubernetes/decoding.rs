@@ -42,7 +42,7 @@ resources:
 async fn all_values_open_and_have_a_header_1_34() -> Result<()> {
     let etcd = Cluster::start(ClusterOptions::default()).await?;
     let encryption = Some(PROVIDERS.to_owned());
-    let options = PlaneOptions { version: KubernetesVersion::V1_34, encryption, ..PlaneOptions::default() };
+    let options = PlaneOptions { version: KubernetesVersion::older(), encryption, ..PlaneOptions::default() };
     let plane = ControlPlane::start("sealing", &etcd, options).await?;
     write_objects(&plane).await?;
 

@@ -6,10 +6,11 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_integration::exact::PATIENCE;
 use etcd_sync_integration::kms_plugin::KmsPlugin;
 use etcd_sync_integration::kube::objects::{APPS, create_crds, create_families, key_of, namespace, secret};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path};
+use etcd_sync_integration::kube::{KubePair, PairOptions, ballast, path, ready_to_collect};
+use etcd_sync_integration::soak;
 use serde_json::Value;
 
-use crate::owners::{ballast, complete, ready_to_collect};
+use crate::owners::complete;
 
 const OWNERS: usize = 48;
 /// What the standby's collector gets: it deletes within two seconds what has no owner.
@@ -24,11 +25,13 @@ async fn aescbc_with_two_keys() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn aesgcm_with_two_keys() -> Result<()> {
     rotated("aesgcm").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn secretbox_with_two_keys() -> Result<()> {
     rotated("secretbox").await
 }
@@ -82,7 +85,7 @@ async fn read_back(old: String, new: String, heads: &[&str], flags: &[&str]) -> 
     let mut family = create_families(primary, 0..OWNERS / 2).await?;
     pair.primary.change_encryption(&new).await?;
     family.extend(create_families(primary, OWNERS / 2..OWNERS).await?);
-    ballast(&pair).await?;
+    ballast(&pair, soak::rounds(17, 60)).await?;
     ready_to_collect(&pair.standby).await?;
 
     let daemon = pair.sync(flags).await?;

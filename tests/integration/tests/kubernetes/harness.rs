@@ -14,6 +14,7 @@ async fn a_control_plane_serves_collects_and_comes_back() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn a_control_plane_serves_collects_and_comes_back_1_34() -> Result<()> {
     serves(KubernetesVersion::V1_34, EtcdVersion::V3_5).await
 }

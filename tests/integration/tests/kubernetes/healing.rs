@@ -10,10 +10,10 @@ use etcd_sync_integration::compare::await_true;
 use etcd_sync_integration::daemon::Daemon;
 use etcd_sync_integration::exact::PATIENCE;
 use etcd_sync_integration::kube::objects::{APPS, GROUP, create_crds, key_of};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path};
+use etcd_sync_integration::kube::{KubePair, PairOptions, path, ready_to_collect};
 use serde_json::Value;
 
-use crate::owners::{prepare, present, ready_to_collect};
+use crate::owners::{prepare, present};
 
 /// All keys must be there for this long before a wave is over: the collector works in waves too.
 const CALM: Duration = Duration::from_secs(4);

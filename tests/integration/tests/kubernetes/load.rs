@@ -1,18 +1,16 @@
 //! Random load on the primary, with the daemon killed now and then: at the end both sides are the same.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_integration::daemon::Daemon;
 use etcd_sync_integration::data::Random;
 use etcd_sync_integration::exact::{PATIENCE, default_scope};
 use etcd_sync_integration::kube::load::Load;
 use etcd_sync_integration::kube::objects::create_crds;
-use etcd_sync_integration::kube::{KubePair, PairOptions};
-
-use crate::owners::ready_to_collect;
-use crate::seconds;
+use etcd_sync_integration::kube::{KubePair, PairOptions, ready_to_collect};
+use etcd_sync_integration::soak;
 
 const PER_SECOND: f64 = 40.0;
 /// A daemon lives this long, in seconds.
@@ -21,12 +19,8 @@ const FLAGS: [&str; 1] = ["--checkpoint-interval=500ms"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_load_ends_the_same() -> Result<()> {
-    let time = seconds("ETCD_SYNC_TEST_LOAD", 60)?;
-    let seed = match std::env::var("ETCD_SYNC_TEST_SEED") {
-        Ok(text) => text.parse().context("ETCD_SYNC_TEST_SEED must be a number")?,
-        Err(_) => SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs(),
-    };
-    println!("ETCD_SYNC_TEST_SEED={seed}");
+    let time = soak::seconds(20, 300);
+    let seed = soak::seed()?;
     let pair = KubePair::start(PairOptions::new()).await?;
     create_crds(pair.primary.api()).await?;
     ready_to_collect(&pair.standby).await?;

@@ -10,12 +10,10 @@ use etcd_sync_integration::compare::await_true;
 use etcd_sync_integration::daemon::{Output, run_command};
 use etcd_sync_integration::exact::{PATIENCE, default_scope};
 use etcd_sync_integration::kube::objects::{APPS, create_crds, create_families, key_of, namespace};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path as path_of};
+use etcd_sync_integration::kube::{KubePair, PairOptions, path as path_of, ready_to_collect};
 use etcd_sync_integration::saved_keys::whole;
+use etcd_sync_integration::soak;
 use serde_json::{Value, json};
-
-use crate::owners::ready_to_collect;
-use crate::settle;
 
 const OWNERS: usize = 12;
 
@@ -54,11 +52,11 @@ async fn there_and_back(pair: &KubePair, family: &[Value]) -> Result<()> {
     ensure!(check["consistent"] == json!(true), "{check:#}");
 
     // The collector shall know it.
-    tokio::time::sleep(settle()? / 10).await;
+    tokio::time::sleep(Duration::from_secs(6)).await;
     let restored = run(pair, "restore", &["--yes", &path, "-o", "json"]).await?;
     ensure!(restored.code == Some(0), "{}{}", restored.stdout, restored.stderr);
     print!("{}", restored.stderr);
-    let (back, calm) = (Instant::now(), settle()? / 2);
+    let (back, calm) = (Instant::now(), soak::seconds(10, 30));
     while back.elapsed() < calm {
         let after = values(pair, &keys).await?;
         let lost: Vec<&Bytes> = before.keys().filter(|key| after.get(*key) != before.get(*key)).collect();
@@ -127,7 +125,7 @@ async fn deployment(pair: &KubePair) -> Result<()> {
     let restored = run(pair, "restore", &["--yes", &path]).await?;
     ensure!(restored.code == Some(0), "{}{}", restored.stdout, restored.stderr);
     await_true("the Deployment has a pod again", PATIENCE, || async { Ok(pods().await? == 1) }).await?;
-    tokio::time::sleep(settle()? / 6).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
     let served = api.need(&path_of(&made)?).await?;
     assert_eq!(served["metadata"]["uid"], made["metadata"]["uid"]);
     assert_eq!((sets().await?, pods().await?), (before, 1));

@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::scope::directory::{is_cluster_scoped, is_omitted};
+use etcd_sync_integration::docs;
 use etcd_sync_integration::kube::objects::{APPS, namespace};
 use etcd_sync_integration::kube::{ControlPlane, KubePair, PairOptions};
 use etcd_sync_integration::tools::KubernetesVersion;
@@ -30,6 +30,22 @@ struct Stored {
 type Row = (BTreeSet<&'static str>, bool, String);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_kind_of_the_newest_release_has_its_line() -> Result<()> {
+    let (version, page) = (KubernetesVersion::default(), fs::read_to_string(docs::page("resources.md"))?);
+    let rows = page.lines().filter_map(|line| {
+        let cells: Vec<&str> = line.strip_prefix("| `")?.strip_suffix(" |")?.splitn(4, " | ").collect();
+        let [resource, versions, synchronized, why] = cells[..] else { return None };
+        let row = (resource.trim_end_matches('`').to_owned(), (synchronized == "yes", why.to_owned()));
+        versions.contains(version.line()).then_some(row)
+    });
+    let documented: BTreeMap<String, (bool, String)> = rows.collect();
+    ensure!(documented.len() > 60, "docs/resources.md has only {} kinds", documented.len());
+    assert_eq!(judged(version).await?, documented, "UPDATE_DOCS=1 scripts/suite --soak resources:: updates the page");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn every_kind_has_a_reviewed_line() -> Result<()> {
     let mut rows: BTreeMap<String, Row> = BTreeMap::new();
     for version in [KubernetesVersion::V1_34, KubernetesVersion::V1_36] {
@@ -55,7 +71,7 @@ also those that filter single objects by name or content; volumes [wait](waiting
         let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
         page += &format!("| `{resource}` | {versions} | {} | {why} |\n", if synchronized { "yes" } else { "no" });
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/resources.md");
+    let path = docs::page("resources.md");
     if std::env::var_os("UPDATE_DOCS").is_some() {
         fs::write(&path, &page)?;
     }

@@ -3,22 +3,24 @@
 use anyhow::Result;
 use etcd_sync_integration::exact::{PATIENCE, single};
 use etcd_sync_integration::kube::objects::create_crds;
-use etcd_sync_integration::kube::{KubePair, PairOptions};
+use etcd_sync_integration::kube::{KubePair, PairOptions, ready_to_collect};
+use etcd_sync_integration::soak;
 use etcd_sync_integration::tools::{EtcdVersion, KubernetesVersion};
 
-use crate::owners::{complete, prepare, ready_to_collect};
-use crate::{settle, workloads};
+use crate::owners::{complete, prepare};
+use crate::workloads;
 
 const OWNERS: usize = 24;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_older_primary_and_a_newer_standby() -> Result<()> {
-    mixed((KubernetesVersion::V1_34, EtcdVersion::V3_5), (KubernetesVersion::V1_36, EtcdVersion::V3_6)).await
+    mixed((KubernetesVersion::older(), EtcdVersion::V3_5), (KubernetesVersion::V1_36, EtcdVersion::V3_6)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn a_newer_primary_and_an_older_standby() -> Result<()> {
-    mixed((KubernetesVersion::V1_36, EtcdVersion::V3_6), (KubernetesVersion::V1_34, EtcdVersion::V3_5)).await
+    mixed((KubernetesVersion::V1_36, EtcdVersion::V3_6), (KubernetesVersion::older(), EtcdVersion::V3_5)).await
 }
 
 async fn mixed(primary: (KubernetesVersion, EtcdVersion), standby: (KubernetesVersion, EtcdVersion)) -> Result<()> {
@@ -35,7 +37,7 @@ async fn mixed(primary: (KubernetesVersion, EtcdVersion), standby: (KubernetesVe
     let daemon = pair.sync(&[]).await?;
     let outcome = async {
         workloads::change(&pair).await?;
-        tokio::time::sleep(settle()? / 4).await;
+        tokio::time::sleep(soak::seconds(8, 15)).await;
         pair.caught_up().await?;
         // A name with a hash of the template is not the same in both releases: the standby's controller may have made its
         // own before the primary's arrived, and then it is a local key.

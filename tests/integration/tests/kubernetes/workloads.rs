@@ -8,9 +8,8 @@ use etcd_sync_integration::compare::await_until;
 use etcd_sync_integration::exact::{PATIENCE, default_scope};
 use etcd_sync_integration::kube::objects::{APPS, namespace};
 use etcd_sync_integration::kube::{KubePair, PairOptions};
+use etcd_sync_integration::soak;
 use serde_json::{Value, json};
-
-use crate::settle;
 
 /// Nothing in scope may be written to the standby for this long once the primary is quiet.
 const QUIET: Duration = Duration::from_secs(20);
@@ -24,9 +23,9 @@ async fn live_workloads_stay_the_same() -> Result<()> {
 
     let daemon = pair.sync(&["--checkpoint-interval=200ms"]).await?;
     let outcome = async {
-        // Both sides' controllers see the change, and both sides' CronJobs come due.
+        // Both sides' controllers see the change, and in the long form both sides' CronJobs come due.
         change(&pair).await?;
-        tokio::time::sleep(settle()?).await;
+        tokio::time::sleep(soak::seconds(10, 60)).await;
         pair.await_same(PATIENCE).await?;
         pair.nothing_collected(&[APPS])?;
         suspend(&pair).await?;

@@ -32,10 +32,7 @@ async fn the_page_shows_every_metric_and_alert() -> Result<()> {
     if std::env::var_os(UPDATE).is_some() {
         std::fs::write(file(PAGE), &now)?;
     } else {
-        ensure!(
-            now == page,
-            "{PAGE} is out of date. Write it again with: {UPDATE}=1 cargo test -p etcd-sync-integration --test alerts"
-        );
+        ensure!(now == page, "{PAGE} is out of date. Write it again with: {UPDATE}=1 scripts/suite alerts::");
     }
     for (name, metric) in exported.monitor.metrics.iter().chain(&exported.daemon.metrics) {
         let (unit, nan) = kept.get(name).with_context(|| format!("{PAGE} has no row of {name}"))?;

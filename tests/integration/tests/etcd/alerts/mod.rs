@@ -24,7 +24,7 @@ struct Exported {
     pages: Vec<String>,
 }
 
-/// The same for all tests of this program.
+/// The same for all tests of this process.
 async fn exported() -> Result<&'static Exported> {
     static EXPORTED: OnceCell<Exported> = OnceCell::const_new();
     EXPORTED.get_or_try_init(scrape).await

@@ -16,7 +16,7 @@ use etcd_sync_integration::link::Link;
 use etcd_sync_integration::load::load;
 use etcd_sync_integration::process::Process;
 use etcd_sync_integration::saved_keys::whole;
-use etcd_sync_integration::soak::rounds;
+use etcd_sync_integration::soak::{self, rounds};
 use etcd_sync_integration::tools;
 
 use super::{held, link, run, started};
@@ -32,11 +32,7 @@ type Held = BTreeMap<Bytes, Bytes>;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_kill_loses_nothing() -> Result<()> {
-    let seed = match std::env::var("ETCD_SYNC_SEED") {
-        Ok(seed) => seed.parse().context("ETCD_SYNC_SEED is not a number")?,
-        Err(_) => u64::from(std::process::id()) << 32 | u64::from(std::time::UNIX_EPOCH.elapsed()?.subsec_nanos()),
-    };
-    println!("ETCD_SYNC_SEED={seed}");
+    let seed = soak::seed()?;
     let mut random = Random::new(seed);
     let link = link(20).await?;
     let client = link.standby.client();

@@ -1,7 +1,7 @@
 //! A random operator works on the standby, against all advice: at the end it is the primary's copy again, and at rest.
 
 use std::cell::Cell;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::object::foreign::Damage;
@@ -12,7 +12,7 @@ use etcd_sync_integration::exact::{PATIENCE, default_scope, is_synchronized};
 use etcd_sync_integration::kube::objects::{config_map, namespace, secret};
 use etcd_sync_integration::kube::{KubePair, PairOptions, path};
 use etcd_sync_integration::link::{await_ready, registry};
-use etcd_sync_integration::soak::rounds;
+use etcd_sync_integration::soak;
 use serde_json::{Value, json};
 
 use super::{deployment, every_pod_has_its_owner, object, pair, template};
@@ -27,18 +27,15 @@ const QUIET: Duration = Duration::from_secs(15);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_random_operator_changes_nothing_for_good() -> Result<()> {
-    let time = Duration::from_secs(rounds(40, 300) as u64);
-    let seed = match std::env::var("ETCD_SYNC_TEST_SEED") {
-        Ok(text) => text.parse().context("ETCD_SYNC_TEST_SEED must be a number")?,
-        Err(_) => SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs(),
-    };
-    println!("ETCD_SYNC_TEST_SEED={seed}");
+    let time = soak::seconds(20, 300);
+    let seed = soak::seed()?;
     let (pair, _nodes) = pair(PairOptions::new()).await?;
     let objects = create(&pair).await?;
     let daemon = pair.sync(&[]).await?;
     let monitor = pair.link.monitor(&["--check-interval=1d", "--deep-check-interval=0"])?;
     await_ready(&monitor, 200, "answering", PATIENCE).await?;
     let outcome = async {
+        await_consistent(&pair, &monitor).await?;
         let done = Cell::new(false);
         let operator = async {
             let outcome = operate(&pair, &objects, seed, time).await;
@@ -48,6 +45,7 @@ async fn a_random_operator_changes_nothing_for_good() -> Result<()> {
         let observer = async {
             while !done.get() {
                 honest(&pair, &monitor).await?;
+                tokio::time::sleep(PAUSE / 4).await;
             }
             anyhow::Ok(())
         };
@@ -55,7 +53,8 @@ async fn a_random_operator_changes_nothing_for_good() -> Result<()> {
         same_but_contested(&pair, &daemon).await?;
         every_pod_has_its_owner(&pair.standby).await?;
         pair.await_quiet(&default_scope()?, QUIET, PATIENCE).await?;
-        same_but_contested(&pair, &daemon).await
+        same_but_contested(&pair, &daemon).await?;
+        await_consistent(&pair, &monitor).await
     };
     pair.explain(Some(&daemon), outcome.await)
 }
@@ -147,13 +146,23 @@ async fn operate(pair: &KubePair, objects: &[Value], seed: u64, time: Duration) 
     Ok(())
 }
 
-/// What `/check` says of the moment that it looked at is compared with that moment.
-async fn honest(pair: &KubePair, monitor: &Daemon) -> Result<()> {
+/// Waits for a "consistent" that [`honest`] has verified. A false one fails at once.
+async fn await_consistent(pair: &KubePair, monitor: &Daemon) -> Result<()> {
+    let deadline = Instant::now() + BACK;
+    while !honest(pair, monitor).await? {
+        ensure!(Instant::now() < deadline, "/check never says consistent: {}", monitor.http("/check").await?.1);
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
+/// Returns whether `/check` says "consistent", and fails if keys were missing at the revisions that it names.
+async fn honest(pair: &KubePair, monitor: &Daemon) -> Result<bool> {
     let (status, body) = monitor.http_with("/check?format=json", &[], PATIENCE).await?;
     // It may say that it cannot tell.
-    let Ok(report) = serde_json::from_str::<Value>(&body) else { return Ok(()) };
+    let Ok(report) = serde_json::from_str::<Value>(&body) else { return Ok(false) };
     if status != 200 || report["consistent"] != true {
-        return Ok(());
+        return Ok(false);
     }
     let at = |name: &str| report[name].as_i64().with_context(|| format!("no {name}: {report}"));
     let (scope, range) = (default_scope()?, registry());
@@ -165,5 +174,5 @@ async fn honest(pair: &KubePair, monitor: &Daemon) -> Result<()> {
     expected.retain(|_, kv| is_synchronized(&scope, kv));
     let missed = Difference::between(&expected, &actual).missed;
     ensure!(missed.is_empty(), "/check says consistent, and {} are missing: {missed:?}", missed.len());
-    Ok(())
+    Ok(true)
 }

@@ -21,7 +21,9 @@ const PAUSE: Duration = Duration::from_secs(2);
 const RUN: Duration = Duration::from_secs(12);
 
 /// On the way of the platform's own upgrades the standby is newer, and calls a ReplicaSet otherwise, for its defaults differ.
+/// An emulated 1.34 has the same defaults, so this needs the real one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn a_newer_standby_rolls_out_as_the_primary_does() -> Result<()> {
     let (pair, _nodes, daemon) = synchronized(KubernetesVersion::V1_34).await?;
     pair.explain(Some(&daemon), rolled_out(&pair, 0).await)

@@ -1,0 +1,49 @@
+//! Prepares a race between a copy and the standby's garbage collector.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::api::path;
+use super::objects::{APPS, config_map, create_crds, custom, owned_by};
+use super::pair::KubePair;
+use super::plane::ControlPlane;
+use crate::compare::await_true;
+use crate::exact::PATIENCE;
+
+/// Size of each ConfigMap of [`ballast`].
+const BALLAST_BYTES: usize = 800_000;
+/// Never synchronized.
+const SCRATCH: &str = "default";
+
+/// Large ConfigMaps that keep a copy busy between the dependents and their owners. Sixteen of them exceed its buffer.
+pub async fn ballast(pair: &KubePair, count: usize) -> Result<Vec<Value>> {
+    let objects: Vec<Value> = (0..count)
+        .map(|number| {
+            let mut object = config_map(APPS, &format!("zz-ballast-{number}"), &[]);
+            object["data"]["text"] = json!("x".repeat(BALLAST_BYTES));
+            object
+        })
+        .collect();
+    pair.primary.api().create_all(&objects).await
+}
+
+/// Makes the CRDs known and waits until the garbage collector watches both kinds and deletes what has no owner.
+pub async fn ready_to_collect(plane: &ControlPlane) -> Result<()> {
+    // A running collector learns of new kinds every 30 s; a new one at its start.
+    plane.kill_controllers()?;
+    create_crds(plane.api()).await?;
+    plane.start_controllers()?;
+    let mut absent = custom("Widget", SCRATCH, "absent", &[]);
+    absent["metadata"]["uid"] = json!("00000000-0000-4000-8000-000000000000");
+    let owner = owned_by(&absent);
+    for orphan in [
+        custom("Apple", SCRATCH, "orphan", std::slice::from_ref(&owner)),
+        custom("Widget", SCRATCH, "orphan", std::slice::from_ref(&owner)),
+        config_map(SCRATCH, "orphan", std::slice::from_ref(&owner)),
+    ] {
+        let orphan = path(&plane.api().create(&orphan).await?)?;
+        let gone = || async { Ok(plane.api().get(&orphan).await?.is_none()) };
+        await_true("the garbage collector works", PATIENCE, gone).await?;
+    }
+    Ok(())
+}
