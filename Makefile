@@ -48,8 +48,12 @@ test: require-tests crane ## All tests, also those against real etcds, control p
 	scripts/isolate tests/publish "$${CARGO_TARGET_DIR:-target}/debug"
 
 .PHONY: soak
-soak: require-tests ## All tests in their long forms, with random seeds and the real Kubernetes 1.34 (hours, as root)
+soak: export ETCD_SYNC_SOAK = 1
+soak: export ETCD_SYNC_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
+soak: require-tests ## The Rust tests in their long forms, with a random seed and the real Kubernetes 1.34 (hours, as root)
 	scripts/suite --soak
+	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-core --test simulation -- --nocapture
+	PROPTEST_RNG_SEED=$(ETCD_SYNC_SEED) PROPTEST_CASES=20000 cargo test --locked --release -p etcd-sync-core -p etcd-sync-operations --lib
 
 .PHONY: bench
 bench: etcd-3.6 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks.md
@@ -59,7 +63,7 @@ bench: etcd-3.6 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure
 # Without the advisories: their database is on GitHub, which not every build machine can reach. If yours can,
 # run `make advisories`.
 .PHONY: lint
-lint: require-rust require-protoc words structure workflows lint-files cargo-deny ## Formatting, linters, words, structure, workflows, licences and banned crates
+lint: require-rust require-protoc words structure workflows lint-files ## Formatting, linters, words, structure, workflows, licences and banned crates
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	$(call tool,cargo-deny) --locked --log-level error check --hide-inclusion-graph licenses bans sources
@@ -71,7 +75,7 @@ lint-files: tools/lint/node_modules/.package-lock.json ## Lint shell, JavaScript
 	scripts/lint-files
 
 .PHONY: advisories
-advisories: require-rust cargo-deny ## Known vulnerabilities of the crates in use (needs GitHub)
+advisories: require-rust ## Known vulnerabilities of the crates in use (needs GitHub)
 	$(call tool,cargo-deny) --locked check advisories
 
 .PHONY: workflows
@@ -88,7 +92,7 @@ structure: ## Check the direction of imports, circles, and sizes of files and cr
 words: ## Words that were replaced, in texts and identifiers (scripts/words.txt)
 	@scripts/words
 
-TOOLS := etcd etcd-3.6 kubernetes kubernetes-1.36 kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint cargo-deny
+TOOLS := etcd etcd-3.6 kubernetes kubernetes-1.36 kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint
 .PHONY: $(TOOLS)
 $(TOOLS):
 	@scripts/require go

@@ -10,7 +10,6 @@ cd "$(dirname "$0")"
 tools=(etcd-3.6 etcd-3.5 kubernetes-1.36 kubernetes-1.34 kwok-0.8 informer-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315
   kubeconform-0.8 crds-1 toxiproxy-2.12 crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
 
-command -v go >/dev/null || { echo "tools/build.sh: Go is missing; install it (go.dev/dl or apt-get install golang) and run again" >&2; exit 2; }
 cache="${ETCD_SYNC_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/etcd-sync/tools}"
 
 pinned_version() { (cd "$1" && go list -m -f '{{.Version}}' "$2"); }
@@ -178,6 +177,8 @@ build_cargo_command() {
 
 build() {
   local name="${1%-*}" line="${1##*-}"
+  [[ "$name" == cargo-* ]] || command -v go >/dev/null ||
+    { echo "tools/build.sh: Go is missing; install it (go.dev/dl or apt-get install golang) and run again" >&2; exit 2; }
   case "$name" in
     crane) build_command crane "$line" github.com/google/go-containerregistry ;;
     actionlint) build_command actionlint "$line" github.com/rhysd/actionlint ;;

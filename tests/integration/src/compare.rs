@@ -91,8 +91,8 @@ impl fmt::Display for Difference {
 }
 
 /// Asks `condition` until it says `Ok(None)`. What it says meanwhile (`Ok(Some(reason))` or an error) is
-/// the failure message when the time is up. The pause is 20 ms, and up to a second after a slow call, so that a condition
-/// that starts a program or lists a cluster does not take a whole core.
+/// the failure message when the time is up. The pause is twice as long as the call took, from 20 ms to 10 s, so that
+/// a condition that starts a program or lists a cluster does not take a whole core.
 pub async fn await_until<C, F>(what: &str, timeout: Duration, mut condition: C) -> Result<()>
 where
     C: FnMut() -> F,
@@ -109,7 +109,7 @@ where
         if started.elapsed() >= timeout {
             bail!("waited {timeout:?} in vain until {what}; at last: {reason}");
         }
-        tokio::time::sleep((asked.elapsed() * 2).clamp(Duration::from_millis(20), Duration::from_secs(1))).await;
+        tokio::time::sleep((asked.elapsed() * 2).clamp(Duration::from_millis(20), Duration::from_secs(10))).await;
     }
 }
 

@@ -12,7 +12,7 @@ use anyhow::{Result, bail};
 /// loopback port there can in the end connect to itself.
 const CANDIDATES: std::ops::Range<u16> = 20_000..32_000;
 
-/// Ports this process has given out. Tests run as threads of one process, so they never get the same port.
+/// Ports this process has given out. No two of its servers get the same port.
 static GIVEN: LazyLock<Mutex<HashSet<u16>>> = LazyLock::new(Mutex::default);
 
 /// Finds `count` loopback ports that nobody listens on and that were not given out to another test of this process.

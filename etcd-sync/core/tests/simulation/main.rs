@@ -24,12 +24,12 @@ use histories::Histories;
 use links::Links;
 use world::World;
 
-/// The seeds to run: 0 to 99, or in `make soak` 50,000 from `ETCD_SYNC_SEED` on. `SIM_SEEDS` sets their number.
+/// The seeds to run: 0 to 199, or in `make soak` 1,000 from `ETCD_SYNC_SEED` on. `SIM_SEEDS` sets their number.
 fn seeds() -> std::ops::Range<u64> {
     let number =
         |name: &str| Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} must be a number")));
     let is_soak = std::env::var_os("ETCD_SYNC_SOAK").is_some();
-    let (first, count) = if is_soak { (number("ETCD_SYNC_SEED").unwrap_or(0), 50_000) } else { (0, 100) };
+    let (first, count) = if is_soak { (number("ETCD_SYNC_SEED").unwrap_or(0), 1_000) } else { (0, 200) };
     first..first + number("SIM_SEEDS").unwrap_or(count)
 }
 
@@ -66,7 +66,7 @@ fn no_restore_loses_what_no_word_was_given_for() {
         let run = std::panic::catch_unwind(|| Histories::new(seed).run());
         let Ok(counts) = run else {
             panic!(
-                "seed {seed} failed; replay: SIM_SEED={seed} cargo test -p etcd-sync-core --test simulation histories"
+                "seed {seed} failed; replay: SIM_SEED={seed} cargo test -p etcd-sync-core --test simulation no_restore_loses"
             );
         };
         total += counts;
@@ -83,7 +83,9 @@ fn the_promotion_of_one_link_ends_all() {
     for seed in one.map_or(seeds, |seed| seed..seed + 1) {
         let run = std::panic::catch_unwind(|| Links::new(seed).run());
         let Ok(counts) = run else {
-            panic!("seed {seed} failed; replay: SIM_SEED={seed} cargo test -p etcd-sync-core --test simulation links");
+            panic!(
+                "seed {seed} failed; replay: SIM_SEED={seed} cargo test -p etcd-sync-core --test simulation the_promotion"
+            );
         };
         total += counts;
     }

@@ -10,7 +10,6 @@ use etcd_sync_integration::compare::await_until;
 use etcd_sync_integration::exact::PATIENCE;
 use etcd_sync_integration::kube::objects::{APPS, config_map};
 use etcd_sync_integration::sites::{ETCD, Sites};
-use etcd_sync_integration::soak;
 use serde_json::Value;
 
 use crate::helm::Helm;
@@ -73,9 +72,6 @@ async fn both_ways(sites: &mut Sites, bind: &Bind, key: &Key) -> Result<()> {
     switched(sites, &helm, &live, bind, key, 2, true).await.context("failure")?;
     live.swap(0, 1);
     works(sites, &live[1], "second").await.context("after the failure")?;
-    if !soak::is_enabled() {
-        return Ok(());
-    }
 
     // Both are well: somebody moves the platform back, as the page says it.
     switched(sites, &helm, &live, bind, key, 1, false).await.context("the way back")?;

@@ -90,6 +90,7 @@ async fn fall_behind(changes: usize, at_once: usize) -> Result<Link> {
 
 /// etcd would read every change since into memory, to send them one after the other.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn what_has_few_keys_and_many_changes_is_copied() -> Result<()> {
     let link = fall_behind(BACKLOG_LEAST as usize + 1_000, 1).await?;
     let before = watched_events(&link.primary).await?;

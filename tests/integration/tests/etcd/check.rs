@@ -1,5 +1,7 @@
 //! `etcd-sync check` and `plan` with the real program: exact under load, through compaction, and honest when it cannot tell.
 
+use std::time::Instant;
+
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::printable;
@@ -53,17 +55,20 @@ async fn checks_under_load_raise_no_alarm() -> Result<()> {
     let (link, _daemon) = link(2_000).await?;
     let writer = writer(&link, 2_000)?;
     let mut revisions = std::collections::BTreeSet::new();
-    for round in (0..).take_while(|&round| round < checks() || writer.transactions() <= 1_000) {
+    let (began, mut round) = (Instant::now(), 0);
+    // A fast machine needs more rounds until the load counts.
+    while round < checks() || (writer.transactions() <= 1_000 && began.elapsed() < PATIENCE) {
         let deep: &[&str] = if round % 2 == 0 { &["-o", "json", "--deep"] } else { &["-o", "json"] };
         let output = check(&link, deep).await?;
         let report = report(&output)?;
         assert_eq!((output.code, &report["consistent"]), (Some(0), &json!(true)), "round {round}: {report:#}");
         assert_eq!(report["basis"], "checkpoint");
         revisions.insert(report["primaryRevision"].as_i64());
+        round += 1;
     }
     let written = writer.stop().await?;
     assert!(written.transactions > 1_000, "the load was no load: {written:?}");
-    assert!(revisions.len() > checks() / 2, "the checks saw only {} moments", revisions.len());
+    assert!(revisions.len() > round / 2, "the checks saw only {} moments", revisions.len());
     Ok(())
 }
 

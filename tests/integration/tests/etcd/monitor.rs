@@ -1,7 +1,7 @@
 //! `etcd-sync-monitor` with the real programs: exact, shared, honest when it cannot tell, and writing nothing but its last verdict.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -142,15 +142,18 @@ async fn checks_in_a_row_under_load_raise_no_alarm_and_the_next_one_sees_a_delet
     let (link, daemon, monitor) = small(2_000).await?;
     let writer = writer(&link, 2_000)?;
     let mut revisions = BTreeSet::new();
-    for round in (0..).take_while(|&round| round < checks() || writer.transactions() <= 1_000) {
+    let (began, mut round) = (Instant::now(), 0);
+    // A fast machine needs more rounds until the load counts.
+    while round < checks() || (writer.transactions() <= 1_000 && began.elapsed() < PATIENCE) {
         let (status, report) = check(&monitor, if round % 3 == 0 { "&deep=1" } else { "" }).await?;
         assert_eq!((status, &report["consistent"]), (200, &json!(true)), "round {round}: {report:#}");
         assert_eq!(report["basis"], "checkpoint");
         revisions.insert(report["primaryRevision"].as_i64());
+        round += 1;
     }
     let written = writer.stop().await?;
     assert!(written.transactions > 1_000, "the load was no load: {written:?}");
-    assert!(revisions.len() > checks() / 2, "the checks saw only {} moments", revisions.len());
+    assert!(revisions.len() > round / 2, "the checks saw only {} moments", revisions.len());
 
     link.await_caught_up(PATIENCE).await?;
     daemon.terminate(PATIENCE).await?;

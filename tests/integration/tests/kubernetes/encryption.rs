@@ -38,6 +38,7 @@ async fn secretbox_with_two_keys() -> Result<()> {
 
 /// Encryption that is being switched off: new values are in clear, old ones are not.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn identity_before_a_key() -> Result<()> {
     let old = configuration(&[&keys("aescbc", &[("old", OLD_KEY)])]);
     let new = configuration(&["identity: {}", &keys("aescbc", &[("old", OLD_KEY)])]);

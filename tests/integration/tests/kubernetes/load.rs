@@ -19,7 +19,7 @@ const FLAGS: [&str; 1] = ["--checkpoint-interval=500ms"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_load_ends_the_same() -> Result<()> {
-    let time = soak::seconds(20, 300);
+    let time = soak::seconds(60, 300);
     let seed = soak::seed()?;
     let pair = KubePair::start(PairOptions::new()).await?;
     create_crds(pair.primary.api()).await?;

@@ -28,6 +28,7 @@ async fn no_dependent_is_lost() -> Result<()> {
 
 /// Custom resources can be stored as CBOR, behind a gate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn no_dependent_is_lost_in_cbor() -> Result<()> {
     let mut options = PairOptions::new();
     for plane in [&mut options.primary, &mut options.standby] {

@@ -1,7 +1,7 @@
 //! The script that operators know, word for word, against the monitor's Service on a real API server.
 //!
 //! No nodes, so no kube-proxy: the test plays it. The Service's addresses, which the API server chose, become addresses of
-//! this machine's loopback interface while the test runs, and what arrives there at the Service's port goes to the endpoint
+//! the test's loopback interface while the test runs, and what arrives there at the Service's port goes to the endpoint
 //! that the EndpointSlice names. That takes CAP_NET_ADMIN and Linux's `ip`; without them the test fails and says so.
 
 use std::net::{IpAddr, SocketAddr};

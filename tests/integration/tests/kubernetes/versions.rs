@@ -18,7 +18,6 @@ async fn an_older_primary_and_a_newer_standby() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs in make soak"]
 async fn a_newer_primary_and_an_older_standby() -> Result<()> {
     mixed((KubernetesVersion::V1_36, EtcdVersion::V3_6), (KubernetesVersion::older(), EtcdVersion::V3_5)).await
 }

@@ -6,7 +6,6 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_integration::exposition::Exposition;
-use etcd_sync_integration::process::GO_SAVE_CPU;
 use etcd_sync_integration::tools;
 
 use super::{exported, file};
@@ -84,8 +83,7 @@ pub fn alerts() -> Result<Vec<Alert>> {
 #[test]
 fn promtool_finds_the_rules_right_and_their_tests_pass() -> Result<()> {
     for (what, path) in [("check", RULES), ("test", TESTS)] {
-        let output =
-            Command::new(tools::promtool()?).envs(GO_SAVE_CPU).args([what, "rules"]).arg(file(path)).output()?;
+        let output = Command::new(tools::promtool()?).args([what, "rules"]).arg(file(path)).output()?;
         let told = [output.stdout, output.stderr].concat();
         ensure!(output.status.success(), "promtool {what} rules {path}:\n{}", String::from_utf8_lossy(&told));
     }

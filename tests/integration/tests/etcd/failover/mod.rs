@@ -3,10 +3,10 @@
 mod balancer;
 mod copying;
 mod damage;
-mod failover;
 mod faults;
 mod flags;
 mod kill;
+mod lost_primary;
 mod manual;
 mod operators;
 mod partial_revision;

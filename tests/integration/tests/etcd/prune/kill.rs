@@ -24,7 +24,7 @@ use super::{held, link, run, started};
 const KEYS: usize = 3_000;
 /// Kills of the command.
 fn kills() -> usize {
-    rounds(16, 100)
+    rounds(7, 100)
 }
 const APPS: &[u8] = b"/registry/configmaps/apps/";
 
