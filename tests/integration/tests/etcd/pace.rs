@@ -95,7 +95,8 @@ async fn what_a_comparison_costs_is_documented_and_leaves_three_quarters_of_the_
     let link = caught_up().await?;
     let endpoint = link.primary.endpoint(0);
     let (port, count) = counted(endpoint.rsplit(':').next().context("it has a port")?.parse()?).await?;
-    let mut flags = link.flags(&["--check-interval=1d", "--deep-check-interval=0"]);
+    // The table counts uncompressed bytes. With `auto`, a busy machine can look like a slow link and turn gzip on.
+    let mut flags = link.flags(&["--check-interval=1d", "--deep-check-interval=0", "--primary-compression=none"]);
     flags.retain(|flag| !flag.starts_with("--primary-endpoints="));
     flags.push(format!("--primary-endpoints=http://127.0.0.1:{port}"));
     let monitor = etcd_sync_integration::daemon::Daemon::start_monitor("127.0.0.1", &flags, &[])?;
