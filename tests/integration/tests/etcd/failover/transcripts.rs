@@ -1,4 +1,4 @@
-//! What operators read. The runbook quotes it: `UPDATE_DOCS=1 scripts/suite transcripts` writes it there.
+//! Transcripts of the commands, which the runbook quotes. `UPDATE_DOCS=1 scripts/suite transcripts` updates them there.
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_integration::bind::{Bind, Key, Zone};
