@@ -5,7 +5,7 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use etcd_sync_benches::data::{self, Layout};
 use etcd_sync_benches::measure::{most_memory, own_memory, usage};
-use etcd_sync_integration::link::Link;
+use etcd_sync_harness::link::Link;
 use futures_util::stream;
 
 use crate::distance::{url, way_to};

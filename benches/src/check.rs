@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use etcd_sync_benches::data::{self, Items, Layout};
 use etcd_sync_benches::measure::{percentile, usage};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::link::{Link, await_ready};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::link::{Link, await_ready};
 use serde_json::Value;
 
 use crate::first_sync::{Run, timed};

@@ -1,7 +1,7 @@
 //! Objects as Kubernetes names and stores them, all in scope, the same ones at every run.
 
 use bytes::Bytes;
-use etcd_sync_integration::data::Random;
+use etcd_sync_harness::data::Random;
 use prost::encoding::bytes::encode;
 
 /// Keys with their values.

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::kube::objects::{APPS, create_crds, create_families, key_of, namespace};
-use etcd_sync_integration::kube::{ControlPlane, KubePair, PairOptions, PlaneOptions, ballast, ready_to_collect};
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::kube::objects::{APPS, create_crds, create_families, key_of, namespace};
+use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions, PlaneOptions, ballast, ready_to_collect};
 
 use crate::report::Section;
 use crate::{Args, WAIT, peers};

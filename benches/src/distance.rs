@@ -6,10 +6,10 @@ use anyhow::{Result, bail};
 use bytes::Bytes;
 use etcd_sync_benches::data;
 use etcd_sync_benches::measure::percentile;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::etcd::Cluster;
-use etcd_sync_integration::link::await_ready;
-use etcd_sync_integration::toxiproxy::{NetworkProfile, Toxiproxy};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::link::await_ready;
+use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_store::Side;
 
 use crate::check::{MONITOR, check};

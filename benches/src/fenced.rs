@@ -7,8 +7,8 @@ use etcd_sync_core::etcd::request::{Op, ReadRange};
 use etcd_sync_core::link::fence::{Fence, mark};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::session::init_role;
-use etcd_sync_integration::client::Client;
-use etcd_sync_integration::link::registry;
+use etcd_sync_harness::client::Client;
+use etcd_sync_harness::link::registry;
 use etcd_sync_store::{Etcd, Options, Side};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use etcd_sync_benches::data::{self, Layout};
 use etcd_sync_benches::measure::usage;
 use etcd_sync_benches::table::thousands;
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::etcd::Cluster;
-use etcd_sync_integration::link::registry;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::link::registry;
 use futures_util::stream;
 
 use crate::report::Section;

@@ -18,9 +18,9 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use clap::{Parser, ValueEnum};
 use etcd_sync_benches::measure;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::tools::EtcdVersion;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::tools::EtcdVersion;
 use etcd_sync_store::Side;
 
 use crate::report::Report;

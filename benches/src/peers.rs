@@ -7,10 +7,10 @@ use bytes::Bytes;
 use etcd_sync_benches::data;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
 use etcd_sync_core::etcd::request::{Op, Page, ReadRange, Txn};
-use etcd_sync_integration::client::Client;
-use etcd_sync_integration::etcd::Cluster;
-use etcd_sync_integration::process::Process;
-use etcd_sync_integration::tools::EtcdVersion;
+use etcd_sync_harness::client::Client;
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::process::Process;
+use etcd_sync_harness::tools::EtcdVersion;
 use etcd_sync_store::{Compression, Etcd, Options, Side};
 use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 

@@ -5,9 +5,9 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use etcd_sync_benches::data::{self, Layout};
 use etcd_sync_benches::table::thousands;
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::etcd::Cluster;
-use etcd_sync_integration::process::Process;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::process::Process;
 use nix::sys::signal::Signal;
 use tempfile::NamedTempFile;
 

@@ -14,8 +14,8 @@ use etcd_sync_benches::measure::{self, median, usage};
 use etcd_sync_benches::table::{self, mib, ratio, thousands};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision, successor};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::load::load;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::load::load;
 use etcd_sync_store::{Etcd, Options, Side, WatchMessage};
 use tokio::task::JoinSet;
 

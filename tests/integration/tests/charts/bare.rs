@@ -5,10 +5,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::daemon::{Output, run_command_with};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::Api;
-use etcd_sync_integration::sites::{NAMESPACE, Sites};
+use etcd_sync_harness::daemon::{Output, run_command_with};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::Api;
+use etcd_sync_harness::sites::{NAMESPACE, Sites};
 use etcd_sync_operations::pod_files::{Files, sources};
 use etcd_sync_program::args::settings;
 use serde_json::{Value, json};

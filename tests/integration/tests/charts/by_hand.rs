@@ -5,11 +5,11 @@ use std::net::Ipv4Addr;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::bind::{Bind, Key, Zone};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, config_map};
-use etcd_sync_integration::sites::{ETCD, Sites};
+use etcd_sync_harness::bind::{Bind, Key, Zone};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, config_map};
+use etcd_sync_harness::sites::{ETCD, Sites};
 use serde_json::Value;
 
 use crate::helm::Helm;

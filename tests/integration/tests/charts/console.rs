@@ -5,13 +5,13 @@ use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::state::{ROLE_PRIMARY, ROLE_STANDBY};
-use etcd_sync_integration::bind::{Bind, Key, Zone};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::etcd::Cluster;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, config_map};
-use etcd_sync_integration::sites::{ENCRYPTION_FILE, ETCD, Sites, TOKEN_SECRET, secret};
-use etcd_sync_integration::soak;
+use etcd_sync_harness::bind::{Bind, Key, Zone};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, config_map};
+use etcd_sync_harness::sites::{ENCRYPTION_FILE, ETCD, Sites, TOKEN_SECRET, secret};
+use etcd_sync_harness::soak;
 use serde_json::json;
 
 use crate::bare::Bare;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::tools::{self, HelmVersion};
+use etcd_sync_harness::tools::{self, HelmVersion};
 use serde_json::{Value, json};
 
 use crate::helm::{Helm, succeeded};

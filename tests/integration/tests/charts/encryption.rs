@@ -3,9 +3,9 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::sites::{ENCRYPTION_FILE, Sites, TOKEN_SECRET, decoded};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::sites::{ENCRYPTION_FILE, Sites, TOKEN_SECRET, decoded};
 use serde_json::json;
 
 use crate::NAMESPACE;

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use anyhow::Result;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::{Api, ControlPlane, PlaneOptions};
-use etcd_sync_integration::tools::{self, KubernetesVersion};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::{Api, ControlPlane, PlaneOptions};
+use etcd_sync_harness::tools::{self, KubernetesVersion};
 use serde_json::{Value, json};
 
 use crate::{NAMESPACE, file};

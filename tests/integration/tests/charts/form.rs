@@ -3,13 +3,13 @@
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, config_map, key_of, secret as a_secret};
-use etcd_sync_integration::kube::path;
-use etcd_sync_integration::ports;
-use etcd_sync_integration::sites::{ENCRYPTION_FILE, ETCD, Sites, TOKEN_SECRET, decoded, secret};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, config_map, key_of, secret as a_secret};
+use etcd_sync_harness::kube::path;
+use etcd_sync_harness::ports;
+use etcd_sync_harness::sites::{ENCRYPTION_FILE, ETCD, Sites, TOKEN_SECRET, decoded, secret};
 use serde_json::{Value, json};
 
 use crate::NAMESPACE;

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::kube::ControlPlane;
-use etcd_sync_integration::process::GO_SAVE_CPU;
-use etcd_sync_integration::soak;
-use etcd_sync_integration::tools::{self, HelmVersion};
+use etcd_sync_harness::kube::ControlPlane;
+use etcd_sync_harness::process::GO_SAVE_CPU;
+use etcd_sync_harness::soak;
+use etcd_sync_harness::tools::{self, HelmVersion};
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -3,10 +3,10 @@
 use std::process::{Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::soak;
-use etcd_sync_integration::tools::{HelmVersion, KubernetesVersion};
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::soak;
+use etcd_sync_harness::tools::{HelmVersion, KubernetesVersion};
 use serde_json::json;
 
 use crate::fixture::Fixture;

@@ -7,13 +7,13 @@ use std::process::Output;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::bind::{Bind, Key, Zone};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, secret as a_secret};
-use etcd_sync_integration::kube::{ControlPlane, KubePair, Kwok};
-use etcd_sync_integration::link::await_ready;
-use etcd_sync_integration::sites::{ENCRYPTION_FILE, Sites, TOKEN_SECRET, decoded, secret};
+use etcd_sync_harness::bind::{Bind, Key, Zone};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, secret as a_secret};
+use etcd_sync_harness::kube::{ControlPlane, KubePair, Kwok};
+use etcd_sync_harness::link::await_ready;
+use etcd_sync_harness::sites::{ENCRYPTION_FILE, Sites, TOKEN_SECRET, decoded, secret};
 use serde_json::{Value, json};
 
 use crate::helm::Helm;

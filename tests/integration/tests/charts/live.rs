@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::bind::Bind;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::{ControlPlane, Kubelet, Kwok};
-use etcd_sync_integration::process::GO_SAVE_CPU;
-use etcd_sync_integration::sites::Site;
+use etcd_sync_harness::bind::Bind;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::{ControlPlane, Kubelet, Kwok};
+use etcd_sync_harness::process::GO_SAVE_CPU;
+use etcd_sync_harness::sites::Site;
 use serde_json::Value;
 
 use crate::helm::{Helm, succeeded, validation_flags};

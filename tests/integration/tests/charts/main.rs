@@ -26,7 +26,7 @@ mod upgrade;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use etcd_sync_integration::sites::NAMESPACE;
+use etcd_sync_harness::sites::NAMESPACE;
 use serde_json::Value;
 
 /// The chart.

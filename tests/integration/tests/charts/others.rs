@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::tools;
+use etcd_sync_harness::tools;
 use serde_json::{Value, json};
 
 use crate::helm::Helm;

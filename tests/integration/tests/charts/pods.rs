@@ -5,14 +5,14 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::certs::Certs;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, config_map, namespace};
-use etcd_sync_integration::kube::pod::Node;
-use etcd_sync_integration::kube::{KubePair, PairOptions, path};
-use etcd_sync_integration::sites::primary_secrets;
+use etcd_sync_harness::certs::Certs;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, config_map, namespace};
+use etcd_sync_harness::kube::pod::Node;
+use etcd_sync_harness::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::sites::primary_secrets;
 
 use crate::NAMESPACE;
 use crate::helm::Helm;

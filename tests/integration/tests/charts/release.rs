@@ -3,11 +3,11 @@
 use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::KubePair;
-use etcd_sync_integration::kube::pod::{Container, Node};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::KubePair;
+use etcd_sync_harness::kube::pod::{Container, Node};
 use serde_json::{Value, json};
 
 use crate::helm::Helm;

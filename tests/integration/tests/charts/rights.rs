@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::sites::NAMESPACE;
+use etcd_sync_harness::sites::NAMESPACE;
 use serde_json::Value;
 
 use crate::helm::Helm;

@@ -3,8 +3,8 @@
 use std::process::{Output, Stdio};
 
 use anyhow::{Context, Result};
-use etcd_sync_integration::kube::pod::Container;
-use etcd_sync_integration::sites::Sites;
+use etcd_sync_harness::kube::pod::Container;
+use etcd_sync_harness::sites::Sites;
 use serde_json::Value;
 
 use crate::NAMESPACE;

@@ -6,15 +6,15 @@ use std::net::IpAddr;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::etcd::Cluster;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::ControlPlane;
-use etcd_sync_integration::kube::objects::{APPS, config_map};
-use etcd_sync_integration::process::Process;
-use etcd_sync_integration::sites::{API, ENCRYPTION_FILE, ETCD, Sites, decoded, secret};
-use etcd_sync_integration::tools;
-use etcd_sync_integration::virtual_ip::VirtualIp;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::ControlPlane;
+use etcd_sync_harness::kube::objects::{APPS, config_map};
+use etcd_sync_harness::process::Process;
+use etcd_sync_harness::sites::{API, ENCRYPTION_FILE, ETCD, Sites, decoded, secret};
+use etcd_sync_harness::tools;
+use etcd_sync_harness::virtual_ip::VirtualIp;
 use serde_json::{Value, json};
 
 use crate::helm::Helm;

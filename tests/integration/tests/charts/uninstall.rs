@@ -2,11 +2,11 @@
 //! failover by hand.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::APPS;
-use etcd_sync_integration::kube::{Api, static_volume};
-use etcd_sync_integration::sites::Sites;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::APPS;
+use etcd_sync_harness::kube::{Api, static_volume};
+use etcd_sync_harness::sites::Sites;
 
 use serde_json::json;
 

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::Api;
-use etcd_sync_integration::kube::objects::{APPS, config_map};
-use etcd_sync_integration::link::await_ready;
-use etcd_sync_integration::ports;
-use etcd_sync_integration::sites::{Sites, secret};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::Api;
+use etcd_sync_harness::kube::objects::{APPS, config_map};
+use etcd_sync_harness::link::await_ready;
+use etcd_sync_harness::ports;
+use etcd_sync_harness::sites::{Sites, secret};
 use serde_json::{Value, json};
 
 use crate::helm::{Helm, succeeded, validation_flags};

@@ -8,13 +8,13 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::link::question::{ACCEPTANCE_MS, Acceptance, Question, Topic};
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::{Daemon, Output};
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
-use etcd_sync_integration::saved_keys;
-use etcd_sync_integration::terminal::Terminal;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::{Daemon, Output};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::saved_keys;
+use etcd_sync_harness::terminal::Terminal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -224,7 +224,7 @@ async fn the_values_go_through_a_pipe() -> Result<()> {
     let run = async |more: &[&str]| {
         let mut args = vec!["accept".to_owned()];
         args.extend(link.flags(more));
-        etcd_sync_integration::daemon::run_command_with(&args, &in_pod, PATIENCE).await
+        etcd_sync_harness::daemon::run_command_with(&args, &in_pod, PATIENCE).await
     };
     let refused = run(&["--yes", "--backup", "-", "-o", "json"]).await?;
     ensure!(refused.code == Some(1) && refused.stderr.contains("omit one of them"), "{refused:?}");

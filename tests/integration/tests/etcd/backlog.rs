@@ -7,10 +7,10 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::session::BACKLOG_LEAST;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::http;
-use etcd_sync_integration::link::{Link, config_keys};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::http;
+use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_store::{Etcd, Side, WatchMessage};
 use futures_util::{StreamExt, TryStreamExt, stream};
 

@@ -8,11 +8,11 @@ use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::question::{Acceptance, Question, Topic};
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::{Daemon, run_command};
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::{Daemon, run_command};
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready};
 
 const CRD: &str = "/registry/apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";
 

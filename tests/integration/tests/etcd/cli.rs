@@ -4,10 +4,10 @@
 use std::net::TcpListener;
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::daemon::{Daemon, Output, run_command_with};
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready};
+use etcd_sync_harness::daemon::{Daemon, Output, run_command_with};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_store::Side;
 
 /// Nobody listens there: what is wrong must show before anything is asked.

@@ -6,11 +6,11 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::Link;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::Link;
 use serde_json::{Value, json};
 
 const JOBS: &str = "/registry/jobs/apps/";

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::data;
-use etcd_sync_integration::etcd::{ClusterOptions, PASSWORD};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
-use etcd_sync_integration::load::load;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::data;
+use etcd_sync_harness::etcd::{ClusterOptions, PASSWORD};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::load::load;
 
 #[tokio::test]
 async fn ready_means_caught_up_or_standing_by() -> Result<()> {

@@ -1,11 +1,11 @@
 //! Whose a CRD is when the synchronizer was away, and what a pause passes over. With API servers: `kubernetes/skew.rs`.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::{PATIENCE, put_all};
-use etcd_sync_integration::link::{Link, config_keys};
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::{PATIENCE, put_all};
+use etcd_sync_harness::link::{Link, config_keys};
 use serde_json::json;
 
 const DEFINITION: &str = "/registry/apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";

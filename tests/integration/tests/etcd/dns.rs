@@ -4,11 +4,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::bind::{Bind, Key, Zone};
-use etcd_sync_integration::daemon::{Output, run_command_with};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::terminal::Terminal;
-use etcd_sync_integration::{ports, tools};
+use etcd_sync_harness::bind::{Bind, Key, Zone};
+use etcd_sync_harness::daemon::{Output, run_command_with};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::terminal::Terminal;
+use etcd_sync_harness::{ports, tools};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

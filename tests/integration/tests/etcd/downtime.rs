@@ -6,12 +6,12 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_core::session::SAVED_KEYS_MAX;
-use etcd_sync_integration::compare::{await_true, dump};
-use etcd_sync_integration::data;
-use etcd_sync_integration::exact::{Keys, PATIENCE, delete_all, put_all, single};
-use etcd_sync_integration::link::{Link, await_ready, registry};
-use etcd_sync_integration::load::load;
-use etcd_sync_integration::tools::EtcdVersion;
+use etcd_sync_harness::compare::{await_true, dump};
+use etcd_sync_harness::data;
+use etcd_sync_harness::exact::{Keys, PATIENCE, delete_all, put_all, single};
+use etcd_sync_harness::link::{Link, await_ready, registry};
+use etcd_sync_harness::load::load;
+use etcd_sync_harness::tools::EtcdVersion;
 
 const SYNCED: &str = "Start Sync update";
 const RESYNC: &str = "resync by difference begins";

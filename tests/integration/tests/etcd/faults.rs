@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use etcd_sync_integration::compare::{await_true, await_until};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::data::Item;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
-use etcd_sync_integration::load::{Writer, WriterOptions, load};
-use etcd_sync_integration::tools::EtcdVersion;
+use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::data::Item;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::load::{Writer, WriterOptions, load};
+use etcd_sync_harness::tools::EtcdVersion;
 
 /// Longest end of a process that waits for nobody; one that waits for a member that hangs does not end.
 const HANGS: Duration = Duration::from_secs(20);

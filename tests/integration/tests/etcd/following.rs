@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_integration::compare::{await_true, await_until};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::data::Random;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::{PATIENCE, put_all, single};
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
-use etcd_sync_integration::load::load;
-use etcd_sync_integration::tools::EtcdVersion;
-use etcd_sync_integration::toxiproxy::{NetworkProfile, Toxiproxy};
+use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::data::Random;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::{PATIENCE, put_all, single};
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::load::load;
+use etcd_sync_harness::tools::EtcdVersion;
+use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_store::Side;
 use serde_json::{Value, json};
 

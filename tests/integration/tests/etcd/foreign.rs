@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::object::foreign::{Damage, Touch};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::exact::{PATIENCE, single};
-use etcd_sync_integration::link::{Link, await_ready};
-use etcd_sync_integration::tools::EtcdVersion;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::exact::{PATIENCE, single};
+use etcd_sync_harness::link::{Link, await_ready};
+use etcd_sync_harness::tools::EtcdVersion;
 use tokio::time::interval;
 
 const NAMESPACE: &str = "/registry/namespaces/billing";

@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_integration::compare::{Difference, await_true, dump};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::data;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::load::{Writer, WriterOptions, load};
-use etcd_sync_integration::tools::EtcdVersion;
+use etcd_sync_harness::compare::{Difference, await_true, dump};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::data;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::load::{Writer, WriterOptions, load};
+use etcd_sync_harness::tools::EtcdVersion;
 use etcd_sync_store::Side;
 
 fn registry() -> KeyRange {

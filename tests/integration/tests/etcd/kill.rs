@@ -10,13 +10,13 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, successor};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_integration::client::Client;
-use etcd_sync_integration::data::{self, Random};
-use etcd_sync_integration::exact::{Keys, PATIENCE, put_all, single};
-use etcd_sync_integration::link::Link;
-use etcd_sync_integration::load::{Writer, WriterOptions, load};
-use etcd_sync_integration::soak::{self, rounds};
-use etcd_sync_integration::tools::EtcdVersion;
+use etcd_sync_harness::client::Client;
+use etcd_sync_harness::data::{self, Random};
+use etcd_sync_harness::exact::{Keys, PATIENCE, put_all, single};
+use etcd_sync_harness::link::Link;
+use etcd_sync_harness::load::{Writer, WriterOptions, load};
+use etcd_sync_harness::soak::{self, rounds};
+use etcd_sync_harness::tools::EtcdVersion;
 
 const COUNTER: &[u8] = b"/registry/configmaps/apps/counter";
 const KEYS: usize = 6_000;
@@ -119,7 +119,7 @@ async fn verify(link: &Link, local: &Keys) -> Result<()> {
 /// Kills the daemon once it has sent `transactions` of its copy, or when it is through sooner.
 async fn kill_in_first_sync(
     link: &Link,
-    daemon: &etcd_sync_integration::daemon::Daemon,
+    daemon: &etcd_sync_harness::daemon::Daemon,
     transactions: usize,
 ) -> Result<()> {
     let client = link.standby.client();

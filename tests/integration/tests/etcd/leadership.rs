@@ -6,12 +6,12 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::{Event, Revision};
 use etcd_sync_core::link::state::{Checkpoint, ROLE_PRIMARY};
 use etcd_sync_core::scope::STATE_ROOT;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::{Daemon, run_command};
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
-use etcd_sync_integration::load::{Writer, WriterOptions};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::{Daemon, run_command};
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::load::{Writer, WriterOptions};
 use etcd_sync_store::Side;
 
 const LEADS: &str = "Acquired leader lease";

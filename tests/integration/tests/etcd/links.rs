@@ -5,11 +5,11 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::link::state::{ROLE_PRIMARY, ROLE_STANDBY, StateKeys};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::daemon::{Daemon, Output, run_command, run_command_with};
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, config_keys};
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::{Daemon, Output, run_command, run_command_with};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_store::Side;
 
 const SECOND: [&str; 2] = ["--link=second", "--prefix=/other/"];

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::members::Agreement;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, config_keys};
-use etcd_sync_integration::toxiproxy::{NetworkProfile, Toxiproxy};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, config_keys};
+use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_store::{Auth, Etcd, Options, Side};
 use serde_json::Value;
 

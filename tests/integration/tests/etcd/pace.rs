@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::data;
-use etcd_sync_integration::docs::page;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::Link;
-use etcd_sync_integration::load::load;
+use etcd_sync_harness::data;
+use etcd_sync_harness::docs::page;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::Link;
+use etcd_sync_harness::load::load;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -99,7 +99,7 @@ async fn what_a_comparison_costs_is_documented_and_leaves_three_quarters_of_the_
     let mut flags = link.flags(&["--check-interval=1d", "--deep-check-interval=0", "--primary-compression=none"]);
     flags.retain(|flag| !flag.starts_with("--primary-endpoints="));
     flags.push(format!("--primary-endpoints=http://127.0.0.1:{port}"));
-    let monitor = etcd_sync_integration::daemon::Daemon::start_monitor("127.0.0.1", &flags, &[])?;
+    let monitor = etcd_sync_harness::daemon::Daemon::start_monitor("127.0.0.1", &flags, &[])?;
     monitor.wait_line("check: consistent", PATIENCE).await?;
     let mut measured = [0.0; 2];
     for (path, measured) in ["/check?full=1", "/check?deep=1"].into_iter().zip(&mut measured) {

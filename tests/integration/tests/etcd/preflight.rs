@@ -1,12 +1,12 @@
 //! Clusters that do not fit together are not synchronized: nothing is written until they do.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::{Daemon, Output, run_command};
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::{KubePair, PairOptions};
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::{Daemon, Output, run_command};
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::{KubePair, PairOptions};
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use serde_json::{Value, json};
 
 const SECRET: &str = "/registry/secrets/team-a/password";

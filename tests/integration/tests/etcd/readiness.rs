@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::bind::{Bind, Zone};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::{Daemon, Output, run_command};
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::bind::{Bind, Zone};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::{Daemon, Output, run_command};
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use serde_json::{Value, json};
 
 /// The most that an operator waits for while a server is silent, on a busy machine.

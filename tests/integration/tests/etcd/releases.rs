@@ -7,11 +7,11 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::{Keys, PATIENCE, put_all};
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
-use etcd_sync_integration::load::{Writer, WriterOptions};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::{Keys, PATIENCE, put_all};
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::load::{Writer, WriterOptions};
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Incoming;
 use hyper::server::conn::http2;

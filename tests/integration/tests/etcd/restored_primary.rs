@@ -10,11 +10,11 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::history::HistoryRecord;
 use etcd_sync_core::link::question::{Question, Topic};
-use etcd_sync_integration::compare::{await_until, dump};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready, config_keys, registry};
+use etcd_sync_harness::compare::{await_until, dump};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys, registry};
 use tempfile::TempDir;
 
 const PAUSED: &str = "history is not the one this standby was synchronized from";

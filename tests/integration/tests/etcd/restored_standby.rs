@@ -1,11 +1,11 @@
 //! The standby's etcd is restored from a backup, or rebuilt, and what runs knows only the old one.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use tempfile::TempDir;
 
 async fn fill(cluster: &Cluster, range: std::ops::Range<usize>, value: &str) -> Result<()> {

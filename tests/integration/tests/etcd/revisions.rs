@@ -4,10 +4,10 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::band::BAND;
-use etcd_sync_integration::daemon::{Daemon, Output};
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::daemon::{Daemon, Output};
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use serde_json::Value;
 
 /// A pair in sync, with a running daemon. The standby's token is the one that kubeadm leaves, and the restore as well.

@@ -1,10 +1,10 @@
 //! The operator's rules for what is synchronized, between two real etcds.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::Link;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::Link;
 use serde_json::{Value, json};
 
 const RULES: [&str; 4] = [

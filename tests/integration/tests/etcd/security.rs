@@ -4,12 +4,12 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::daemon::{Daemon, run_command, run_command_with};
-use etcd_sync_integration::docs;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, config_keys};
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::{Daemon, run_command, run_command_with};
+use etcd_sync_harness::docs;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_store::Side;
 
 const PASSWORD: &str = "a password";

@@ -4,15 +4,15 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::{await_true, await_until, dump};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::data::Item;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::{Keys, PATIENCE};
-use etcd_sync_integration::link::{Link, registry};
-use etcd_sync_integration::load::load;
-use etcd_sync_integration::soak::rounds;
-use etcd_sync_integration::toxiproxy::{NetworkProfile, Toxiproxy};
+use etcd_sync_harness::compare::{await_true, await_until, dump};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::data::Item;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::{Keys, PATIENCE};
+use etcd_sync_harness::link::{Link, registry};
+use etcd_sync_harness::load::load;
+use etcd_sync_harness::soak::rounds;
+use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_store::Side;
 
 const SYNCED: &str = "Start Sync update";

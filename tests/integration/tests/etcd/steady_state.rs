@@ -7,15 +7,15 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, Revision, printable};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_integration::client::Client;
-use etcd_sync_integration::compare::{Difference, await_true, dump};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::data::Random;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::{Keys, PATIENCE, default_scope, put_all, single};
-use etcd_sync_integration::link::{Link, config_keys, history, registry};
-use etcd_sync_integration::load::{Writer, WriterOptions};
-use etcd_sync_integration::tools::EtcdVersion;
+use etcd_sync_harness::client::Client;
+use etcd_sync_harness::compare::{Difference, await_true, dump};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::data::Random;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::{Keys, PATIENCE, default_scope, put_all, single};
+use etcd_sync_harness::link::{Link, config_keys, history, registry};
+use etcd_sync_harness::load::{Writer, WriterOptions};
+use etcd_sync_harness::tools::EtcdVersion;
 
 const SYNCED: &str = "Start Sync update";
 

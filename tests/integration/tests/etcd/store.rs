@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 use etcd_sync_core::etcd::kv::{Event, KeyRange};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::tools::EtcdVersion;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::tools::EtcdVersion;
 use etcd_sync_store::{Compression, Etcd, Options, Side, WatchMessage};
 
 /// etcd lets a token of the former life wait for a log index that may never come again.

@@ -1,10 +1,10 @@
 //! A value that the standby's etcd refuses because of its `--max-request-bytes`: everybody says so, and how it comes right.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use serde_json::Value;
 
 const KEY: &str = "/registry/configmaps/team-a/large";

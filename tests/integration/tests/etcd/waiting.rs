@@ -6,12 +6,12 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_integration::compare::{await_until, dump};
-use etcd_sync_integration::daemon::{Daemon, Output, run_command, run_command_with};
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, config_keys};
-use etcd_sync_integration::ports;
+use etcd_sync_harness::compare::{await_until, dump};
+use etcd_sync_harness::daemon::{Daemon, Output, run_command, run_command_with};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, config_keys};
+use etcd_sync_harness::ports;
 use etcd_sync_store::Side;
 use serde_json::Value;
 

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use etcd_sync_core::link::question::{ACCEPTANCE_MS, Acceptance, Question, Topic};
 use etcd_sync_core::link::state::{Condition, StateKeys};
 use etcd_sync_core::scope::STATE_ROOT;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::{Daemon, run_command};
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, await_ready, config_keys, history};
-use etcd_sync_integration::saved_keys;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::{Daemon, run_command};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys, history};
+use etcd_sync_harness::saved_keys;
 use etcd_sync_store::Side;
 
 const LOCAL: &str = "/registry/configmaps/team-b/made-on-the-standby";

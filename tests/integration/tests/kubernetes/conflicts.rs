@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::daemon::run_command;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::{Api, KubePair, PairOptions, PlaneOptions, path};
-use etcd_sync_integration::tools::KubernetesVersion;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::run_command;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::{Api, KubePair, PairOptions, PlaneOptions, path};
+use etcd_sync_harness::tools::KubernetesVersion;
 use serde_json::{Value, json};
 
 /// Stands in a value; no output may hold it.

@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, GROUP, crd, custom, namespace};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, GROUP, crd, custom, namespace};
+use etcd_sync_harness::kube::{KubePair, PairOptions, path};
 use serde_json::{Value, json};
 
 const OBJECTS: usize = 20;

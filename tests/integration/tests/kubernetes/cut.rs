@@ -4,13 +4,13 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::daemon::{Output, run_command_with};
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::{ControlPlane, KubePair, PairOptions, PlaneOptions};
-use etcd_sync_integration::link::{Link, config_keys};
-use etcd_sync_integration::transcript::assert_one_screen;
-use etcd_sync_integration::virtual_ip::VirtualIp;
+use etcd_sync_harness::daemon::{Output, run_command_with};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions, PlaneOptions};
+use etcd_sync_harness::link::{Link, config_keys};
+use etcd_sync_harness::transcript::assert_one_screen;
+use etcd_sync_harness::virtual_ip::VirtualIp;
 
 /// A failover with these kubeconfigs of workload clusters; gives its words, too.
 async fn failover(link: &Link, folder: &Path, kubeconfigs: &[&Path], last: &str) -> Result<(Output, String)> {

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::object::encryption::{EncryptionConfig, Keyring, Undecryptable};
 use etcd_sync_core::object::{Form, Header, header};
-use etcd_sync_integration::compare::{await_true, dump};
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kms_plugin::KmsPlugin;
-use etcd_sync_integration::kube::{ControlPlane, PlaneOptions};
-use etcd_sync_integration::tools::KubernetesVersion;
+use etcd_sync_harness::compare::{await_true, dump};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kms_plugin::KmsPlugin;
+use etcd_sync_harness::kube::{ControlPlane, PlaneOptions};
+use etcd_sync_harness::tools::KubernetesVersion;
 use etcd_sync_kms::{Kms, KmsError};
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use etcd_sync_core::link::state::ROLE_PRIMARY;
-use etcd_sync_integration::compare::await_true;
+use etcd_sync_harness::compare::await_true;
 
 use crate::fixture::{COMMAND, Fixture, NAME, Sites};
 use crate::restart::{ES, await_ready, deletions, ready, workload};

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kms_plugin::KmsPlugin;
-use etcd_sync_integration::kube::objects::{APPS, create_crds, create_families, key_of, namespace, secret};
-use etcd_sync_integration::kube::{KubePair, PairOptions, ballast, path, ready_to_collect};
-use etcd_sync_integration::soak;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kms_plugin::KmsPlugin;
+use etcd_sync_harness::kube::objects::{APPS, create_crds, create_families, key_of, namespace, secret};
+use etcd_sync_harness::kube::{KubePair, PairOptions, ballast, path, ready_to_collect};
+use etcd_sync_harness::soak;
 use serde_json::Value;
 
 use crate::owners::complete;

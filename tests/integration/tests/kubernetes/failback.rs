@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::daemon::Output;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::ControlPlane;
-use etcd_sync_integration::kube::objects::{APPS, config_map};
-use etcd_sync_integration::transcript;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::Output;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::ControlPlane;
+use etcd_sync_harness::kube::objects::{APPS, config_map};
+use etcd_sync_harness::transcript;
 use serde_json::Value;
 
 use crate::fixture::{COMMAND, Fixture, NAME, Site, Sites};

@@ -6,14 +6,14 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Result;
-use etcd_sync_integration::bind::{Bind, Key, Zone};
-use etcd_sync_integration::daemon::{Daemon, Output, run_command_with};
-use etcd_sync_integration::etcd::Cluster;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, namespace};
-use etcd_sync_integration::kube::{ControlPlane, KubePair, Kwok, PairOptions};
-use etcd_sync_integration::process::Process;
-use etcd_sync_integration::tools;
+use etcd_sync_harness::bind::{Bind, Key, Zone};
+use etcd_sync_harness::daemon::{Daemon, Output, run_command_with};
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, namespace};
+use etcd_sync_harness::kube::{ControlPlane, KubePair, Kwok, PairOptions};
+use etcd_sync_harness::process::Process;
+use etcd_sync_harness::tools;
 use etcd_sync_store::Side;
 use tempfile::TempDir;
 

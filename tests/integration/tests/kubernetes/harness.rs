@@ -1,11 +1,11 @@
 //! The control planes themselves: they start, serve, break and come back, on either release.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::{await_true, await_until};
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::{ControlPlane, PlaneOptions, path};
-use etcd_sync_integration::tools::{EtcdVersion, KubernetesVersion};
+use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::{ControlPlane, PlaneOptions, path};
+use etcd_sync_harness::tools::{EtcdVersion, KubernetesVersion};
 use serde_json::json;
 
 #[tokio::test]

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, printable};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, GROUP, create_crds, key_of};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path, ready_to_collect};
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, GROUP, create_crds, key_of};
+use etcd_sync_harness::kube::{KubePair, PairOptions, path, ready_to_collect};
 use serde_json::Value;
 
 use crate::owners::{prepare, present};

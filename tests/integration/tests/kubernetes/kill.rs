@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::kube::{Api, AuditEvent, ControlPlane};
-use etcd_sync_integration::link::Link;
-use etcd_sync_integration::process::Process;
-use etcd_sync_integration::transcript::assert_fits;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::kube::{Api, AuditEvent, ControlPlane};
+use etcd_sync_harness::link::Link;
+use etcd_sync_harness::process::Process;
+use etcd_sync_harness::transcript::assert_fits;
 use etcd_sync_operations::procedure::{Run, State, Step};
 
 use crate::fixture::{COMMAND, Fixture, Sites};
@@ -121,7 +121,7 @@ async fn failover(fixture: &Fixture) -> Result<()> {
 }
 
 /// Elasticsearch on the standby, in a namespace that is not synchronized, and a synchronizer that has caught up.
-async fn prepare(fixture: &Fixture, sites: &Sites<'_>) -> Result<etcd_sync_integration::daemon::Daemon> {
+async fn prepare(fixture: &Fixture, sites: &Sites<'_>) -> Result<etcd_sync_harness::daemon::Daemon> {
     let es = workload("StatefulSet", "es", ("service_name", "cpaas-elasticsearch"), REPLICAS);
     sites.b.plane.api().create(&es).await?;
     let daemon = sites.sync(sites.a, sites.b).await?;

@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::{await_true, await_until};
-use etcd_sync_integration::daemon::{Daemon, run_command_with};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::namespace;
-use etcd_sync_integration::kube::{ControlPlane, KubePair, PairOptions};
+use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::daemon::{Daemon, run_command_with};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::namespace;
+use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions};
 use serde_json::{Value, json};
 
 const NAMESPACE: &str = "cpaas-system";

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::data::Random;
-use etcd_sync_integration::exact::{PATIENCE, default_scope};
-use etcd_sync_integration::kube::load::Load;
-use etcd_sync_integration::kube::objects::create_crds;
-use etcd_sync_integration::kube::{KubePair, PairOptions, ready_to_collect};
-use etcd_sync_integration::soak;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::data::Random;
+use etcd_sync_harness::exact::{PATIENCE, default_scope};
+use etcd_sync_harness::kube::load::Load;
+use etcd_sync_harness::kube::objects::create_crds;
+use etcd_sync_harness::kube::{KubePair, PairOptions, ready_to_collect};
+use etcd_sync_harness::soak;
 
 const PER_SECOND: f64 = 40.0;
 /// A daemon lives this long, in seconds.

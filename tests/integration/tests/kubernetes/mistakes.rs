@@ -1,8 +1,8 @@
 //! What people get wrong on the first day: each mistake is called by its name, with what to do, every time.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::daemon::run_command;
-use etcd_sync_integration::sites::{API, ETCD, Sites};
+use etcd_sync_harness::daemon::run_command;
+use etcd_sync_harness::sites::{API, ETCD, Sites};
 
 /// The reason may come too late for one of many calls.
 const TRIES: usize = 12;

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_integration::compare::{await_true, await_until};
-use etcd_sync_integration::exact::{Keys, PATIENCE};
-use etcd_sync_integration::kube::objects::{APPS, config_map, create_crds, custom, namespace, secret};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::exact::{Keys, PATIENCE};
+use etcd_sync_harness::kube::objects::{APPS, config_map, create_crds, custom, namespace, secret};
+use etcd_sync_harness::kube::{KubePair, PairOptions, path};
 use serde_json::json;
 
 use crate::workloads;

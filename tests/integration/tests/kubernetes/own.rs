@@ -1,10 +1,10 @@
 //! What is each cluster's own although its kind is synchronized, and what only looks so.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::{await_true, await_until};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, config_map, crd, namespace, owned_by};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, config_map, crd, namespace, owned_by};
+use etcd_sync_harness::kube::{KubePair, PairOptions, path};
 use serde_json::{Value, json};
 
 const ENDPOINTS: &str = "/api/v1/namespaces/apps/endpoints";

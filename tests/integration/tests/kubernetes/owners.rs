@@ -1,9 +1,9 @@
 //! Owners come before their dependents: the standby's garbage collector finds nothing to delete.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::kube::objects::{APPS, create_crds, create_families, key_of, namespace};
-use etcd_sync_integration::kube::{KubePair, PairOptions, ballast, ready_to_collect};
-use etcd_sync_integration::soak;
+use etcd_sync_harness::kube::objects::{APPS, create_crds, create_families, key_of, namespace};
+use etcd_sync_harness::kube::{KubePair, PairOptions, ballast, ready_to_collect};
+use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 
 const OWNERS: usize = 200;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::{Daemon, run_command};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, namespace, secret};
-use etcd_sync_integration::kube::{KubePair, PairOptions};
-use etcd_sync_integration::link::await_ready;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::{Daemon, run_command};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, namespace, secret};
+use etcd_sync_harness::kube::{KubePair, PairOptions};
+use etcd_sync_harness::link::await_ready;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

@@ -1,10 +1,10 @@
 //! A kubeconfig and the shell's proxy, as kubectl takes them: both programs reach the API server, or neither.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::daemon::run_command_with;
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::{ControlPlane, PlaneOptions};
+use etcd_sync_harness::daemon::run_command_with;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::{ControlPlane, PlaneOptions};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::daemon::{Output, run_command};
-use etcd_sync_integration::exact::{PATIENCE, default_scope};
-use etcd_sync_integration::kube::objects::{APPS, create_crds, create_families, key_of, namespace};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path as path_of, ready_to_collect};
-use etcd_sync_integration::saved_keys::whole;
-use etcd_sync_integration::soak;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::{Output, run_command};
+use etcd_sync_harness::exact::{PATIENCE, default_scope};
+use etcd_sync_harness::kube::objects::{APPS, create_crds, create_families, key_of, namespace};
+use etcd_sync_harness::kube::{KubePair, PairOptions, path as path_of, ready_to_collect};
+use etcd_sync_harness::saved_keys::whole;
+use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 
 const OWNERS: usize = 12;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use etcd_sync_integration::daemon::run_command;
-use etcd_sync_integration::kube::{ControlPlane, KubePair, PairOptions};
+use etcd_sync_harness::daemon::run_command;
+use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions};
 use serde_json::{Value, json};
 
 const GROUP: &str = "platform.tkestack.io";
@@ -137,7 +137,7 @@ async fn api_servers_and_machines_are_asked() -> Result<()> {
             Ok(pair.primary.api().get(&path).await?.is_some() && pair.standby.api().get(&path).await?.is_some())
         };
         let wait = Duration::from_secs(60);
-        etcd_sync_integration::compare::await_true("both serve Machines", wait, served).await?;
+        etcd_sync_harness::compare::await_true("both serve Machines", wait, served).await?;
         pair.primary.api().create(&machine("m1", "Running")).await?;
         pair.caught_up().await?;
         assert_found(&found(&args, "machines").await?, "pass", &["all run (2 on both sides together)"]);

@@ -1,10 +1,10 @@
 //! What makes an API server refuse requests where something is missing stays out with it: the standby goes on working.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, config_map, key_of, namespace, secret};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, config_map, key_of, namespace, secret};
+use etcd_sync_harness::kube::{KubePair, PairOptions, path};
 use serde_json::{Value, json};
 
 /// As a metrics server is registered.

@@ -8,10 +8,10 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::scope::directory::{is_cluster_scoped, is_omitted};
-use etcd_sync_integration::docs;
-use etcd_sync_integration::kube::objects::{APPS, namespace};
-use etcd_sync_integration::kube::{ControlPlane, KubePair, PairOptions};
-use etcd_sync_integration::tools::KubernetesVersion;
+use etcd_sync_harness::docs;
+use etcd_sync_harness::kube::objects::{APPS, namespace};
+use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions};
+use etcd_sync_harness::tools::KubernetesVersion;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

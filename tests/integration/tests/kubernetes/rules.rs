@@ -1,10 +1,10 @@
 //! Workload clusters' objects come out of an excluded namespace by rules; those of the cluster `global` do not.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::{await_true, await_until};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{GROUP, config_map, crd, custom, key_of, namespace, owned_by, secret};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{GROUP, config_map, crd, custom, key_of, namespace, owned_by, secret};
+use etcd_sync_harness::kube::{KubePair, PairOptions, path};
 use serde_json::{Value, json};
 
 const PLATFORM: &str = "cpaas-system";

@@ -1,12 +1,12 @@
 //! One cluster is upgraded before the other: only the kinds pause that the standby cannot take, and they come when it can.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::{await_true, await_until};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{APPS, GROUP, config_map, crd, custom, namespace};
-use etcd_sync_integration::kube::{ControlPlane, KubePair, PairOptions, path};
-use etcd_sync_integration::link::await_ready;
+use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{APPS, GROUP, config_map, crd, custom, namespace};
+use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions, path};
+use etcd_sync_harness::link::await_ready;
 use serde_json::{Value, json};
 
 /// The first version is the one that is stored.

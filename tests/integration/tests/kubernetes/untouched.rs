@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::{Keys, PATIENCE, default_scope};
-use etcd_sync_integration::kube::objects::{APPS, config_map, namespace, secret};
-use etcd_sync_integration::kube::{AuditEvent, ControlPlane, KubePair, PairOptions, etcd_key, path};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::{Keys, PATIENCE, default_scope};
+use etcd_sync_harness::kube::objects::{APPS, config_map, namespace, secret};
+use etcd_sync_harness::kube::{AuditEvent, ControlPlane, KubePair, PairOptions, etcd_key, path};
 use serde_json::{Value, json};
 
 use crate::workloads;

@@ -1,11 +1,11 @@
 //! Two releases of Kubernetes and of etcd on the two sides.
 
 use anyhow::Result;
-use etcd_sync_integration::exact::{PATIENCE, single};
-use etcd_sync_integration::kube::objects::create_crds;
-use etcd_sync_integration::kube::{KubePair, PairOptions, ready_to_collect};
-use etcd_sync_integration::soak;
-use etcd_sync_integration::tools::{EtcdVersion, KubernetesVersion};
+use etcd_sync_harness::exact::{PATIENCE, single};
+use etcd_sync_harness::kube::objects::create_crds;
+use etcd_sync_harness::kube::{KubePair, PairOptions, ready_to_collect};
+use etcd_sync_harness::soak;
+use etcd_sync_harness::tools::{EtcdVersion, KubernetesVersion};
 
 use crate::owners::{complete, prepare};
 use crate::workloads;

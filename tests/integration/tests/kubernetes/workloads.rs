@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::{PATIENCE, default_scope};
-use etcd_sync_integration::kube::objects::{APPS, namespace};
-use etcd_sync_integration::kube::{KubePair, PairOptions};
-use etcd_sync_integration::soak;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::{PATIENCE, default_scope};
+use etcd_sync_harness::kube::objects::{APPS, namespace};
+use etcd_sync_harness::kube::{KubePair, PairOptions};
+use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 
 /// Nothing in scope may be written to the standby for this long once the primary is quiet.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::exposition::{Exposition, Metric};
+use etcd_sync_harness::exposition::{Exposition, Metric};
 
 use super::rules::alerts;
 use super::{exported, file};

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use etcd_sync_core::link::state::ROLE_PRIMARY;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::exposition::Exposition;
-use etcd_sync_integration::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::exposition::Exposition;
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use tokio::sync::OnceCell;
 
 /// What both programs export, over a time in which they know everything and one in which they know nothing.

@@ -5,8 +5,8 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::exposition::Exposition;
-use etcd_sync_integration::tools;
+use etcd_sync_harness::exposition::Exposition;
+use etcd_sync_harness::tools;
 
 use super::{exported, file};
 

@@ -1,8 +1,8 @@
 //! A primary behind a load balancer, which accepts connections for the dead: what counts as an answer, and which words each needs.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::haproxy::Haproxy;
-use etcd_sync_integration::terminal::Terminal;
+use etcd_sync_harness::haproxy::Haproxy;
+use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_store::Side;
 
 use super::*;

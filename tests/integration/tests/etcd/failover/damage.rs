@@ -1,8 +1,8 @@
 //! What others did to the standby when the primary was gone already.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::terminal::Terminal;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::terminal::Terminal;
 
 use super::*;
 

@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::bind::{Bind, Key, Zone};
-use etcd_sync_integration::ports;
+use etcd_sync_harness::bind::{Bind, Key, Zone};
+use etcd_sync_harness::ports;
 use etcd_sync_operations::procedure::State;
 
 use super::*;

@@ -22,12 +22,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::{Daemon, Output, run_command_with};
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, config_keys};
-use etcd_sync_integration::transcript::assert_fits;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::{Daemon, Output, run_command_with};
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, config_keys};
+use etcd_sync_harness::transcript::assert_fits;
 use etcd_sync_operations::procedure::{Run, Step};
 use serde_json::Value;
 
@@ -92,7 +92,7 @@ async fn await_step(link: &Link, step: Step, ended: bool) -> Result<()> {
     .await
 }
 
-async fn role(cluster: &etcd_sync_integration::etcd::Cluster, link: &Link) -> Result<String> {
+async fn role(cluster: &etcd_sync_harness::etcd::Cluster, link: &Link) -> Result<String> {
     let role = cluster.get(&link.keys.role).await?;
     Ok(role.map(|kv| String::from_utf8_lossy(&kv.value).into_owned()).unwrap_or_default())
 }

@@ -8,9 +8,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::load::{Writer, WriterOptions};
-use etcd_sync_integration::tools;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::load::{Writer, WriterOptions};
+use etcd_sync_harness::tools;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
@@ -89,7 +89,7 @@ impl Network {
     }
 
     /// The URL under which a cluster of this machine's loopback is reached from inside.
-    async fn forward(&self, cluster: &etcd_sync_integration::etcd::Cluster) -> Result<String> {
+    async fn forward(&self, cluster: &etcd_sync_harness::etcd::Cluster) -> Result<String> {
         let to: SocketAddr = cluster.endpoint(0).trim_start_matches("http://").parse()?;
         let listener = TcpListener::bind((self.address.as_str(), 0)).await.context("listen on the link")?;
         let url = format!("http://{}", listener.local_addr()?);

@@ -1,8 +1,8 @@
 //! Transcripts of the commands, which the runbook quotes. `UPDATE_DOCS=1 scripts/suite transcripts` updates them there.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::bind::{Bind, Key, Zone};
-use etcd_sync_integration::transcript;
+use etcd_sync_harness::bind::{Bind, Key, Zone};
+use etcd_sync_harness::transcript;
 use etcd_sync_store::Side;
 
 use super::*;
@@ -66,7 +66,7 @@ impl Fixture {
 
     /// A transcript as the runbook tells it.
     fn told(&self, text: &str) -> String {
-        let bare = |cluster: &etcd_sync_integration::etcd::Cluster| cluster.endpoint(0).replace("http://", "");
+        let bare = |cluster: &etcd_sync_harness::etcd::Cluster| cluster.endpoint(0).replace("http://", "");
         text.replace(&self.link.primary.endpoint(0), "https://10.0.0.1:2379")
             .replace(&self.link.standby.endpoint(0), "https://10.1.0.1:2379")
             .replace(&bare(&self.link.primary), "10.0.0.1:2379")

@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, Result, ensure};
 use etcd_sync_core::link::state::ROLE_STANDBY;
-use etcd_sync_integration::compare::await_true;
-use etcd_sync_integration::link::await_ready;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::link::await_ready;
 use etcd_sync_operations::verdict::Verdict;
 use serde_json::json;
 

@@ -3,9 +3,9 @@
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, ROLE_STANDBY};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::Link;
-use etcd_sync_integration::terminal::Terminal;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::Link;
+use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_operations::prune::{Fate, deletion};
 
 use super::{SECRET, held, link};

@@ -3,10 +3,10 @@
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kms_plugin::KmsPlugin;
-use etcd_sync_integration::link::Link;
-use etcd_sync_integration::terminal::Terminal;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kms_plugin::KmsPlugin;
+use etcd_sync_harness::link::Link;
+use etcd_sync_harness::terminal::Terminal;
 use serde_json::json;
 
 use super::{SECRET, json_of, link, run};
@@ -80,7 +80,7 @@ async fn what_cannot_be_decrypted_is_checked_again() -> Result<()> {
     // As the collector does.
     let collecting = async {
         let there = || async { Ok(link.standby.get(key).await?.is_some()) };
-        etcd_sync_integration::compare::await_true("it is put back", PATIENCE, there).await?;
+        etcd_sync_harness::compare::await_true("it is put back", PATIENCE, there).await?;
         link.standby.delete(key).await
     };
     let (output, collected) = tokio::join!(restoring, collecting);

@@ -7,10 +7,10 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::link::state::ROLE_PRIMARY;
 use etcd_sync_core::scope::STATE_ROOT;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::put_all;
-use etcd_sync_integration::link::Link;
-use etcd_sync_integration::tools;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::put_all;
+use etcd_sync_harness::link::Link;
+use etcd_sync_harness::tools;
 
 use super::{held, json_of, link, plant, run};
 

@@ -8,16 +8,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision};
-use etcd_sync_integration::client::Client;
-use etcd_sync_integration::data::{self, Random};
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::Link;
-use etcd_sync_integration::load::load;
-use etcd_sync_integration::process::Process;
-use etcd_sync_integration::saved_keys::whole;
-use etcd_sync_integration::soak::{self, rounds};
-use etcd_sync_integration::tools;
+use etcd_sync_harness::client::Client;
+use etcd_sync_harness::data::{self, Random};
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::Link;
+use etcd_sync_harness::load::load;
+use etcd_sync_harness::process::Process;
+use etcd_sync_harness::saved_keys::whole;
+use etcd_sync_harness::soak::{self, rounds};
+use etcd_sync_harness::tools;
 
 use super::{held, link, run, started};
 

@@ -11,11 +11,11 @@ use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use etcd_sync_integration::compare::dump;
-use etcd_sync_integration::daemon::{Daemon, Output, run_command};
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::{Link, config_keys, registry};
+use etcd_sync_harness::compare::dump;
+use etcd_sync_harness::daemon::{Daemon, Output, run_command};
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, config_keys, registry};
 use serde_json::{Value, json};
 
 /// In every value of these tests, and in no output.

@@ -4,10 +4,10 @@
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange};
-use etcd_sync_integration::compare::{await_true, dump};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::exact::{Keys, PATIENCE, put_all};
-use etcd_sync_integration::link::Link;
+use etcd_sync_harness::compare::{await_true, dump};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::exact::{Keys, PATIENCE, put_all};
+use etcd_sync_harness::link::Link;
 
 use super::{json_of, run, running};
 

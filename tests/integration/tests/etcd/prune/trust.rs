@@ -6,11 +6,11 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::{Condition, Phase};
-use etcd_sync_integration::daemon::{Output, run_command};
-use etcd_sync_integration::etcd::{Cluster, ClusterOptions};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::link::Link;
-use etcd_sync_integration::tools;
+use etcd_sync_harness::daemon::{Output, run_command};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::Link;
+use etcd_sync_harness::tools;
 use etcd_sync_store::Side;
 use tempfile::TempDir;
 

@@ -1,10 +1,10 @@
 //! Objects that belong to a volume or to a claim that is not bound: the standby's garbage collector would take them, so they wait with their owner.
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::{await_true, await_until};
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{config_map, namespace, owned_by, secret};
-use etcd_sync_integration::kube::{Api, path, static_volume};
+use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{config_map, namespace, owned_by, secret};
+use etcd_sync_harness::kube::{Api, path, static_volume};
 use serde_json::{Value, json};
 
 use super::{CALM, object};

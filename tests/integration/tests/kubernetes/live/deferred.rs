@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::Event;
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::{namespace, owned_by};
-use etcd_sync_integration::kube::{KubePair, path};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{namespace, owned_by};
+use etcd_sync_harness::kube::{KubePair, path};
 use serde_json::{Value, json};
 
 use super::{object, template};

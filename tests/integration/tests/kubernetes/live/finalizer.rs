@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::Event;
-use etcd_sync_integration::kube::objects::{config_map, key_of, namespace};
-use etcd_sync_integration::kube::{KubePair, path};
+use etcd_sync_harness::kube::objects::{config_map, key_of, namespace};
+use etcd_sync_harness::kube::{KubePair, path};
 use serde_json::{Value, json};
 
 use super::CALM;

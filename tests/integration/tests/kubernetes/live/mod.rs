@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::{Event, Revision, printable};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::kube::{ControlPlane, KubePair, Kwok, NODE, PairOptions};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::kube::{ControlPlane, KubePair, Kwok, NODE, PairOptions};
 use serde_json::{Value, json};
 
 /// How long damage may last. Mostly it is healed at once; the machine is small.

@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::object::foreign::Damage;
-use etcd_sync_integration::compare::{Difference, await_until, dump};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::data::Random;
-use etcd_sync_integration::exact::{PATIENCE, default_scope, is_synchronized};
-use etcd_sync_integration::kube::objects::{config_map, namespace, secret};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path};
-use etcd_sync_integration::link::{await_ready, registry};
-use etcd_sync_integration::soak;
+use etcd_sync_harness::compare::{Difference, await_until, dump};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::data::Random;
+use etcd_sync_harness::exact::{PATIENCE, default_scope, is_synchronized};
+use etcd_sync_harness::kube::objects::{config_map, namespace, secret};
+use etcd_sync_harness::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::link::{await_ready, registry};
+use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 
 use super::{deployment, every_pod_has_its_owner, object, pair, template};

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::{await_true, await_until};
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::exact::{PATIENCE, default_scope};
-use etcd_sync_integration::kube::objects::{config_map, key_of, namespace};
-use etcd_sync_integration::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::compare::{await_true, await_until};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::exact::{PATIENCE, default_scope};
+use etcd_sync_harness::kube::objects::{config_map, key_of, namespace};
+use etcd_sync_harness::kube::{KubePair, PairOptions, path};
 use serde_json::json;
 
 use super::{CALM, HEALED, beside_each_other, deleted, deployment, object, pair, template};

@@ -3,11 +3,11 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::daemon::Daemon;
-use etcd_sync_integration::kube::objects::namespace;
-use etcd_sync_integration::kube::{KubePair, Kwok, PairOptions, path};
-use etcd_sync_integration::tools::KubernetesVersion;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::kube::objects::namespace;
+use etcd_sync_harness::kube::{KubePair, Kwok, PairOptions, path};
+use etcd_sync_harness::tools::KubernetesVersion;
 use serde_json::{Value, json};
 
 use super::finalizer::released;

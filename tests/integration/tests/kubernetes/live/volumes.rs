@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::await_until;
-use etcd_sync_integration::exact::PATIENCE;
-use etcd_sync_integration::kube::objects::namespace;
-use etcd_sync_integration::kube::{ControlPlane, DriverCall, VolumeDriver, path, static_volume, storage_class};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::namespace;
+use etcd_sync_harness::kube::{ControlPlane, DriverCall, VolumeDriver, path, static_volume, storage_class};
 use serde_json::{Value, json};
 
 use super::{CALM, object, template};

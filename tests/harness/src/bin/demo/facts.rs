@@ -7,12 +7,12 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
-use etcd_sync_integration::compare::dump;
-use etcd_sync_integration::daemon::Output;
-use etcd_sync_integration::data::Item;
-use etcd_sync_integration::exact::is_synchronized;
-use etcd_sync_integration::link::{Link, registry};
-use etcd_sync_integration::load::Written;
+use etcd_sync_harness::compare::dump;
+use etcd_sync_harness::daemon::Output;
+use etcd_sync_harness::data::Item;
+use etcd_sync_harness::exact::is_synchronized;
+use etcd_sync_harness::link::{Link, registry};
+use etcd_sync_harness::load::Written;
 use serde_json::Value;
 
 /// The loaded keys by what the scope says of them, each in the order of creation.

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use etcd_sync_integration::daemon::Daemon;
+use etcd_sync_harness::daemon::Daemon;
 
 use crate::facts::Facts;
 

@@ -8,12 +8,12 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_integration::compare::{await_true, dump};
-use etcd_sync_integration::daemon::{Daemon, Output, run_command};
-use etcd_sync_integration::data;
-use etcd_sync_integration::etcd::ClusterOptions;
-use etcd_sync_integration::link::{Link, registry};
-use etcd_sync_integration::load::{Writer, WriterOptions, load};
+use etcd_sync_harness::compare::{await_true, dump};
+use etcd_sync_harness::daemon::{Daemon, Output, run_command};
+use etcd_sync_harness::data;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::link::{Link, registry};
+use etcd_sync_harness::load::{Writer, WriterOptions, load};
 
 use facts::{Facts, Sorted};
 use screen::Screen;
