@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use etcd_sync_compare::check::{Report, ResourceCount};
-use etcd_sync_core::link::members::Agreement;
+use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_operations::verdict::Verdict;

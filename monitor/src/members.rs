@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_sync_core::link::members::Agreement;
+use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_operations::preflight::switch::members::{REMEDY, words};
 use etcd_sync_store::Etcd;

@@ -3,9 +3,9 @@
 //! The folders build on each other in this order, and no import runs the other way:
 //! `etcd` <- `scope` <- `link` <- `session`. What an object is to Kubernetes, the crate etcd-sync-object knows.
 
-pub mod etcd;
 pub mod link;
 pub mod scope;
 pub mod session;
 
+pub use common_etcd_core as etcd;
 pub use etcd_sync_object as object;

@@ -6,7 +6,6 @@ pub mod finished;
 pub mod format;
 pub mod history;
 pub mod ledger;
-pub mod members;
 pub mod overlap;
 pub mod own_revisions;
 pub mod paused;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_core::link::members::Agreement;
+use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::Scope;

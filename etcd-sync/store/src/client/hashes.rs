@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_core::link::members::{Agreement, MemberData, Told, compactions_differ, judge};
+use etcd_sync_core::etcd::members::{Agreement, MemberData, Told, compactions_differ, judge};
 use futures_util::future::join_all;
 
 use crate::client::cluster::{Etcd, Inner};

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_core::link::members::Agreement;
+use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;

@@ -6,38 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::kv::Revision;
-
-/// One status of a member: both numbers are read one after the other, the revision first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RaftStatus {
-    /// Its newest revision.
-    pub revision: Revision,
-    /// The last log entry that it has applied.
-    pub applied_index: u64,
-}
-
-/// Two statuses of one member, one after the other, behind a linearizable read over the same connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RaftReading {
-    /// The member's id.
-    pub member: u64,
-    /// The first status.
-    pub first: RaftStatus,
-    /// The second one.
-    pub second: RaftStatus,
-}
-
-impl RaftReading {
-    /// D is at least this.
-    pub fn lower(&self) -> i64 {
-        self.first.applied_index as i64 - self.second.revision
-    }
-
-    /// D is at most this.
-    pub fn upper(&self) -> i64 {
-        self.second.applied_index as i64 - self.first.revision
-    }
-}
+use crate::etcd::raft::RaftReading;
 
 /// The farthest that a history was seen at. Only readings of one and the same history may be put into it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -172,6 +141,7 @@ impl Observer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::etcd::raft::RaftStatus;
 
     fn reading(member: u64, first: (Revision, u64), second: (Revision, u64)) -> RaftReading {
         let status = |(revision, applied_index)| RaftStatus { revision, applied_index };

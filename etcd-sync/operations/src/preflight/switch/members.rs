@@ -1,6 +1,6 @@
 //! Whether the members of each etcd hold the same.
 
-use etcd_sync_core::link::members::Agreement;
+use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::Side;
 
 use super::{Facts, For};

@@ -14,16 +14,17 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::{Check, Finding, Level};
-use crate::dns::{Answer, Target};
-use crate::revisions::Revisions;
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_core::link::members::Agreement;
+use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, PrimaryContact};
+
+use super::{Check, Finding, Level};
+use crate::dns::{Answer, Target};
+use crate::revisions::Revisions;
 
 /// What the preflight is looked at for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 //! The members of a cluster apply the same log and so hold the same keys, until a bug, a disk or an operator breaks that. Nothing in etcd's
 //! normal work notices: each member serves its own data, and a synchronizer mirrors that of the member it happens to read.
 
-use crate::etcd::kv::Revision;
+use crate::kv::Revision;
 
 /// One voting member of a cluster, and what it told about its data.
 #[derive(Clone, Debug, PartialEq, Eq)]

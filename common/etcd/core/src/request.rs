@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::etcd::kv::{KeyRange, KeyValue, Revision, successor};
+use crate::kv::{KeyRange, KeyValue, Revision, successor};
 
 /// A range read. Always linearizable, in key order.
 #[derive(Clone, Debug, PartialEq, Eq)]
