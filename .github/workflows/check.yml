@@ -31,7 +31,7 @@ jobs:
     env:
       # Lets the pinned compiler use sanitizers, so that a new nightly cannot stop a release.
       RUSTC_BOOTSTRAP: "1"
-      GOLDEN: etcd-sync/core/tests/golden
+      GOLDEN: common/object/tests/golden
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}

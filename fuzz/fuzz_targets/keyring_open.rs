@@ -4,12 +4,12 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use etcd_sync_core::object::encryption::{EncryptionConfig, Keyring};
-use etcd_sync_core::object::header;
+use common_object::encryption::{EncryptionConfig, Keyring};
+use common_object::header;
 use libfuzzer_sys::fuzz_target;
 
-const CONFIG: &str = include_str!("../../etcd-sync/core/tests/golden/encrypted/encryption.yaml");
-const SEED: &[u8] = include_bytes!("../../etcd-sync/core/tests/golden/encrypted/kms.seed");
+const CONFIG: &str = include_str!("../../common/object/tests/golden/encrypted/encryption.yaml");
+const SEED: &[u8] = include_bytes!("../../common/object/tests/golden/encrypted/kms.seed");
 
 static CONFIGURED: LazyLock<EncryptionConfig> = LazyLock::new(|| EncryptionConfig::parse(CONFIG).unwrap());
 

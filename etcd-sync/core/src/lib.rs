@@ -8,4 +8,4 @@ pub mod scope;
 pub mod session;
 
 pub use common_etcd_core as etcd;
-pub use etcd_sync_object as object;
+pub use common_object as object;

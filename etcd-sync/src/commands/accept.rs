@@ -120,7 +120,7 @@ impl Command<'_> {
     }
 
     /// The comparison, where there may be something to lose.
-    async fn look<'b>(&'b self, asked: &Asked, encryption: &'b etcd_sync_kms::Encryption) -> Result<Option<Look<'b>>> {
+    async fn look<'b>(&'b self, asked: &Asked, encryption: &'b common_kms::Encryption) -> Result<Option<Look<'b>>> {
         // A link without a checkpoint has mirrored nothing yet.
         let Some(checkpoint) = asked.record.checkpoint()? else { return Ok(None) };
         if asked.question.topic == Topic::StandbyRestored {

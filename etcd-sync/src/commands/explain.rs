@@ -1,9 +1,9 @@
 //! `etcd-sync plan --explain KEY`: what decides for single keys; asks the primary only.
 
 use anyhow::{Context, Result};
+use common_kms::Encryption;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::explain::Explanation;
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::Config;

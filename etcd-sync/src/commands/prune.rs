@@ -5,13 +5,12 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Error, Result};
 use bytes::Bytes;
+use common_kms::Encryption;
 use etcd_sync_compare::check::{Difference, Finding, Report, SurplusReason};
 use etcd_sync_core::etcd::kv::{Revision, from_printable, printable};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
-use etcd_sync_core::scope::content;
-use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_kms::Encryption;
+use etcd_sync_core::scope::{Decision, Scope, content};
 use etcd_sync_operations::prune::{
     Candidate, Fate, Outcome as Done, Plan, PlannedAt, Refusal, deletion, may_delete, may_prune,
 };

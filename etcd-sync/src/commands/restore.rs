@@ -4,13 +4,13 @@ use std::slice::from_ref;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Decoded};
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::prune::standby;
 use etcd_sync_operations::restore::{GENERATION, Item, Refusal, Report, State, order, put_back, putting_back};
 use etcd_sync_operations::saved::Head;

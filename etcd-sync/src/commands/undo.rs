@@ -5,12 +5,12 @@ use std::net::IpAddr;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange};
 use etcd_sync_core::link::fence::{is_primary, other_role};
 use etcd_sync_core::link::role::{Role, take_back};
 use etcd_sync_core::link::state::cluster_id_text;
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::dns::list;
 use etcd_sync_operations::procedure::{Left, Run, State, Step};
 use etcd_sync_operations::text::{count, moment, wrap};

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use common_kms::values;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Page, TxnReply};
 use etcd_sync_core::link::history::RaftReading;
@@ -10,7 +11,6 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Phase, PrimaryContact};
 use etcd_sync_core::scope::content::crd_name;
 use etcd_sync_core::session::{Carried, Effect, Ended, Input, ReadFailure, Refusal, RequestId, Session};
-use etcd_sync_kms::values;
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_program::traces::SPANS;
 use etcd_sync_program::{Stop, now_ms};

@@ -31,6 +31,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use common_kms::{self, Encryption};
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
@@ -41,12 +42,10 @@ use etcd_sync_core::session::{
     BACKLOG_LEAST, BUFFERED_BYTES_MAX, Carried, DeletionGuard, Ended, PART_KEYS_MAX, PIPELINE_FROM_MS, Refusal,
     SessionConfig,
 };
-use etcd_sync_kms::{self, Encryption};
 use etcd_sync_operations::api_server::ApiServers;
-use etcd_sync_program::Stop;
 use etcd_sync_program::certificates::Watched;
 use etcd_sync_program::config::{Config, LeaseConfig, RunConfig};
-use etcd_sync_program::reload;
+use etcd_sync_program::{Stop, reload};
 use etcd_sync_store::client::election::{Leadership, campaign};
 use etcd_sync_store::{Error, Etcd};
 use tokio::task::JoinSet;
@@ -153,7 +152,7 @@ pub fn inside(
 
 fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Stop) -> Result<Daemon> {
     let encryption = config.encryption()?;
-    etcd_sync_kms::warn_of_mode(config.encryption_config.as_deref());
+    common_kms::warn_of_mode(config.encryption_config.as_deref());
     let session = SessionConfig {
         limits: BatchLimits::DEFAULT,
         in_flight_max: run.transactions_in_flight,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
@@ -14,7 +15,6 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::object::foreign::Touch;
 use etcd_sync_core::scope::{Scope, content};
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::damage::{Damaged, Trail, putting_back};
 use etcd_sync_operations::restore::{GENERATION, Item, order};
 use etcd_sync_store::link::record::{Record, damaged_keys};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use common_kms::Encryption;
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_kms::Encryption;
 use etcd_sync_store::link::compare::CompareOptions;
 use etcd_sync_store::link::pair::Pair;
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::StateKeys;
@@ -12,7 +13,6 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::object::foreign::Touch;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{STATE_ROOT, Scope};
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::damage::{Damaged, Known, Trail};
 use etcd_sync_store::link::record::{Record, damaged_keys};
 use etcd_sync_store::{Error, Etcd, Watch, WatchError, WatchMessage};

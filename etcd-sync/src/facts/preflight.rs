@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use common_kms::Encryption;
 use etcd_sync_cluster::Cluster;
 use etcd_sync_compare::conflicts::cluster_ips;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
@@ -12,7 +13,6 @@ use etcd_sync_core::object::encryption::{EncryptedBy, EncryptionConfig, Keyring,
 use etcd_sync_core::object::header;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::preflight::{ApiFact, Decrypts, Facts, Member, PrefixFact, Probe, Sample};
 use etcd_sync_program::config::Config;

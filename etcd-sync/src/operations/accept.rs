@@ -1,6 +1,7 @@
 //! What a yes to a question would take away: both clusters key by key.
 
 use anyhow::{Context, Result};
+use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::link::provenance::Moments;
 use etcd_sync_core::link::question::{Question, Topic};
@@ -9,7 +10,6 @@ use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, Kinds, NAMESPACES};
 use etcd_sync_core::session::walk::{Chunk, Joined, Walk, WalkOptions, join};
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::accept::{Going, Judge, Loss, Replaced};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, edited_keys, local_keys};

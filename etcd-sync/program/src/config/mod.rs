@@ -20,9 +20,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common_kms::{Encryption, EncryptionError};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Scope, ScopeConfig, ScopeError};
-use etcd_sync_kms::{Encryption, EncryptionError};
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_store::Side;
 use etcd_sync_store::link::pair::Pair;

@@ -14,9 +14,9 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use anyhow::Result;
+use common_kms::Encryption;
 use etcd_sync_cluster::Cluster;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::procedure::{Command, DnsHow, Domain, Intent, WritersHow};
 use etcd_sync_operations::restart::ELASTICSEARCH;

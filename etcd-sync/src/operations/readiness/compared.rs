@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use axum::http::{Request, StatusCode};
+use common_kms::Encryption;
 use etcd_sync_compare::check::Report;
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::api_server::ApiServer;
 use etcd_sync_operations::preflight::switch::{Compared, Comparison, Last};
 use etcd_sync_program::config::Monitor;

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::preflight::switch::{Comparison, For, HistoryFact, LagFact, PrimaryFact, Sides, StandbyFact};
 use etcd_sync_operations::preflight::{self as judged, Check, Finding, Level};
 use etcd_sync_operations::read_back;

@@ -13,9 +13,9 @@ mod server;
 use std::time::Duration;
 
 use anyhow::Result;
+use common_kms::Encryption;
 use etcd_sync_cluster::{Cluster, Error as ClusterError};
 use etcd_sync_compare::check::Report;
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::preflight::switch::{self, Compared, Comparison, Facts, Last, Sides};
 use etcd_sync_operations::preflight::{Finding, Level, brief, text, worst};
 use etcd_sync_operations::text::causes;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use common_kms::Encryption;
 use etcd_sync_compare::conflicts::{Outside, may_act_outside, needs_value};
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::preflight::Sample;
 use etcd_sync_store::{Error, Etcd};
 

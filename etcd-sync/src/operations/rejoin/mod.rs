@@ -18,8 +18,8 @@ pub use look::Saved;
 pub use steps::{From, RejoinSteps};
 
 use anyhow::{Context, Result};
+use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_kms::Encryption;
 use etcd_sync_operations::procedure::Command;
 use etcd_sync_program::config::{Config, RejoinConfig};
 use etcd_sync_program::now_ms;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use common_kms::Encryption;
 use etcd_sync_compare::check::{
     Basis, ComparedAt, Comparison, Difference, KEPT_MAX, Report, Standing, Suspect, Verdict,
 };
@@ -20,7 +21,6 @@ use crate::client::Error;
 use crate::link::pace::Paced;
 use crate::link::pair::Pair;
 use crate::link::record::Record;
-use etcd_sync_kms::Encryption;
 
 pub use super::check_error::CheckError;
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use common_kms::Encryption;
 use etcd_sync_compare::check::{Changes, ComparedAt, Report};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
@@ -14,7 +15,6 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::scope::content::{NAMESPACES, crd_name, namespace_key};
 use etcd_sync_core::scope::{STATE_ROOT, Scope};
-use etcd_sync_kms::Encryption;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use super::compare::{Base, FOLLOWED_MAX};

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
+use common_kms::Encryption;
 use etcd_sync_compare::check::{Changed, Checked, Difference, Judged, Object, SurplusReason, Verdict, difference};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::ReadRange;
@@ -23,7 +24,6 @@ use crate::link::pace::{Paced, Work};
 use crate::link::pair::Pair;
 use crate::link::record::{damaged_keys, finished_keys, keys_made_here, too_large_keys};
 use crate::link::waiting::waiting;
-use etcd_sync_kms::Encryption;
 
 /// Keys that are read at once.
 pub(super) const AT_ONCE: usize = 64;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::paused::{Pause, Paused, Served, Skew};
@@ -11,7 +12,6 @@ use etcd_sync_core::object::foreign::definition;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, CRDS, crd_name};
 use etcd_sync_core::scope::directory::directory_of;
-use etcd_sync_kms::Encryption;
 
 use crate::client::{Error, Etcd};
 use crate::link::pair::Pair;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use common_kms::{Kms, KmsError};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::object::encryption::{EncryptionConfig, Keyring, Undecryptable};
 use etcd_sync_core::object::{Form, Header, header};
@@ -14,7 +15,6 @@ use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::kms_plugin::KmsPlugin;
 use etcd_sync_harness::kube::{ControlPlane, PlaneOptions};
 use etcd_sync_harness::tools::KubernetesVersion;
-use etcd_sync_kms::{Kms, KmsError};
 use serde_json::{Value, json};
 
 /// One provider for each of some resources. The keys are for tests only.
@@ -279,5 +279,5 @@ async fn write_golden(name: &str, options: PlaneOptions, keys: &[&str], plugin: 
 }
 
 fn golden() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../etcd-sync/core/tests/golden")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../common/object/tests/golden")
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
-use etcd_sync_core::object::encryption::{EncryptionConfig, Keyring, Undecryptable};
-use etcd_sync_core::object::{Form, Header, header};
+use common_object::encryption::{EncryptionConfig, Keyring, Undecryptable};
+use common_object::{Form, Header, header};
 
 /// The values of a folder by their etcd keys.
 fn values(folder: &str) -> BTreeMap<String, Bytes> {

@@ -12,8 +12,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::object::encryption::{EncryptionConfig, Keyring, KmsPlugin, KmsRequest};
+use common_etcd_core::kv::KeyValue;
+use common_object::encryption::{EncryptionConfig, Keyring, KmsPlugin, KmsRequest};
 use http::Uri;
 use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;

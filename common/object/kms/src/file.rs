@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use etcd_sync_core::etcd::kv::{Event, KeyValue};
-use etcd_sync_core::object::encryption::{EncryptionConfig, EncryptionConfigError, Keyring};
+use common_etcd_core::kv::{Event, KeyValue};
+use common_object::encryption::{EncryptionConfig, EncryptionConfigError, Keyring};
 use tracing::warn;
 use zeroize::Zeroizing;
 
