@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
+use common_etcd::{Etcd, Options};
 use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::etcd::request::{Op, ReadRange};
 use etcd_sync_core::link::fence::{Fence, mark};
@@ -9,7 +10,7 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::session::init_role;
 use etcd_sync_harness::client::Client;
 use etcd_sync_harness::link::registry;
-use etcd_sync_store::{Etcd, Options, Side};
+use etcd_sync_store::Side;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use crate::peers::{IN_FLIGHT, PAGES_AT_ONCE, TXN_PUTS};

@@ -4,6 +4,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::Result;
 use bytes::Bytes;
+use common_etcd::{Compression, Etcd, Options};
 use etcd_sync_benches::data;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
 use etcd_sync_core::etcd::request::{Op, Page, ReadRange, Txn};
@@ -11,7 +12,7 @@ use etcd_sync_harness::client::Client;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools::EtcdVersion;
-use etcd_sync_store::{Compression, Etcd, Options, Side};
+use etcd_sync_store::Side;
 use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 
 /// As etcd-sync has them.

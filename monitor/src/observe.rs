@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use common_etcd::{Error, Identity, Replaced};
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
@@ -13,7 +14,6 @@ use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::lag::Lag;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
-use etcd_sync_store::{Error, Identity, Replaced};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::Board;

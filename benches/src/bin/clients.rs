@@ -8,6 +8,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use clap::{Parser, ValueEnum};
+use common_etcd::{Etcd, Options, WatchMessage};
 use etcd_client::{GetOptions, TxnOp, WatchOptions};
 use etcd_sync_benches::data;
 use etcd_sync_benches::measure::{self, median, usage};
@@ -16,7 +17,7 @@ use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision, successor};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::load::load;
-use etcd_sync_store::{Etcd, Options, Side, WatchMessage};
+use etcd_sync_store::Side;
 use tokio::task::JoinSet;
 
 /// Everything that is read and followed.

@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use common_etcd::TlsFiles;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_operations::preflight::switch::Certificate;
-use etcd_sync_store::{Side, TlsFiles};
+use etcd_sync_store::Side;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use x509_parser::parse_x509_certificate;

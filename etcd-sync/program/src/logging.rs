@@ -20,7 +20,7 @@ use crate::traces::SPANS;
 pub const DETAIL: &str = "detail";
 
 /// The tracing target of endpoints that fail.
-const ENDPOINTS: &str = etcd_sync_store::ENDPOINTS;
+const ENDPOINTS: &str = common_etcd::ENDPOINTS;
 
 /// Starts logging; the first call decides for the process. Lines about single keys come at any level up to debug, whatever the level is.
 pub fn init(config: LogConfig, tracer: Option<SdkTracer>) {

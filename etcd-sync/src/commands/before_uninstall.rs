@@ -70,7 +70,7 @@ async fn known(config: &Config) -> Result<Waiting> {
         let read = async { Ok((Record::read(&standby, &keys).await?, standby.read(all.clone()).await?.count)) };
         let (record, objects) = match read.await {
             Ok(found) => found,
-            Err(error) if etcd_sync_store::Error::is_transient(&error) && began.elapsed() < PATIENCE => {
+            Err(error) if common_etcd::Error::is_transient(&error) && began.elapsed() < PATIENCE => {
                 warn!(%error, "the standby's etcd cannot be read: trying again");
                 tokio::time::sleep(PAUSE).await;
                 continue;

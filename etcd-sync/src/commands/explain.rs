@@ -1,13 +1,13 @@
 //! `etcd-sync plan --explain KEY`: what decides for single keys; asks the primary only.
 
 use anyhow::{Context, Result};
+use common_etcd::Etcd;
 use common_kms::Encryption;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_operations::explain::Explanation;
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::Config;
-use etcd_sync_store::Etcd;
 
 use crate::output::{Outcome, print, print_json};
 
@@ -33,7 +33,7 @@ pub async fn run(config: &Config, keys: &[String], output: TableOutput) -> Resul
 }
 
 /// What the primary's CRDs define: owners are found by it.
-async fn kinds(config: &Config, primary: &Etcd, encryption: &Encryption) -> Result<Kinds, etcd_sync_store::Error> {
+async fn kinds(config: &Config, primary: &Etcd, encryption: &Encryption) -> Result<Kinds, common_etcd::Error> {
     let mut kinds = Kinds::default();
     for range in config.scope.ranges_below(CRDS) {
         let mut pages = primary.pages(ReadRange { range, limit: CRDS_PAGE, keys_only: false, revision: 0 });

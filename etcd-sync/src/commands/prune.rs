@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Error, Result};
 use bytes::Bytes;
+use common_etcd::WriteError;
 use common_kms::Encryption;
 use etcd_sync_compare::check::{Difference, Finding, Report, SurplusReason};
 use etcd_sync_core::etcd::kv::{Revision, from_printable, printable};
@@ -17,7 +18,6 @@ use etcd_sync_operations::prune::{
 use etcd_sync_operations::saved::{FORMAT, Head, What, file_name};
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, PruneConfig};
-use etcd_sync_store::WriteError;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use anyhow::{Context, Error, Result};
+use common_etcd::Etcd;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Phase, cluster_id_text};
@@ -14,7 +15,6 @@ use etcd_sync_operations::text::wrap;
 use etcd_sync_program::Stop;
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, RejoinConfig};
-use etcd_sync_store::Etcd;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use serde_json::json;

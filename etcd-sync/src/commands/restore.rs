@@ -4,6 +4,7 @@ use std::slice::from_ref;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use common_etcd::{Error, Etcd, WriteError};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::ReadRange;
@@ -19,7 +20,6 @@ use etcd_sync_program::config::{Config, RestoreConfig, RestoreSource};
 use etcd_sync_store::link::compare::CheckError;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, saved_keys, saved_values};
-use etcd_sync_store::{Error, Etcd, WriteError};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::json;
 

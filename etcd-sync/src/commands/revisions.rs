@@ -1,6 +1,7 @@
 //! `etcd-sync revisions`: whether clients survive a switch, and how the standby gets there.
 
 use anyhow::{Context, Result};
+use common_etcd::{Etcd, MemberEntry};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_operations::revisions::{Layout, Member, Refusal, Revisions, marking, steps};
@@ -8,7 +9,6 @@ use etcd_sync_program::args::{EtcdLayout, RevisionsArgs, TableOutput};
 use etcd_sync_program::config::Config;
 use etcd_sync_program::now_ms;
 use etcd_sync_store::link::record::Record;
-use etcd_sync_store::{Etcd, MemberEntry};
 
 use super::rejoin::is_of_before;
 use crate::facts::links::links;

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use common_etcd::{Error, WatchError};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange};
@@ -19,7 +20,6 @@ use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, DnsConfig, UndoConfig};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
-use etcd_sync_store::{Error, WatchError};
 use serde::Deserialize;
 use serde_json::json;
 

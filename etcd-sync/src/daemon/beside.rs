@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use common_etcd::Etcd;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::question::Question;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
-use etcd_sync_store::Etcd;
 use etcd_sync_store::link::followed::is_followed;
 use etcd_sync_store::link::record::Record;
 use tokio::time::sleep;

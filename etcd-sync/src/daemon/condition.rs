@@ -1,12 +1,12 @@
 //! Why replication is paused, in the standby, for `status` and the monitor.
 
 use bytes::Bytes;
+use common_etcd::Etcd;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::question::Question;
 use etcd_sync_core::link::state::Condition;
 use etcd_sync_program::{Stop, now_ms};
-use etcd_sync_store::Etcd;
 use tracing::warn;
 
 /// The key and who may write it.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use common_etcd::election::Leadership;
+use common_etcd::{Error, Etcd, Identity, Watch, WatchError, WatchMessage, WriteError};
 use common_kms::values;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Page, TxnReply};
@@ -14,10 +16,8 @@ use etcd_sync_core::session::{Carried, Effect, Ended, Input, ReadFailure, Refusa
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_program::traces::SPANS;
 use etcd_sync_program::{Stop, now_ms};
-use etcd_sync_store::client::election::Leadership;
 use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::skew::SkewReader;
-use etcd_sync_store::{Error, Etcd, Identity, Watch, WatchError, WatchMessage, WriteError};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tracing::{Instrument, debug, info_span, warn};

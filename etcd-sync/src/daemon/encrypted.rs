@@ -5,14 +5,14 @@
 
 use std::sync::Arc;
 
+use common_etcd::Error;
+use common_etcd::election::Leadership;
 use common_kms::EncryptionError;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::{Fence, other_role};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::session::{Encrypted, Refusal};
-use etcd_sync_store::Error;
-use etcd_sync_store::client::election::Leadership;
 use tokio::time::sleep;
 use tracing::info;
 

@@ -31,6 +31,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use common_etcd::election::{Leadership, campaign};
+use common_etcd::{Error, Etcd};
 use common_kms::{self, Encryption};
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
@@ -46,8 +48,6 @@ use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_program::certificates::Watched;
 use etcd_sync_program::config::{Config, LeaseConfig, RunConfig};
 use etcd_sync_program::{Stop, reload};
-use etcd_sync_store::client::election::{Leadership, campaign};
-use etcd_sync_store::{Error, Etcd};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};

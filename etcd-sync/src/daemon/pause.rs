@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::{Phase, StateKeys};
-use etcd_sync_store::Etcd;
 use tokio::time::{Instant, sleep, timeout};
 
 /// At least so long, and so often the operator's answer is looked for.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common_etcd::{Error, Etcd};
 use etcd_sync_cluster::Cluster;
 use etcd_sync_cluster::kinds::{read_kind, served};
 use etcd_sync_core::etcd::kv::printable;
@@ -19,7 +20,7 @@ use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::drill::resource_name;
 use etcd_sync_operations::read_back::REMEDY;
 use etcd_sync_program::now_ms;
-use etcd_sync_store::{Error, Etcd, Wanted, resource};
+use etcd_sync_store::{Wanted, resource};
 use tokio::time::sleep;
 use tracing::{debug, error, info};
 
@@ -156,7 +157,7 @@ impl Reader {
     async fn written(&self) -> Result<BTreeSet<String>, Error> {
         let mut all = BTreeSet::new();
         for prefix in self.scope.kubernetes_prefixes() {
-            let sample = self.standby.sample(prefix, &self.scope, Wanted::InScope).await?;
+            let sample = etcd_sync_store::link::sample(&self.standby, prefix, &self.scope, Wanted::InScope).await?;
             let copied = sample.iter().filter(|kv| self.scope.in_scope(&kv.key));
             all.extend(copied.filter_map(|kv| resource(prefix, &kv.key)).map(printable));
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use common_etcd::{Etcd, WatchError, WatchMessage, WriteError};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Op, Txn};
@@ -18,7 +19,6 @@ use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_operations::damage::{Damaged, Trail, putting_back};
 use etcd_sync_operations::restore::{GENERATION, Item, order};
 use etcd_sync_store::link::record::{Record, damaged_keys};
-use etcd_sync_store::{Etcd, WatchError, WatchMessage, WriteError};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 

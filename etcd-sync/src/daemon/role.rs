@@ -1,5 +1,6 @@
 //! The standby's role, and which keys the link takes for its own: recorded when everything was judged good, before the first write.
 
+use common_etcd::Etcd;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::overlap::ScopeRecord;
@@ -7,7 +8,6 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::session::{Ended, Refusal, init_role};
 use etcd_sync_operations::preflight::{Facts, judge, refusal};
-use etcd_sync_store::Etcd;
 use etcd_sync_store::link::identity;
 use tracing::info;
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use common_etcd::{Etcd, MemberStatus};
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_store::{Etcd, MemberStatus};
 use tracing::{info, warn};
 
 /// How often the members are asked.

@@ -1,6 +1,6 @@
 //! Members that are not used, or whose version has known bugs: named once, when the process starts.
 
-use etcd_sync_store::{Etcd, version_warning};
+use common_etcd::{Etcd, version_warning};
 use tracing::warn;
 
 /// Logs what is wrong with the members of both sides.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use common_etcd::{Error, Etcd, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
@@ -15,7 +16,6 @@ use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{STATE_ROOT, Scope};
 use etcd_sync_operations::damage::{Damaged, Known, Trail};
 use etcd_sync_store::link::record::{Record, damaged_keys};
-use etcd_sync_store::{Error, Etcd, Watch, WatchError, WatchMessage};
 use futures_util::FutureExt;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 

@@ -1,6 +1,7 @@
 //! The links that a cluster has a record of.
 
 use bytes::Bytes;
+use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, prefix_end, printable, successor};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
@@ -10,7 +11,6 @@ use etcd_sync_core::scope::{STATE_ROOT, Scope};
 use etcd_sync_operations::bootstrap::is_receiving;
 use etcd_sync_program::now_ms;
 use etcd_sync_store::link::record::Record;
-use etcd_sync_store::{Error, Etcd};
 
 /// A link of which a cluster has a record.
 #[derive(Clone, Debug)]

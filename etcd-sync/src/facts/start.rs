@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use common_etcd::{Error, Etcd, WatchMessage};
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::Fence;
@@ -17,11 +18,11 @@ use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::session::{BACKLOG_LEAST, Carried, CatchUp, Diverged, Now, Refusal, Start, open};
 use etcd_sync_program::now_ms;
+use etcd_sync_store::Wanted;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, ask_witness, damaged_keys, edited_keys, finished_keys, local_keys};
 use etcd_sync_store::link::waiting::{has_mirrored_volumes, waiting};
 use etcd_sync_store::link::{history, identity};
-use etcd_sync_store::{Error, Etcd, Wanted, WatchMessage};
 use tokio::time::timeout;
 
 use super::links;
@@ -153,7 +154,7 @@ async fn are_swapped(primary: &Etcd, standby: &Etcd, scope: &Scope) -> Result<bo
 async fn holds_any(etcd: &Etcd, scope: &Scope) -> Result<bool, Error> {
     let (kinds, keyring) = (Kinds::default(), Keyring::none());
     for prefix in scope.kubernetes_prefixes() {
-        let found = etcd.sample(prefix, scope, Wanted::InScope).await?;
+        let found = etcd_sync_store::link::sample(etcd, prefix, scope, Wanted::InScope).await?;
         let counts = |kv: &KeyValue| scope.decide_kv(kv) == Decision::InScope;
         if found.iter().any(|kv| counts(kv) && !content::is_filtered(scope, &kinds, &keyring, kv)) {
             return Ok(true);

@@ -1,9 +1,9 @@
 //! Saved keys with their values, wherever they are: in a file, or on the standby itself.
 
 use anyhow::{Context, Result, bail};
+use common_etcd::WriteError;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_operations::restore::clearing;
-use etcd_sync_store::WriteError;
 use etcd_sync_store::link::pair::Pair;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 

@@ -4,12 +4,7 @@
 //! sent exactly once and say whether their outcome is known, a [`Watch`] has bounded memory and notices silence, and
 //! [`client::election`] holds the leader's lease. Values never reach an error or a log line of this crate.
 
-pub mod client;
 pub mod link;
 
-pub use client::{
-    Address, Auth, Compression, ENDPOINTS, Error, Etcd, Identity, MAX_ANSWER_BYTES, MemberEntry, MemberStatus, Options,
-    Replaced, TlsFiles, Watch, WatchError, WatchMessage, WriteError, version_warning,
-};
 pub use etcd_sync_core::link::side::Side;
 pub use link::{ENCRYPTED, Wanted, resource};

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use etcd_sync_store::{Auth, Compression, Etcd, Options, Side, TlsFiles};
+use common_etcd::{Auth, Compression, Etcd, Options, TlsFiles};
+use etcd_sync_store::Side;
 
 use crate::args::{ArgsError, CompressionArg, ConnectionArgs};
 
@@ -97,7 +98,7 @@ impl Connection {
     }
 
     /// The cluster's client; nothing is sent yet.
-    pub fn etcd(&self) -> Result<Etcd, etcd_sync_store::Error> {
+    pub fn etcd(&self) -> Result<Etcd, common_etcd::Error> {
         Etcd::new(self.options())
     }
 }

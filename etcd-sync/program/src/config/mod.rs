@@ -351,7 +351,7 @@ impl<C> Config<C> {
     }
 
     /// The clients of both clusters; nothing is sent yet.
-    pub fn pair(&self) -> Result<Pair, etcd_sync_store::Error> {
+    pub fn pair(&self) -> Result<Pair, common_etcd::Error> {
         let (primary, standby) = (self.primary.etcd()?, self.standby.etcd()?);
         Ok(Pair { primary, standby, keys: StateKeys::new(&self.link) })
     }

@@ -70,7 +70,7 @@ async fn read(context: &Context<'_>, standby: &Cluster, kind: &Kind) -> KindFind
     }
 }
 
-async fn count(context: &Context<'_>, directory: &str, revision: Revision) -> Result<u64, etcd_sync_store::Error> {
+async fn count(context: &Context<'_>, directory: &str, revision: Revision) -> Result<u64, common_etcd::Error> {
     let mut keys = 0;
     for prefix in context.scope.kubernetes_prefixes() {
         let range = KeyRange::prefix(&Bytes::from(format!("{prefix}{directory}/")));

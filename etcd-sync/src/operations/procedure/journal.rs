@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
+use common_etcd::{Etcd, WriteError};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_operations::procedure::{Command, Outcome, Run, State, Step, StepRecord};
 use etcd_sync_program::now_ms;
-use etcd_sync_store::{Etcd, WriteError};
 use serde_json::Value;
 use tracing::warn;
 

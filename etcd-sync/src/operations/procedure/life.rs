@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use axum::http::Request;
+use common_etcd::{Error, Etcd, Options};
 use etcd_sync_cluster::Cluster;
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::procedure::life::{Life, Server};
 use etcd_sync_program::config::{Config, Connection};
 use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::{Error, Etcd, Options};
 use futures_util::future::join_all;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;

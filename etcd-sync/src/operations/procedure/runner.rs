@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use common_etcd::Etcd;
+use common_etcd::election::{Leadership, campaign};
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_store::Etcd;
-use etcd_sync_store::client::election::{Leadership, campaign};
 use tokio::time::sleep;
 use tracing::{info, warn};
 

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use common_etcd::{Error, Etcd, WatchError};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::members::Agreement;
@@ -16,7 +17,6 @@ use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::lag::Lag;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
-use etcd_sync_store::{Error, Etcd, WatchError};
 
 use super::outside::outside;
 use super::{Context, within};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_compare::conflicts::{Outside, may_act_outside, needs_value};
 use etcd_sync_core::etcd::kv::KeyRange;
@@ -9,7 +10,6 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_operations::preflight::Sample;
-use etcd_sync_store::{Error, Etcd};
 
 /// Keys read at once, or values of Services.
 const PAGE: i64 = 1_000;

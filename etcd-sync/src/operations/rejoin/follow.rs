@@ -4,11 +4,11 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use common_etcd::{Etcd, WatchError, WatchMessage};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_operations::saved::{FORMAT, Head, What};
-use etcd_sync_store::{Etcd, WatchError, WatchMessage};
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{Duration, sleep, timeout};

@@ -1,9 +1,8 @@
 //! Why a comparison has no verdict.
 
+use common_etcd::Error;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::BadRecord;
-
-use crate::client::Error;
 
 /// Why a comparison has no verdict.
 #[derive(Clone, Debug, thiserror::Error)]

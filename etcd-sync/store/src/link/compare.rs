@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use common_etcd::Error;
 use common_kms::Encryption;
 use etcd_sync_compare::check::{
     Basis, ComparedAt, Comparison, Difference, KEPT_MAX, Report, Standing, Suspect, Verdict,
@@ -17,7 +18,6 @@ use futures_util::stream::{self, StreamExt};
 use super::cuts::Cuts;
 use super::judge::{AT_ONCE, Judge, Known};
 use super::moment::Moment;
-use crate::client::Error;
 use crate::link::pace::Paced;
 use crate::link::pair::Pair;
 use crate::link::record::Record;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use common_etcd::{Error, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
 use etcd_sync_compare::check::{Changes, ComparedAt, Report};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
@@ -23,7 +24,6 @@ use super::moment::Moment;
 use super::pair::Pair;
 use super::record::Record;
 use super::waiting::waiting;
-use crate::client::{Error, Watch, WatchError, WatchMessage};
 
 /// Changes that wait for the checkpoint, at most: about 150 bytes each.
 const PENDING_MAX: usize = 100_000;

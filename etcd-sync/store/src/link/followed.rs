@@ -1,11 +1,11 @@
 //! A pair that has the synchronizer on both sides: on the one that serves users it waits until the roles change.
 
+use common_etcd::Error;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::cluster_id_text;
 
 use super::pair::Pair;
 use super::record::Record;
-use crate::Error;
 
 /// Whether the cluster that is named as the primary is the standby of the one that is named as the standby, and a synchronizer runs there: the
 /// roles are the other way round, and all is well.

@@ -1,8 +1,7 @@
 //! How much of the primary's history is left before our checkpoint: etcd does not report it, but refuses to read below it.
 
-use crate::client::Error;
-use crate::client::Etcd;
 use bytes::Bytes;
+use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::ReadRange;
 

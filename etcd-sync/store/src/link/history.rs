@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::history::{Contradiction, HistoryRecord, Observer, RaftMark};
@@ -11,7 +12,6 @@ use etcd_sync_core::scope::STATE_ROOT;
 use etcd_sync_core::session::{HistoryFacts, RaftFacts};
 use tokio::time::{Instant, sleep};
 
-use crate::client::{Error, Etcd};
 use crate::link::record::{Record, saved_values, sight};
 
 /// A raft log that seems to be another one is read again for so long, so often: it proves itself with its next entry.

@@ -4,12 +4,11 @@ use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 
 use bytes::Bytes;
+use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::state::IDENTITY;
-
-use crate::client::{Error, Etcd};
 
 /// The identity that two clusters share; `None`: they do not, or one of them has none.
 ///

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
+use common_etcd::{Error, MAX_ANSWER_BYTES};
 use common_kms::Encryption;
 use etcd_sync_compare::check::{Changed, Checked, Difference, Judged, Object, SurplusReason, Verdict, difference};
 use etcd_sync_core::etcd::kv::KeyValue;
@@ -19,7 +20,6 @@ use tokio::sync::Mutex;
 
 use super::moment::Moment;
 use super::namespaces::Namespaces;
-use crate::client::{Error, MAX_ANSWER_BYTES};
 use crate::link::pace::{Paced, Work};
 use crate::link::pair::Pair;
 use crate::link::record::{damaged_keys, finished_keys, keys_made_here, too_large_keys};

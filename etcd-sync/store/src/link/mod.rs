@@ -21,4 +21,6 @@ mod sample;
 pub mod skew;
 pub mod waiting;
 
-pub use sample::{ENCRYPTED, Wanted, resource};
+pub use prefixes::{holds_kubernetes, other_prefixes};
+pub use rules::idle_rules;
+pub use sample::{ENCRYPTED, Wanted, resource, sample};

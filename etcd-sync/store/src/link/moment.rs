@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use common_etcd::{Error, WatchError, WatchMessage};
 use etcd_sync_compare::check::{Basis, Changed, ComparedAt};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::link::paused::Paused;
@@ -12,8 +13,6 @@ use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_PRIMARY, cluster_id_te
 use etcd_sync_core::scope::Scope;
 
 use super::check_error::CheckError;
-use crate::client::WatchMessage;
-use crate::client::{Error, WatchError};
 use crate::link::followed::is_followed;
 use crate::link::headroom;
 use crate::link::pair::Pair;

@@ -4,14 +4,13 @@
 use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
+use common_etcd::{Error, Etcd};
 use etcd_sync_compare::check::{Difference, SurplusReason, Suspect};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::object::object_key::{namespace_of, resource_of};
 use etcd_sync_core::scope::content::{NAMESPACES, namespace_key};
 use etcd_sync_core::scope::{Decision, Reason, Scope};
-
-use crate::client::{Error, Etcd};
 
 const PAGE: i64 = 5_000;
 

@@ -1,12 +1,12 @@
 //! Both clusters together.
 
+use common_etcd::{Error, Etcd, MAX_ANSWER_BYTES};
 use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::session::walk::{Ask, Chunk, Walk};
 use tokio::task::JoinSet;
 
-use crate::client::{Error, Etcd, MAX_ANSWER_BYTES};
 use crate::link::pace::{Paced, Work};
 
 /// Twice what a page should have. A longer one has met values much larger than those before, and is read again with fewer keys.

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
+use common_etcd::{Error, Etcd, WriteError};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::band::BandMark;
@@ -18,9 +19,6 @@ use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, PrimaryConta
 use etcd_sync_core::link::too_large::TooLarge;
 use etcd_sync_core::object::foreign::Damage;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-
-use crate::client::Etcd;
-use crate::client::{Error, WriteError};
 
 /// Entries of the ledger read at once.
 const LEDGER_PAGE: i64 = 5_000;

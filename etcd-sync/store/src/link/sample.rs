@@ -1,14 +1,12 @@
 //! A few values of every resource below a Kubernetes prefix, without reading all keys.
 
 use bytes::Bytes;
+use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, prefix_end, successor};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::object::object_key::resource_of;
 use etcd_sync_core::scope::Scope;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
-
-use crate::client::Error;
-use crate::client::Etcd;
 
 /// Values read at once.
 const PAGE: i64 = 3;
@@ -45,73 +43,71 @@ pub fn resource<'a>(prefix: &str, key: &'a [u8]) -> Option<&'a [u8]> {
     resource_of(key.strip_prefix(prefix.as_bytes())?)
 }
 
-impl Etcd {
-    /// A few values of every resource below `prefix`, for each resource with a few attempts to find some that are wanted.
-    ///
-    /// # Errors
-    /// Why the cluster cannot be read.
-    pub async fn sample(&self, prefix: &str, scope: &Scope, wanted: Wanted) -> Result<Vec<KeyValue>, Error> {
-        let parts = iter(parts(prefix)).map(|part| self.sample_part(prefix, part, scope, wanted));
-        let samples: Vec<Vec<KeyValue>> = parts.buffered(READERS).try_collect().await?;
-        Ok(samples.into_iter().flatten().collect())
-    }
+/// A few values of every resource below `prefix`, for each resource with a few attempts to find some that are wanted.
+///
+/// # Errors
+/// Why the cluster cannot be read.
+pub async fn sample(etcd: &Etcd, prefix: &str, scope: &Scope, wanted: Wanted) -> Result<Vec<KeyValue>, Error> {
+    let parts = iter(parts(prefix)).map(|part| sample_part(etcd, prefix, part, scope, wanted));
+    let samples: Vec<Vec<KeyValue>> = parts.buffered(READERS).try_collect().await?;
+    Ok(samples.into_iter().flatten().collect())
+}
 
-    async fn sample_part(
-        &self,
-        prefix: &str,
-        mut rest: KeyRange,
-        scope: &Scope,
-        wanted: Wanted,
-    ) -> Result<Vec<KeyValue>, Error> {
-        let (mut all, mut odd) = (Vec::new(), 0);
-        loop {
-            let page = self.page(rest.clone()).await?;
-            let Some(first) = page.first().filter(|_| odd < ODD_MAX) else { return Ok(all) };
-            let Some(resource) = resource(prefix, &first.key) else {
-                odd += 1;
-                let name = &first.key[prefix.len()..];
-                rest = rest.from(match name.iter().position(|&byte| byte == b'/') {
-                    Some(slash) => prefix_end(&first.key[..prefix.len() + slash + 1]),
-                    None => successor(&first.key),
-                });
-                continue;
-            };
-            let whole = KeyRange::prefix(&[prefix.as_bytes(), resource, b"/"].concat());
-            let next = whole.end.clone();
-            all.extend(self.sample_resource(whole, page, scope, wanted).await?);
-            (rest, odd) = (rest.from(next), 0);
-        }
+async fn sample_part(
+    etcd: &Etcd,
+    prefix: &str,
+    mut rest: KeyRange,
+    scope: &Scope,
+    wanted: Wanted,
+) -> Result<Vec<KeyValue>, Error> {
+    let (mut all, mut odd) = (Vec::new(), 0);
+    loop {
+        let page = read_page(etcd, rest.clone()).await?;
+        let Some(first) = page.first().filter(|_| odd < ODD_MAX) else { return Ok(all) };
+        let Some(resource) = resource(prefix, &first.key) else {
+            odd += 1;
+            let name = &first.key[prefix.len()..];
+            rest = rest.from(match name.iter().position(|&byte| byte == b'/') {
+                Some(slash) => prefix_end(&first.key[..prefix.len() + slash + 1]),
+                None => successor(&first.key),
+            });
+            continue;
+        };
+        let whole = KeyRange::prefix(&[prefix.as_bytes(), resource, b"/"].concat());
+        let next = whole.end.clone();
+        all.extend(sample_resource(etcd, whole, page, scope, wanted).await?);
+        (rest, odd) = (rest.from(next), 0);
     }
+}
 
-    /// `page`: the first look, which may reach into what follows.
-    async fn sample_resource(
-        &self,
-        whole: KeyRange,
-        mut page: Vec<KeyValue>,
-        scope: &Scope,
-        wanted: Wanted,
-    ) -> Result<Vec<KeyValue>, Error> {
-        let mut kept: Vec<KeyValue> = Vec::new();
-        for look in 1.. {
-            let full = page.len() == PAGE as usize;
-            kept.extend(page.into_iter().filter(|kv| whole.contains(&kv.key)));
-            let found = kept.iter().any(|kv| is_wanted(kv, scope, wanted));
-            let encrypted = kept.iter().any(|kv| kv.value.starts_with(ENCRYPTED));
-            let looks_max = match (found, encrypted) {
-                (false, _) => LOOKS_MAX,
-                (true, true) => LOOKS_ENCRYPTED,
-                (true, false) => 1,
-            };
-            let Some(last) = kept.last().filter(|_| full && look < looks_max) else { break };
-            let Some(next) = next_place(&whole, &last.key, scope, wanted) else { break };
-            page = self.page(whole.from(next)).await?;
-        }
-        Ok(kept)
+/// `page`: the first look, which may reach into what follows.
+async fn sample_resource(
+    etcd: &Etcd,
+    whole: KeyRange,
+    mut page: Vec<KeyValue>,
+    scope: &Scope,
+    wanted: Wanted,
+) -> Result<Vec<KeyValue>, Error> {
+    let mut kept: Vec<KeyValue> = Vec::new();
+    for look in 1.. {
+        let full = page.len() == PAGE as usize;
+        kept.extend(page.into_iter().filter(|kv| whole.contains(&kv.key)));
+        let found = kept.iter().any(|kv| is_wanted(kv, scope, wanted));
+        let encrypted = kept.iter().any(|kv| kv.value.starts_with(ENCRYPTED));
+        let looks_max = match (found, encrypted) {
+            (false, _) => LOOKS_MAX,
+            (true, true) => LOOKS_ENCRYPTED,
+            (true, false) => 1,
+        };
+        let Some(last) = kept.last().filter(|_| full && look < looks_max) else { break };
+        let Some(next) = next_place(&whole, &last.key, scope, wanted) else { break };
+        page = read_page(etcd, whole.from(next)).await?;
     }
+    Ok(kept)
+}
 
-    async fn page(&self, range: KeyRange) -> Result<Vec<KeyValue>, Error> {
-        Ok(self.read(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 }).await?.kvs)
-    }
+async fn read_page(etcd: &Etcd, range: KeyRange) -> Result<Vec<KeyValue>, Error> {
+    Ok(etcd.read(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 }).await?.kvs)
 }
 
 fn is_wanted(kv: &KeyValue, scope: &Scope, wanted: Wanted) -> bool {

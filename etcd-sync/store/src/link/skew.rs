@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::ReadRange;
@@ -13,7 +14,6 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, CRDS, crd_name};
 use etcd_sync_core::scope::directory::directory_of;
 
-use crate::client::{Error, Etcd};
 use crate::link::pair::Pair;
 
 /// Objects read at once.

@@ -1,12 +1,11 @@
 //! What waits on a standby, read from there.
 
+use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::link::waiting::{VOLUMES, WAITING_KEYS_MAX, Waiting};
 use etcd_sync_core::scope::Scope;
-
-use crate::client::{Error, Etcd};
 
 /// Values read at once: volumes and claims are small.
 const PAGE: i64 = 250;

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use common_etcd::{Auth, Etcd, Options, TlsFiles};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_store::{Auth, Etcd, Options, Side, TlsFiles};
+use etcd_sync_store::Side;
 use tokio::process::Command;
 
 use super::{Cluster, PASSWORD, USER};

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
+use common_etcd::{Error, Etcd, Options, TlsFiles, WatchError, WatchMessage};
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_harness::certs::{Authority, self_signed};
@@ -18,7 +19,7 @@ use etcd_sync_harness::ports;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools::EtcdVersion;
 use etcd_sync_harness::virtual_ip::VirtualIp;
-use etcd_sync_store::{Error, Etcd, Options, Side, TlsFiles, WatchError, WatchMessage};
+use etcd_sync_store::Side;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;

@@ -4,13 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use common_etcd::{Auth, Etcd, Options};
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
-use etcd_sync_store::{Auth, Etcd, Options, Side};
+use etcd_sync_store::Side;
 use serde_json::Value;
 
 /// A path that changes nothing but the address.

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use common_etcd::{Compression, Etcd, Options, WatchMessage};
 use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::tools::EtcdVersion;
-use etcd_sync_store::{Compression, Etcd, Options, Side, WatchMessage};
+use etcd_sync_store::Side;
 
 /// etcd lets a token of the former life wait for a log index that may never come again.
 #[tokio::test]

@@ -1,12 +1,12 @@
 //! The mark on a primary that hands over.
 
 use anyhow::{Context, Result};
+use common_etcd::{Error, Etcd, WriteError};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::Txn;
 use etcd_sync_core::link::role::{self, Role};
 use etcd_sync_operations::procedure::Outcome;
 use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::{Error, Etcd, WriteError};
 
 use crate::operations::procedure::journal::Journal;
 

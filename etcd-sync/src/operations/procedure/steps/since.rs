@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
+use common_etcd::{Etcd, WatchMessage};
 use etcd_sync_core::etcd::kv::{Event, Revision, printable};
 use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_store::{Etcd, WatchMessage};
 
 use crate::operations::procedure::Context;
 
@@ -54,7 +54,7 @@ pub async fn lost_since(context: &Context<'_>, revision: Revision) -> Result<Opt
 /// Tells the changes in scope behind a revision, as long as `each` wants more.
 ///
 /// # Errors
-/// The cluster cannot be read, or has compacted that history ([`etcd_sync_store::WatchError::Compacted`]).
+/// The cluster cannot be read, or has compacted that history ([`common_etcd::WatchError::Compacted`]).
 pub async fn changes_since(
     etcd: &Etcd,
     scope: &Scope,

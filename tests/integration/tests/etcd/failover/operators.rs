@@ -88,7 +88,7 @@ async fn a_second_operator_begins_nothing_when_the_first_has_promoted_meanwhile(
         let args = args.clone();
         tokio::spawn(async move { run_command_with(&args, &[], PATIENCE).await })
     };
-    let holder = etcd_sync_store::client::election::campaign(
+    let holder = common_etcd::election::campaign(
         &link.standby.store(Side::Standby)?,
         &link.keys.runner_prefix,
         "",

@@ -5,11 +5,11 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tonic::metadata::AsciiMetadataValue;
 
-use crate::client::connection::{Connection, Method, Token};
-use crate::client::error::Error;
-use crate::client::fault::{At, Fault};
-use crate::client::options::{Auth, Side};
-use crate::client::proto;
+use crate::connection::{Connection, Method, Token};
+use crate::error::Error;
+use crate::fault::{At, Fault};
+use crate::options::{Auth, Side};
+use crate::proto;
 
 const AUTHENTICATE: Method = Method::new("/etcdserverpb.Auth/Authenticate", "the authentication");
 

@@ -13,8 +13,8 @@ use rustls::{ClientConfig, RootCertStore, SignatureScheme};
 use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 
-use crate::client::error::Error;
-use crate::client::options::{Options, Side};
+use crate::error::Error;
+use crate::options::{Options, Side};
 
 /// Which files one cluster's connections are made with.
 #[derive(Debug)]

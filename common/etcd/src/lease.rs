@@ -6,10 +6,10 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
-use crate::client::cluster::{Etcd, Inner};
-use crate::client::connection::Method;
-use crate::client::error::Error;
-use crate::client::proto::{
+use crate::cluster::{Etcd, Inner};
+use crate::connection::Method;
+use crate::error::Error;
+use crate::proto::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest,
     LeaseRevokeResponse,
 };

@@ -4,8 +4,8 @@ use std::net::Ipv6Addr;
 
 use http::Uri;
 
-use crate::client::error::Error;
-use crate::client::options::{Options, Side};
+use crate::error::Error;
+use crate::options::{Options, Side};
 
 /// One member's client address.
 #[derive(Clone, Debug, PartialEq, Eq)]

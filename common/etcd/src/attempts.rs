@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::client::error::Error;
-use crate::client::fault::Fault;
-use crate::client::options::Side;
-use crate::client::pool::{Member, Pool};
+use crate::error::Error;
+use crate::fault::Fault;
+use crate::options::Side;
+use crate::pool::{Member, Pool};
 
 /// A walk over the members until one does it, all have failed, or the time is up.
 pub(crate) struct Attempts<'a> {
@@ -67,7 +67,7 @@ impl<'a> Attempts<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::pool::tests::{broken, dials, foreign};
+    use crate::pool::tests::{broken, dials, foreign};
 
     #[test]
     fn beside_a_member_that_is_silent_the_one_of_another_cluster_is_told() {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::client::compression::Compression;
+use crate::compression::Compression;
 
 pub use etcd_sync_core::link::side::Side;
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::client::cluster::{Etcd, Inner, STATUS};
-use crate::client::connection::Method;
-use crate::client::error::Error;
-use crate::client::pool::Member;
-use crate::client::proto::{ALARM_NOSPACE, AlarmRequest, AlarmResponse, StatusRequest, StatusResponse};
+use crate::cluster::{Etcd, Inner, STATUS};
+use crate::connection::Method;
+use crate::error::Error;
+use crate::pool::Member;
+use crate::proto::{ALARM_NOSPACE, AlarmRequest, AlarmResponse, StatusRequest, StatusResponse};
 
 const ALARM: Method = Method::new("/etcdserverpb.Maintenance/Alarm", "the alarm list");
 

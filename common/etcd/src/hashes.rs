@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_core::etcd::members::{Agreement, MemberData, Told, compactions_differ, judge};
+use common_etcd_core::kv::Revision;
+use common_etcd_core::members::{Agreement, MemberData, Told, compactions_differ, judge};
 use futures_util::future::join_all;
 
-use crate::client::cluster::{Etcd, Inner};
-use crate::client::connection::Method;
-use crate::client::error::Error;
-use crate::client::fault::Fault;
-use crate::client::pool::Member;
-use crate::client::proto::{HashKvRequest, HashKvResponse, ListedMember, RangeRequest, RangeResponse};
-use crate::client::read::{IDENTITY_KEY, RANGE};
+use crate::cluster::{Etcd, Inner};
+use crate::connection::Method;
+use crate::error::Error;
+use crate::fault::Fault;
+use crate::pool::Member;
+use crate::proto::{HashKvRequest, HashKvResponse, ListedMember, RangeRequest, RangeResponse};
+use crate::read::{IDENTITY_KEY, RANGE};
 
 const HASH_KV: Method =
     Method { needs_leader: false, ..Method::new("/etcdserverpb.Maintenance/HashKV", "the hash of its keys") };
@@ -178,7 +178,7 @@ fn why_not_reached(member: &ListedMember, listed: &[ListedMember], failed: &[(&s
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::pool::tests::broken;
+    use crate::pool::tests::broken;
 
     #[test]
     fn a_member_that_is_down_is_called_so() {

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::client::cluster::{Etcd, Inner};
-use crate::client::connection::{Connection, Dial, Method};
-use crate::client::endpoint::{Address, parse};
-use crate::client::error::Error;
-use crate::client::fault::Fault;
-use crate::client::pool::Member;
-use crate::client::proto::{ListedMember, MemberListRequest, MemberListResponse};
+use crate::cluster::{Etcd, Inner};
+use crate::connection::{Connection, Dial, Method};
+use crate::endpoint::{Address, parse};
+use crate::error::Error;
+use crate::fault::Fault;
+use crate::pool::Member;
+use crate::proto::{ListedMember, MemberListRequest, MemberListResponse};
 
 pub(crate) const MEMBER_LIST: Method = Method::new("/etcdserverpb.Cluster/MemberList", "the member list");
 

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use etcd_sync_core::etcd::kv::Revision;
+use common_etcd_core::kv::Revision;
 
-use crate::client::options::Side;
+use crate::options::Side;
 
 /// A failure of the store. Messages name the side, the endpoint and the next step; values and passwords are never in
 /// them.
@@ -188,7 +188,7 @@ pub enum Error {
         /// How long we waited.
         after: Duration,
     },
-    /// The answer is longer than [`crate::client::MAX_ANSWER_BYTES`], or than the caller has allowed.
+    /// The answer is longer than [`crate::MAX_ANSWER_BYTES`], or than the caller has allowed.
     #[error("an answer of the {side} etcd to {call} is too long: request fewer keys at once")]
     MessageTooLarge {
         /// Which cluster.

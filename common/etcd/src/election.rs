@@ -7,13 +7,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision};
-use etcd_sync_core::etcd::request::{Compare, Op, Page, ReadRange, Txn};
+use common_etcd_core::kv::{Event, KeyRange, Revision};
+use common_etcd_core::request::{Compare, Op, Page, ReadRange, Txn};
 
-use crate::client::cluster::Etcd;
-use crate::client::error::{Error, WatchError, WriteError};
-use crate::client::lease::Lease;
-use crate::client::watch_stream::WatchMessage;
+use crate::cluster::Etcd;
+use crate::error::{Error, WatchError, WriteError};
+use crate::lease::Lease;
+use crate::watch_stream::WatchMessage;
 
 /// Pause of a waiting candidate after a failure that may pass.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -124,7 +124,7 @@ impl Candidate<'_> {
             let Some(before) = older.max_by_key(|kv| kv.create_revision) else {
                 return Ok(epoch);
             };
-            tracing::info!(key = %etcd_sync_core::etcd::kv::printable(&before.key), "waiting behind another leader or candidate");
+            tracing::info!(key = %common_etcd_core::kv::printable(&before.key), "waiting behind another leader or candidate");
             waiting();
             self.deletion(before.key.clone(), page.revision + 1).await?;
         }

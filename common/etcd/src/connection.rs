@@ -28,15 +28,15 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use crate::client::alert::NoteAlert;
-use crate::client::compression::Wire;
-use crate::client::endpoint::Address;
-use crate::client::error::Error;
-use crate::client::fault::{Fault, Refused};
-use crate::client::patience::{Counted, Received};
-use crate::client::proto::Answer;
-use crate::client::tls::Flaw;
-use crate::client::{MAX_ANSWER_BYTES, tcp, tls};
+use crate::alert::NoteAlert;
+use crate::compression::Wire;
+use crate::endpoint::Address;
+use crate::error::Error;
+use crate::fault::{Fault, Refused};
+use crate::patience::{Counted, Received};
+use crate::proto::Answer;
+use crate::tls::Flaw;
+use crate::{MAX_ANSWER_BYTES, tcp, tls};
 
 /// HTTP/2 window of a stream and of a connection. A window is what may be in flight per round trip: hyper's default of
 /// 2 MiB caps a 100 ms connection at 20 MiB/s, this at 80 MiB/s.

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::client::ENDPOINTS;
-use crate::client::connection::{Connection, Dial};
-use crate::client::error::Error;
+use crate::ENDPOINTS;
+use crate::connection::{Connection, Dial};
+use crate::error::Error;
 
 /// Back-off of a member after its first failure in a row; it doubles up to the second.
 const FIRST_BACK_OFF: Duration = Duration::from_secs(1);
@@ -234,8 +234,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::client::endpoint::parse_all;
-    use crate::client::options::{Options, Side};
+    use crate::endpoint::parse_all;
+    use crate::options::{Options, Side};
 
     pub(crate) fn dials(names: &[&str]) -> Vec<Dial> {
         let endpoints = names.iter().map(|name| (*name).to_owned()).collect();

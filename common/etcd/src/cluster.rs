@@ -4,22 +4,22 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
-use etcd_sync_core::etcd::kv::Revision;
+use common_etcd_core::kv::Revision;
 use tokio::time::Instant;
 
-use crate::client::attempts::Attempts;
-use crate::client::auth::Authenticator;
-use crate::client::compression::Wire;
-use crate::client::connection::{Connection, Dialer, Method, Token};
-use crate::client::endpoint::{self, Address};
-use crate::client::error::{Error, Replaced};
-use crate::client::fault::{At, Fault};
-use crate::client::options::{Options, Side};
-use crate::client::patience::{self, Patience};
-use crate::client::pool::{Member, Pool};
-use crate::client::proto::{Answer, ResponseHeader, StatusRequest, StatusResponse};
-use crate::client::tls;
-use crate::client::watch_health::Heads;
+use crate::attempts::Attempts;
+use crate::auth::Authenticator;
+use crate::compression::Wire;
+use crate::connection::{Connection, Dialer, Method, Token};
+use crate::endpoint::{self, Address};
+use crate::error::{Error, Replaced};
+use crate::fault::{At, Fault};
+use crate::options::{Options, Side};
+use crate::patience::{self, Patience};
+use crate::pool::{Member, Pool};
+use crate::proto::{Answer, ResponseHeader, StatusRequest, StatusResponse};
+use crate::tls;
+use crate::watch_health::Heads;
 
 /// One etcd cluster. Cheap to clone; all clones share their connections.
 ///

@@ -1,12 +1,12 @@
 //! Writes: sent once, to one member.
 
-use etcd_sync_core::etcd::request::{Txn, TxnReply};
+use common_etcd_core::request::{Txn, TxnReply};
 
-use crate::client::cluster::Etcd;
-use crate::client::connection::Method;
-use crate::client::convert;
-use crate::client::error::WriteError;
-use crate::client::proto::TxnResponse;
+use crate::cluster::Etcd;
+use crate::connection::Method;
+use crate::convert;
+use crate::error::WriteError;
+use crate::proto::TxnResponse;
 
 const TXN: Method = Method::new("/etcdserverpb.KV/Txn", "a transaction");
 

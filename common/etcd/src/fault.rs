@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use tonic::{Code, Status};
 
-use crate::client::error::Error;
-use crate::client::options::Side;
-use crate::client::tls::Flaw;
+use crate::error::Error;
+use crate::options::Side;
+use crate::tls::Flaw;
 
 /// Where and during what a failure happened.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use etcd_sync_core::etcd::kv::Revision;
+use common_etcd_core::kv::Revision;
 use tokio::time::Instant;
 
 /// How many times longer a watch may be silent that has not caught up. etcd reads the whole backlog of a watch before it sends

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_sync_core::link::history::{RaftReading, RaftStatus};
+use common_etcd_core::raft::{RaftReading, RaftStatus};
 
-use crate::client::cluster::{Etcd, Inner, STATUS};
-use crate::client::error::Error;
-use crate::client::fault::Fault;
-use crate::client::patience::Patience;
-use crate::client::pool::Member;
-use crate::client::proto::{RangeRequest, RangeResponse, StatusRequest, StatusResponse};
-use crate::client::read::{IDENTITY_KEY, RANGE};
+use crate::cluster::{Etcd, Inner, STATUS};
+use crate::error::Error;
+use crate::fault::Fault;
+use crate::patience::Patience;
+use crate::pool::Member;
+use crate::proto::{RangeRequest, RangeResponse, StatusRequest, StatusResponse};
+use crate::read::{IDENTITY_KEY, RANGE};
 
 impl Etcd {
     /// A reading of the raft log from the member in use. `None`: what answers is no single member (a proxy).

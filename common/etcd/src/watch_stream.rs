@@ -3,20 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
+use common_etcd_core::kv::{Event, KeyValue, Revision};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 use tonic::{Code, Streaming};
 
-use crate::client::cluster::{Etcd, Inner};
-use crate::client::connection::{Connection, Method};
-use crate::client::convert;
-use crate::client::error::{Error, WatchError};
-use crate::client::fault::{At, Fault, of_server};
-use crate::client::pool::Member;
-use crate::client::proto::watch_request::RequestUnion;
-use crate::client::proto::{WatchProgressRequest, WatchRequest, WatchResponse};
-use crate::client::watch_health::WatchHealth;
+use crate::cluster::{Etcd, Inner};
+use crate::connection::{Connection, Method};
+use crate::convert;
+use crate::error::{Error, WatchError};
+use crate::fault::{At, Fault, of_server};
+use crate::pool::Member;
+use crate::proto::watch_request::RequestUnion;
+use crate::proto::{WatchProgressRequest, WatchRequest, WatchResponse};
+use crate::watch_health::WatchHealth;
 
 /// The method.
 pub(crate) const WATCH: Method = Method { is_bulky: true, ..Method::new("/etcdserverpb.Watch/Watch", "a watch") };

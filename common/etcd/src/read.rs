@@ -1,15 +1,15 @@
 //! Reads. All are linearizable, and move on to another member when one fails.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
-use etcd_sync_core::etcd::request::{Page, ReadRange};
+use common_etcd_core::kv::{KeyRange, KeyValue, Revision};
+use common_etcd_core::request::{Page, ReadRange};
 
-use crate::client::cluster::{Etcd, Identity};
-use crate::client::connection::Method;
-use crate::client::convert::{bounds, key_value};
-use crate::client::error::Error;
-use crate::client::patience::Patience;
-use crate::client::proto::{RangeRequest, RangeResponse};
+use crate::cluster::{Etcd, Identity};
+use crate::connection::Method;
+use crate::convert::{bounds, key_value};
+use crate::error::Error;
+use crate::patience::Patience;
+use crate::proto::{RangeRequest, RangeResponse};
 
 pub(crate) const RANGE: Method = Method { is_bulky: true, ..Method::new("/etcdserverpb.KV/Range", "a read") };
 
@@ -54,7 +54,7 @@ impl Etcd {
     ///
     /// # Errors
     /// [`Error::Compacted`] and [`Error::FutureRevision`] for the revision asked for, [`Error::MessageTooLarge`] when
-    /// the page is longer than [`crate::client::MAX_ANSWER_BYTES`] (halve the limit), or why no member answered.
+    /// the page is longer than [`crate::MAX_ANSWER_BYTES`] (halve the limit), or why no member answered.
     pub async fn read(&self, request: ReadRange) -> Result<Page, Error> {
         self.read_within(request, RANGE.answer_bytes_max).await
     }

@@ -1,10 +1,10 @@
 //! Between the core's words and etcd's messages.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue};
-use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use common_etcd_core::kv::{Event, KeyRange, KeyValue};
+use common_etcd_core::request::{Compare, Op, Txn};
 
-use crate::client::proto;
+use crate::proto;
 
 /// The lowest key there can be; as the end of a range it means "to the last key".
 const ZERO: Bytes = Bytes::from_static(b"\0");

@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use etcd_sync_core::etcd::kv::{KeyRange, Revision};
+use common_etcd_core::kv::{KeyRange, Revision};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tonic::Code;
 
-use crate::client::cluster::Etcd;
-use crate::client::connection::Connection;
-use crate::client::convert::bounds;
-use crate::client::error::WatchError;
-use crate::client::fault::{At, Fault, of_server};
-use crate::client::pool::Member;
-use crate::client::proto::watch_request::RequestUnion;
-use crate::client::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
-use crate::client::watch_health::WatchHealth;
-use crate::client::watch_stream::{WATCH, WatchMessage, WatchStream};
+use crate::cluster::Etcd;
+use crate::connection::Connection;
+use crate::convert::bounds;
+use crate::error::WatchError;
+use crate::fault::{At, Fault, of_server};
+use crate::pool::Member;
+use crate::proto::watch_request::RequestUnion;
+use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
+use crate::watch_health::WatchHealth;
+use crate::watch_stream::{WATCH, WatchMessage, WatchStream};
 
 /// Answers that wait for a slow reader. With fragments an answer is at most 2 MiB, unless one event alone is longer.
 const BUFFERED_ANSWERS: usize = 4;
