@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use common_etcd::{Etcd, Options};
+use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::etcd::request::{Op, ReadRange};
 use etcd_sync_core::link::fence::{Fence, mark};
@@ -58,7 +58,7 @@ pub async fn mirror(primary: Client, standby_url: String) -> Result<()> {
     let fenced = Standby::new(&standby).await?;
     let checkpoint = put(fenced.fence.keys.checkpoint.clone(), CHECKPOINT);
     // The client of the tests cannot ask for previous values.
-    let watched = Etcd::new(Options::new(Side::Standby, vec![standby_url]))?;
+    let watched = Etcd::new(etcd_sync_store::options(Side::Standby, vec![standby_url]))?;
     let mut others = watched.watch_with_previous(KeyRange::prefix(b"/"), 0).await?;
     let answers =
         stream::unfold(primary.watch(registry(), 1).await?, async |mut watch| Some((watch.next().await, watch)));

@@ -68,8 +68,10 @@ pub async fn raw_pipe(primary: &Cluster, standby: &Cluster, pages: &[ReadRange])
 
 /// The same over a link, with gzip, which the client of the tests does not have.
 pub async fn far_pipe(primary: &str, standby: &Cluster, pages: &[ReadRange]) -> Result<()> {
-    let from =
-        Etcd::new(Options { compression: Compression::Gzip, ..Options::new(Side::Primary, vec![primary.to_owned()]) })?;
+    let from = Etcd::new(Options {
+        compression: Compression::Gzip,
+        ..etcd_sync_store::options(Side::Primary, vec![primary.to_owned()])
+    })?;
     write_pages(standby, stream::iter(pages).map(|page| from.read(page.clone())).buffered(FAR_PAGES_AT_ONCE).err_into())
         .await
 }

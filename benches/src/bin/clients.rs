@@ -8,7 +8,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use clap::{Parser, ValueEnum};
-use common_etcd::{Etcd, Options, WatchMessage};
+use common_etcd::{Etcd, WatchMessage};
 use etcd_client::{GetOptions, TxnOp, WatchOptions};
 use etcd_sync_benches::data;
 use etcd_sync_benches::measure::{self, median, usage};
@@ -118,7 +118,7 @@ mod ours {
     use super::*;
 
     fn etcd(side: Side, url: &str) -> Result<Etcd> {
-        Ok(Etcd::new(Options::new(side, vec![url.to_owned()]))?)
+        Ok(Etcd::new(etcd_sync_store::options(side, vec![url.to_owned()]))?)
     }
 
     pub async fn copy(args: &Args, write: bool) -> Result<(usize, usize)> {

@@ -7,12 +7,12 @@ use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::fault::Fault;
-use crate::options::Side;
+use crate::labels::Labels;
 use crate::pool::{Member, Pool};
 
 /// A walk over the members until one does it, all have failed, or the time is up.
 pub(crate) struct Attempts<'a> {
-    side: Side,
+    labels: &'static Labels,
     pool: &'a Pool,
     per_member: Duration,
     deadline: Instant,
@@ -22,9 +22,9 @@ pub(crate) struct Attempts<'a> {
 
 impl<'a> Attempts<'a> {
     /// At most `per_member` for each member, twice that for all.
-    pub(crate) fn new(side: Side, pool: &'a Pool, per_member: Duration) -> Self {
+    pub(crate) fn new(labels: &'static Labels, pool: &'a Pool, per_member: Duration) -> Self {
         let deadline = Instant::now() + per_member * 2;
-        Attempts { side, pool, per_member, deadline, tried: Vec::new(), worst: None }
+        Attempts { labels, pool, per_member, deadline, tried: Vec::new(), worst: None }
     }
 
     /// The next member and the time it has; `None` when it is over.
@@ -60,13 +60,14 @@ impl<'a> Attempts<'a> {
     pub(crate) fn error(self) -> Error {
         let worst = self.worst.map(|(_, error)| error);
         let telling = worst.clone().filter(|error| !error.is_silence());
-        telling.or_else(|| self.pool.foreign()).or(worst).unwrap_or(Error::NoEndpoints { side: self.side })
+        telling.or_else(|| self.pool.foreign()).or(worst).unwrap_or(Error::NoEndpoints { labels: self.labels })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::labels::tests::PRIMARY;
     use crate::pool::tests::{broken, dials, foreign};
 
     #[test]
@@ -74,7 +75,7 @@ mod tests {
         let pool = Pool::new(dials(&["a", "b"]));
         let [a, b] = pool.given() else { panic!("two") };
         let error = |errors: &[(&Member, Error)]| {
-            let mut attempts = Attempts::new(Side::Primary, &pool, Duration::from_secs(1));
+            let mut attempts = Attempts::new(&PRIMARY, &pool, Duration::from_secs(1));
             for (member, error) in errors {
                 let fault = Fault { error: error.clone(), no_effect: true, stale: false, stale_token: false };
                 attempts.failed(member, fault).unwrap();
@@ -86,7 +87,7 @@ mod tests {
         // Known from before, and not asked again.
         assert!(matches!(error(&[(b, broken())]), Error::ClusterChanged { .. }));
         let no_quorum =
-            Error::LostQuorum { side: Side::Primary, endpoint: "http://b:2379".into(), problem: "none".into() };
+            Error::LostQuorum { labels: &PRIMARY, endpoint: "http://b:2379".into(), problem: "none".into() };
         assert!(matches!(error(&[(b, no_quorum)]), Error::LostQuorum { .. }));
     }
 }

@@ -8,13 +8,14 @@ use tonic::metadata::AsciiMetadataValue;
 use crate::connection::{Connection, Method, Token};
 use crate::error::Error;
 use crate::fault::{At, Fault};
-use crate::options::{Auth, Side};
+use crate::labels::Labels;
+use crate::options::Auth;
 use crate::proto;
 
 const AUTHENTICATE: Method = Method::new("/etcdserverpb.Auth/Authenticate", "the authentication");
 
 pub(crate) struct Authenticator {
-    side: Side,
+    labels: &'static Labels,
     auth: Auth,
     token: Mutex<Held>,
 }
@@ -29,8 +30,8 @@ enum Held {
 }
 
 impl Authenticator {
-    pub(crate) fn new(side: Side, auth: Auth) -> Self {
-        Authenticator { side, auth, token: Mutex::default() }
+    pub(crate) fn new(labels: &'static Labels, auth: Auth) -> Self {
+        Authenticator { labels, auth, token: Mutex::default() }
     }
 
     /// Whether the password can be read now.
@@ -51,14 +52,14 @@ impl Authenticator {
             Held::NotEnabled => return Ok(None),
             Held::Nothing => {}
         }
-        let at = At { side: self.side, endpoint, call: AUTHENTICATE.call };
+        let at = At { labels: self.labels, endpoint, call: AUTHENTICATE.call };
         let password = self.password().await.map_err(Fault::unsent)?;
         let request = proto::AuthenticateRequest { name: self.auth.user.clone(), password };
         let sent = connection.unary::<_, proto::AuthenticateResponse>(AUTHENTICATE, request, None);
         let answer = match tokio::time::timeout(timeout, sent).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(status)) if status.message().contains("authentication is not enabled") => {
-                tracing::warn!(side = %self.side, "etcd's authentication is off: --{}-user is not used", self.side);
+                tracing::warn!(side = %self.labels, "etcd's authentication is off: {} is not used", self.labels.user);
                 *held = Held::NotEnabled;
                 return Ok(None);
             }
@@ -68,7 +69,7 @@ impl Authenticator {
         };
         let token = AsciiMetadataValue::try_from(answer.token).map_err(|_| {
             let problem = "the token it gave is not printable".to_owned();
-            Fault::unsent(Error::Unauthenticated { side: self.side, endpoint: endpoint.to_owned(), problem })
+            Fault::unsent(Error::Unauthenticated { labels: self.labels, endpoint: endpoint.to_owned(), problem })
         })?;
         *held = Held::Token(token.clone());
         Ok(Some(token))
@@ -101,6 +102,6 @@ impl Authenticator {
 
     fn unreadable(&self, error: &std::io::Error) -> Error {
         let path = self.auth.password_file.clone();
-        Error::PasswordFile { side: self.side, path, problem: error.to_string() }
+        Error::PasswordFile { labels: self.labels, path, problem: error.to_string() }
     }
 }

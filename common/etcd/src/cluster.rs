@@ -14,10 +14,11 @@ use crate::connection::{Connection, Dialer, Method, Token};
 use crate::endpoint::{self, Address};
 use crate::error::{Error, Replaced};
 use crate::fault::{At, Fault};
-use crate::options::{Options, Side};
-use crate::patience::{self, Patience};
+use crate::labels::Labels;
+use crate::options::Options;
 use crate::pool::{Member, Pool};
-use crate::proto::{Answer, ResponseHeader, StatusRequest, StatusResponse};
+use crate::proto::{Answer, RangeRequest, ResponseHeader, StatusRequest, StatusResponse};
+use crate::timeouts::{self, Timeouts};
 use crate::tls;
 use crate::watch_health::Heads;
 
@@ -44,7 +45,7 @@ pub struct Identity {
 
 pub(crate) struct Inner {
     pub(crate) this: Weak<Inner>,
-    side: Side,
+    labels: &'static Labels,
     pub(crate) pool: Pool,
     pub(crate) dialer: Dialer,
     options: Options,
@@ -90,14 +91,14 @@ impl Etcd {
             known: options.addresses,
             timeout: options.connect_timeout,
         };
-        let auth = options.auth.map(|auth| Authenticator::new(options.side, auth));
+        let auth = options.auth.map(|auth| Authenticator::new(options.labels, auth));
         if let Some(auth) = &auth {
             auth.check_file()?;
         }
         Ok(Etcd {
             inner: Arc::new_cyclic(|this| Inner {
                 this: Weak::clone(this),
-                side: options.side,
+                labels: options.labels,
                 pool: Pool::new(addresses.into_iter().filter_map(|address| dialer.dial(address)).collect()),
                 dialer,
                 options: known,
@@ -128,7 +129,9 @@ impl Etcd {
     /// is there now.
     pub fn replaced(&self) -> Option<Replaced> {
         match self.inner.pool.replaced()? {
-            Error::ClusterChanged { side, expected: known, got: found, .. } => Some(Replaced { side, known, found }),
+            Error::ClusterChanged { labels, expected: known, got: found, .. } => {
+                Some(Replaced { labels, known, found })
+            }
             _ => None,
         }
     }
@@ -143,16 +146,16 @@ impl Etcd {
         self.inner.pool.listed()
     }
 
-    /// Which cluster the options named.
-    pub fn side(&self) -> Side {
-        self.inner.side
+    /// The names that errors use for this cluster and its settings.
+    pub fn labels(&self) -> &'static Labels {
+        self.inner.labels
     }
 }
 
 impl fmt::Debug for Etcd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let endpoints: Vec<&str> = self.inner.pool.given().iter().map(|member| member.url()).collect();
-        f.debug_struct("Etcd").field("side", &self.inner.side).field("endpoints", &endpoints).finish_non_exhaustive()
+        f.debug_struct("Etcd").field("side", &self.inner.labels).field("endpoints", &endpoints).finish_non_exhaustive()
     }
 }
 
@@ -163,20 +166,20 @@ impl Inner {
         &self,
         method: Method,
         request: Q,
-        per_member: impl Into<Patience>,
+        per_member: impl Into<Timeouts>,
     ) -> Result<A, Error>
     where
         Q: prost::Message + Clone + 'static,
         A: Answer,
     {
-        let per_member: Patience = per_member.into();
+        let per_member: Timeouts = per_member.into();
         let mut attempts = self.attempts(per_member.silence);
         while let Some((member, timeout)) = attempts.next() {
-            let patience = per_member.within(timeout);
-            let attempt = self.attempt(&member, method, &request, patience);
-            let answer = match tokio::time::timeout(patience.most, attempt).await {
+            let timeouts = per_member.within(timeout);
+            let attempt = self.attempt(&member, method, &request, timeouts);
+            let answer = match tokio::time::timeout(timeouts.most, attempt).await {
                 Ok(answer) => answer,
-                Err(_) => Err(self.timed_out(self.at(&member, method.call), patience.most).await),
+                Err(_) => Err(self.timed_out(self.at(&member, method.call), timeouts.most).await),
             };
             match answer {
                 Ok(answer) => {
@@ -197,7 +200,7 @@ impl Inner {
         A: Answer,
     {
         let mut chosen = self.any_connection(method.call).await.map_err(Fault::unsent)?;
-        let (mut again, timeout) = (true, self.request_timeout + patience::to_send(request.encoded_len()));
+        let (mut again, timeout) = (true, self.request_timeout + timeouts::to_send(request.encoded_len()));
         loop {
             let (member, connection) = &chosen;
             let fault = match self.send(member, connection, method, request.clone(), timeout).await {
@@ -219,7 +222,7 @@ impl Inner {
     }
 
     pub(crate) fn attempts(&self, per_member: Duration) -> Attempts<'_> {
-        Attempts::new(self.side, &self.pool, per_member)
+        Attempts::new(self.labels, &self.pool, per_member)
     }
 
     /// A member that can be reached, and the connection to it.
@@ -240,7 +243,7 @@ impl Inner {
         member: &Arc<Member>,
         method: Method,
         request: &Q,
-        patience: Patience,
+        timeouts: Timeouts,
     ) -> Result<A, Fault>
     where
         Q: prost::Message + Clone + 'static,
@@ -249,7 +252,7 @@ impl Inner {
         let mut again = true;
         loop {
             let connection = self.verified_connection(member, method.call).await?;
-            match self.send(member, &connection, method, request.clone(), patience).await {
+            match self.send(member, &connection, method, request.clone(), timeouts).await {
                 Err(fault) if again && (fault.stale || fault.stale_token) => again = false,
                 answer => return answer,
             }
@@ -294,7 +297,7 @@ impl Inner {
             let status = answer.map_err(|fault| Fault { no_effect: true, ..fault })?;
             if status.is_learner {
                 let endpoint = member.url().to_owned();
-                return Err(Fault::unsent(Error::Learner { side: self.side, endpoint }));
+                return Err(Fault::unsent(Error::Learner { labels: self.labels, endpoint }));
             }
             no_proxy
         };
@@ -314,13 +317,13 @@ impl Inner {
         connection: &Arc<Connection>,
         method: Method,
         request: Q,
-        patience: impl Into<Patience>,
+        timeouts: impl Into<Timeouts>,
     ) -> Result<A, Fault>
     where
         Q: prost::Message + Clone + 'static,
         A: Answer,
     {
-        let answer: A = self.send_unchecked(member, connection, method, request, patience).await?;
+        let answer: A = self.send_unchecked(member, connection, method, request, timeouts).await?;
         self.check_cluster(member, answer.header()).map_err(Fault::unknown)?;
         Ok(answer)
     }
@@ -332,15 +335,15 @@ impl Inner {
         connection: &Arc<Connection>,
         method: Method,
         request: Q,
-        patience: impl Into<Patience>,
+        timeouts: impl Into<Timeouts>,
     ) -> Result<A, Fault>
     where
         Q: prost::Message + Clone + 'static,
         A: Answer,
     {
-        let patience: Patience = patience.into();
+        let timeouts: Timeouts = timeouts.into();
         let at = self.at(member, method.call);
-        let token = match self.token(member, connection, patience.silence).await {
+        let token = match self.token(member, connection, timeouts.silence).await {
             Err(fault) if fault.stale => {
                 member.discard(connection);
                 return Err(fault);
@@ -348,7 +351,7 @@ impl Inner {
             token => token?,
         };
         let answer = connection.unary(method, request, token.clone());
-        let fault = match connection.received().wait(patience, answer).await {
+        let fault = match connection.received().wait(timeouts, answer).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(status)) => Fault::from_status(at, &status),
             Err(waited) => self.timed_out(at, waited).await,
@@ -401,7 +404,7 @@ impl Inner {
             return Ok(());
         }
         let endpoint = member.url().to_owned();
-        Err(Error::ClusterChanged { side: self.side, endpoint, expected, got })
+        Err(Error::ClusterChanged { labels: self.labels, endpoint, expected, got })
     }
 
     /// A linearizable read or a write was answered with this header.
@@ -421,6 +424,11 @@ impl Inner {
         self.listed_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The cheapest linearizable read.
+    pub(crate) fn probe(&self) -> RangeRequest {
+        RangeRequest { key: self.options.probe_key.clone(), keys_only: true, limit: 1, ..Default::default() }
+    }
+
     /// The cluster id of the first answer.
     pub(crate) fn known_cluster(&self) -> Option<u64> {
         self.cluster.get().copied()
@@ -434,10 +442,10 @@ impl Inner {
     }
 
     pub(crate) fn at<'a>(&self, member: &'a Member, call: &'static str) -> At<'a> {
-        At { side: self.side, endpoint: member.url(), call }
+        At { labels: self.labels, endpoint: member.url(), call }
     }
 
-    pub(crate) fn side(&self) -> Side {
-        self.side
+    pub(crate) fn labels(&self) -> &'static Labels {
+        self.labels
     }
 }

@@ -33,8 +33,8 @@ use crate::compression::Wire;
 use crate::endpoint::Address;
 use crate::error::Error;
 use crate::fault::{Fault, Refused};
-use crate::patience::{Counted, Received};
 use crate::proto::Answer;
+use crate::timeouts::{Counted, Received};
 use crate::tls::Flaw;
 use crate::{MAX_ANSWER_BYTES, tcp, tls};
 

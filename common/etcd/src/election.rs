@@ -60,7 +60,7 @@ pub async fn campaign(
     let mut key = prefix.to_vec();
     key.extend_from_slice(format!("{:016x}{suffix}", lease.id()).as_bytes());
     let candidate = Candidate { etcd, prefix, key: key.into(), lease };
-    let gone = Err(Error::LeaseGone { side: etcd.side() });
+    let gone = Err(Error::LeaseGone { labels: etcd.labels() });
     let led = tokio::select! {
         led = candidate.lead(Bytes::copy_from_slice(holder), waiting) => led.map(Some),
         () = candidate.lease.lost() => gone,
@@ -118,7 +118,7 @@ impl Candidate<'_> {
             let page = self.candidates().await?;
             if !page.kvs.iter().any(|kv| kv.key == self.key && kv.create_revision == epoch) {
                 // Another client deleted our key.
-                return Err(Error::LeaseGone { side: self.etcd.side() });
+                return Err(Error::LeaseGone { labels: self.etcd.labels() });
             }
             let older = page.kvs.iter().filter(|kv| kv.create_revision < epoch);
             let Some(before) = older.max_by_key(|kv| kv.create_revision) else {
@@ -147,7 +147,7 @@ impl Candidate<'_> {
                     Some(kv) => return Ok(kv.create_revision),
                     // It existed for the compare and not for the get, which cannot be; try again.
                     None if attempts < PUT_ATTEMPTS => {}
-                    None => return Err(Error::LeaseGone { side: self.etcd.side() }),
+                    None => return Err(Error::LeaseGone { labels: self.etcd.labels() }),
                 },
                 Err(WriteError::Unknown(error)) if attempts < PUT_ATTEMPTS => {
                     tracing::warn!(%error, "the outcome of the candidacy is unknown: trying again");

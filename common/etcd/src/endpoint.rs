@@ -5,7 +5,8 @@ use std::net::Ipv6Addr;
 use http::Uri;
 
 use crate::error::Error;
-use crate::options::{Options, Side};
+use crate::labels::Labels;
+use crate::options::Options;
 
 /// One member's client address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,20 +36,20 @@ const DEFAULT_PORT: u16 = 2379;
 pub(crate) fn parse_all(options: &Options) -> Result<Vec<Address>, Error> {
     let mut addresses: Vec<Address> = Vec::with_capacity(options.endpoints.len());
     for text in &options.endpoints {
-        let address = parse(options.side, text, options.tls.is_some())?;
+        let address = parse(options.labels, text, options.tls.is_some())?;
         if !addresses.iter().any(|known| known.url == address.url) {
             addresses.push(address);
         }
     }
     if addresses.is_empty() {
-        return Err(Error::NoEndpoints { side: options.side });
+        return Err(Error::NoEndpoints { labels: options.labels });
     }
     Ok(addresses)
 }
 
 /// Reads one endpoint. `with_tls_files`: certificates are configured.
-pub(crate) fn parse(side: Side, text: &str, with_tls_files: bool) -> Result<Address, Error> {
-    let bad = |problem: &str| Error::BadEndpoint { side, endpoint: text.to_owned(), problem: problem.to_owned() };
+pub(crate) fn parse(labels: &'static Labels, text: &str, with_tls_files: bool) -> Result<Address, Error> {
+    let bad = |problem: &str| Error::BadEndpoint { labels, endpoint: text.to_owned(), problem: problem.to_owned() };
     let text_trimmed = text.trim();
     if text_trimmed.is_empty() {
         return Err(bad("it is empty"));
@@ -104,9 +105,10 @@ pub(crate) fn parse(side: Side, text: &str, with_tls_files: bool) -> Result<Addr
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::labels::tests::{PRIMARY, STANDBY};
 
     fn url(text: &str, with_tls_files: bool) -> Result<String, String> {
-        parse(Side::Primary, text, with_tls_files).map(|address| address.url).map_err(|error| error.to_string())
+        parse(&PRIMARY, text, with_tls_files).map(|address| address.url).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -122,7 +124,7 @@ mod tests {
     fn urls_are_taken_as_they_are() {
         assert_eq!(url("HTTPS://Etcd.example/", true).unwrap(), "https://Etcd.example:2379");
         assert_eq!(url(" http://127.0.0.1:12379 ", false).unwrap(), "http://127.0.0.1:12379");
-        let six = parse(Side::Standby, "https://[fd00::1]:4001", true).unwrap();
+        let six = parse(&STANDBY, "https://[fd00::1]:4001", true).unwrap();
         assert_eq!((six.host.as_str(), six.port, six.tls), ("fd00::1", 4001, true));
     }
 
@@ -148,9 +150,9 @@ mod tests {
 
     #[test]
     fn one_address_twice_counts_once() {
-        let options = Options::new(Side::Primary, vec!["a:2379".into(), "http://a:2379".into(), "b".into()]);
+        let options = Options::new(&PRIMARY, vec!["a:2379".into(), "http://a:2379".into(), "b".into()]);
         assert_eq!(parse_all(&options).unwrap().len(), 2);
-        let none = parse_all(&Options::new(Side::Standby, vec![])).unwrap_err();
+        let none = parse_all(&Options::new(&STANDBY, vec![])).unwrap_err();
         assert!(none.to_string().contains("--standby-endpoints"));
     }
 }

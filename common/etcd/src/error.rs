@@ -5,24 +5,24 @@ use std::time::Duration;
 
 use common_etcd_core::kv::Revision;
 
-use crate::options::Side;
+use crate::labels::Labels;
 
-/// A failure of the store. Messages name the side, the endpoint and the next step; values and passwords are never in
+/// A failure of the client. Messages name the cluster, the endpoint and the next step; values and passwords are never in
 /// them.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// No endpoint was given.
-    #[error("no endpoint of the {side} etcd is given: set --{side}-endpoints")]
+    #[error("no endpoint of the {labels} etcd is given: set {endpoints}", endpoints = .labels.endpoints)]
     NoEndpoints {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
     },
     /// An endpoint cannot be read.
-    #[error("the {side} endpoint {endpoint:?} cannot be used: {problem}; correct --{side}-endpoints")]
+    #[error("the {labels} endpoint {endpoint:?} cannot be used: {problem}; correct {endpoints}", endpoints = .labels.endpoints)]
     BadEndpoint {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint as it was given.
         endpoint: String,
         /// What is wrong with it.
@@ -30,33 +30,34 @@ pub enum Error {
     },
     /// An https endpoint without a CA to verify its certificate.
     #[error(
-        "the {side} endpoint {endpoint} is https, but no CA is given to verify its certificate: set --{side}-cacert"
+        "the {labels} endpoint {endpoint} is https, but no CA is given to verify its certificate: set {ca_file}",
+        ca_file = .labels.ca_file
     )]
     MissingCa {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
     },
     /// A certificate or key file cannot be used.
-    #[error("the {side} {what} {path:?} cannot be used: {problem}; correct the file or --{side}-{flag}", path = path)]
+    #[error("the {labels} {what} {path:?} cannot be used: {problem}; correct the file or {setting}", path = path)]
     TlsFile {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// `CA file`, `client certificate` or `client key`.
         what: &'static str,
-        /// The end of the flag's name: `cacert`, `cert` or `key`.
-        flag: &'static str,
+        /// The setting that names the file.
+        setting: &'static str,
         /// The file.
         path: PathBuf,
         /// What is wrong with it and what was expected.
         problem: String,
     },
     /// The password file cannot be read.
-    #[error("the {side} password file {path:?} cannot be read: {problem}; correct the file or --{side}-password-file", path = path)]
+    #[error("the {labels} password file {path:?} cannot be read: {problem}; correct the file or {password_file}", path = path, password_file = .labels.password_file)]
     PasswordFile {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The file.
         path: PathBuf,
         /// What is wrong with it.
@@ -64,21 +65,21 @@ pub enum Error {
     },
     /// No connection could be made; nothing was sent.
     #[error(
-        "cannot connect to the {side} etcd at {endpoint}: {problem}; check that etcd runs and that the network allows the connection"
+        "cannot connect to the {labels} etcd at {endpoint}: {problem}; check that etcd runs and that the network allows the connection"
     )]
     Connect {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// What the system said.
         problem: String,
     },
     /// TLS was refused by one of the two ends.
-    #[error("TLS with the {side} etcd at {endpoint} failed: {problem}; {hint}")]
+    #[error("TLS with the {labels} etcd at {endpoint} failed: {problem}; {hint}")]
     Handshake {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// What the TLS library said.
@@ -88,11 +89,11 @@ pub enum Error {
     },
     /// The connection broke, or the member went away, after the request was sent.
     #[error(
-        "the connection to the {side} etcd at {endpoint} broke during {call}: {problem}; if this goes on, check that etcd runs and whether the endpoint is http or https"
+        "the connection to the {labels} etcd at {endpoint} broke during {call}: {problem}; if this goes on, check that etcd runs and whether the endpoint is http or https"
     )]
     Broken {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// The call.
@@ -102,12 +103,13 @@ pub enum Error {
     },
     /// The answer is HTTP, and no gRPC.
     #[error(
-        "{endpoint} of the {side} answers {call} as a web server does, and no etcd: an API server (etcd's port is 2379), or a load balancer that \
-         does not forward plain TCP; correct --{side}-endpoints, or the load balancer"
+        "{endpoint} of the {labels} answers {call} as a web server does, and no etcd: an API server (etcd's port is 2379), or a load balancer that \
+         does not forward plain TCP; correct {endpoints}, or the load balancer",
+        endpoints = .labels.endpoints
     )]
     NoEtcd {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// The call.
@@ -115,12 +117,14 @@ pub enum Error {
     },
     /// etcd does not know the user, or the password is wrong.
     #[error(
-        "authentication failed at the {side} etcd at {endpoint}: {problem}; check --{side}-user and \
-         --{side}-password-file, or the client certificate's common name"
+        "authentication failed at the {labels} etcd at {endpoint}: {problem}; check {user} and \
+         {password_file}, or the client certificate's common name",
+        user = .labels.user,
+        password_file = .labels.password_file
     )]
     Unauthenticated {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// What etcd said.
@@ -128,47 +132,49 @@ pub enum Error {
     },
     /// The user lacks a permission.
     #[error(
-        "the {side} etcd at {endpoint} denies {call} to the user of etcd-sync; grant its role the prefixes named in docs/security.md"
+        "the {labels} etcd at {endpoint} denies {call} to the user of {program}; grant its role {permissions}",
+        program = .labels.program,
+        permissions = .labels.permissions
     )]
     PermissionDenied {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// The call.
         call: &'static str,
     },
     /// The requested revision was compacted away.
-    #[error("the requested revision is already compacted on the {side} etcd: read again at a newer revision")]
+    #[error("the requested revision is already compacted on the {labels} etcd: read again at a newer revision")]
     Compacted {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
     },
     /// The requested revision does not exist yet.
     #[error(
-        "the requested revision is ahead of the {side} etcd: its history went back, as after a restore from a backup"
+        "the requested revision is ahead of the {labels} etcd: its history went back, as after a restore from a backup"
     )]
     FutureRevision {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
     },
     /// etcd's database reached its quota: it refuses every write until space is made.
     #[error(
-        "the {side} etcd is out of space (alarm NOSPACE) and refuses writes: compact it, run etcdctl defrag on every \
+        "the {labels} etcd is out of space (alarm NOSPACE) and refuses writes: compact it, run etcdctl defrag on every \
          member, then etcdctl alarm disarm; or raise --quota-backend-bytes"
     )]
     NoSpace {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
     },
     /// The cluster has no leader, or no majority to agree with.
     #[error(
-        "the {side} etcd has no quorum as seen by {endpoint}: {problem}; bring back a majority of its members, or \
+        "the {labels} etcd has no quorum as seen by {endpoint}: {problem}; bring back a majority of its members, or \
          check the network between them"
     )]
     LostQuorum {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// What etcd said.
@@ -176,11 +182,11 @@ pub enum Error {
     },
     /// No answer in time.
     #[error(
-        "the {side} etcd at {endpoint} did not answer {call} within {after:?}; it hangs, or the network drops packets"
+        "the {labels} etcd at {endpoint} did not answer {call} within {after:?}; it hangs, or the network drops packets"
     )]
     Timeout {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// The call.
@@ -189,56 +195,57 @@ pub enum Error {
         after: Duration,
     },
     /// The answer is longer than [`crate::MAX_ANSWER_BYTES`], or than the caller has allowed.
-    #[error("an answer of the {side} etcd to {call} is too long: request fewer keys at once")]
+    #[error("an answer of the {labels} etcd to {call} is too long: request fewer keys at once")]
     MessageTooLarge {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The call.
         call: &'static str,
     },
     /// etcd refused a request for its size.
-    #[error("the {side} etcd refuses {call} as too large: send less at once, or raise its --max-request-bytes")]
+    #[error("the {labels} etcd refuses {call} as too large: send less at once, or raise its --max-request-bytes")]
     RequestTooLarge {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The call.
         call: &'static str,
     },
     /// etcd refused a transaction for the number of its operations or compares.
     #[error(
-        "the {side} etcd refuses {call}: it holds more operations than its --max-txn-ops allows; send fewer at once, or raise it (etcd's \
+        "the {labels} etcd refuses {call}: it holds more operations than its --max-txn-ops allows; send fewer at once, or raise it (etcd's \
          default is 128)"
     )]
     TooManyOps {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The call.
         call: &'static str,
     },
     /// etcd refused a request as malformed: a key twice, an empty key.
-    #[error("the {side} etcd refuses {call}: {problem}")]
+    #[error("the {labels} etcd refuses {call}: {problem}")]
     InvalidRequest {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The call.
         call: &'static str,
         /// What etcd said.
         problem: String,
     },
     /// The lease is unknown to etcd: it ran out or was revoked.
-    #[error("the lease on the {side} etcd ran out or was revoked; a new one has to be taken")]
+    #[error("the lease on the {labels} etcd ran out or was revoked; a new one has to be taken")]
     LeaseGone {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
     },
     /// An endpoint belongs to another cluster than the first answer did. It is not used again.
     #[error(
-        "{endpoint} belongs to cluster {got:x}, but the {side} etcd is cluster {expected:x}; correct --{side}-endpoints \
-         so that all belong to one cluster, or restart when the cluster was rebuilt"
+        "{endpoint} belongs to cluster {got:x}, but the {labels} etcd is cluster {expected:x}; correct {endpoints} \
+         so that all belong to one cluster, or restart when the cluster was rebuilt",
+        endpoints = .labels.endpoints
     )]
     ClusterChanged {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// Cluster id of the first answer.
@@ -248,34 +255,36 @@ pub enum Error {
     },
     /// The endpoint is a learner, which serves neither watches nor linearizable reads.
     #[error(
-        "{endpoint} of the {side} etcd is a learner, which cannot serve watches and linearizable reads: promote it (etcdctl member promote), or \
-         give the endpoints of voting members in --{side}-endpoints"
+        "{endpoint} of the {labels} etcd is a learner, which cannot serve watches and linearizable reads: promote it (etcdctl member promote), or \
+         give the endpoints of voting members in {endpoints}",
+        endpoints = .labels.endpoints
     )]
     Learner {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
     },
     /// The endpoint is not a member but `etcd grpc-proxy`, or something else that stands in for one.
     #[error(
-        "{endpoint} of the {side} etcd is a gRPC proxy (etcd grpc-proxy) and no member: it answers no question for the progress of a watch, \
-         so nobody can know whether a change is missing; give the client URLs of the members themselves in --{side}-endpoints"
+        "{endpoint} of the {labels} etcd is a gRPC proxy (etcd grpc-proxy) and no member: it answers no question for the progress of a watch, \
+         so nobody can know whether a change is missing; give the client URLs of the members themselves in {endpoints}",
+        endpoints = .labels.endpoints
     )]
     GrpcProxy {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
     },
     /// A member answers, but what the rest of the cluster has agreed on does not reach it.
     #[error(
-        "the {side} etcd at {endpoint} stands at revision {revision}, while the cluster has been at {head} for {after:?}: the member has \
+        "the {labels} etcd at {endpoint} stands at revision {revision}, while the cluster has been at {head} for {after:?}: the member has \
          stopped applying what is written; check its disk and its log. Another member is used"
     )]
     Stalled {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// The revision of its watches.
@@ -286,10 +295,10 @@ pub enum Error {
         after: Duration,
     },
     /// Anything else.
-    #[error("{call} on the {side} etcd at {endpoint} failed: {problem} ({code})")]
+    #[error("{call} on the {labels} etcd at {endpoint} failed: {problem} ({code})")]
     Rpc {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// The call.
@@ -304,12 +313,12 @@ pub enum Error {
 /// All endpoints of a client lead to another cluster than the one that it was made for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the {side}'s endpoints lead to another cluster now ({found:x}, it was {known:x}): it was rebuilt, or restored with other members; \
+    "the {labels}'s endpoints lead to another cluster now ({found:x}, it was {known:x}): it was rebuilt, or restored with other members; \
      this process ends, and the next start judges the new one from the beginning"
 )]
 pub struct Replaced {
     /// Which cluster.
-    pub side: Side,
+    pub labels: &'static Labels,
     /// The cluster id that the client began with.
     pub known: u64,
     /// The one found now.
@@ -394,28 +403,28 @@ impl WriteError {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum WatchError {
     /// The history after the watch's position is compacted: events were missed, a new read is needed.
-    #[error("the {side} etcd compacted its history up to revision {compact_revision}, beyond the watch: read again")]
+    #[error("the {labels} etcd compacted its history up to revision {compact_revision}, beyond the watch: read again")]
     Compacted {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The oldest revision still there.
         compact_revision: Revision,
     },
     /// Neither events nor progress for a while, although we were reading.
-    #[error("the watch on the {side} etcd at {endpoint} was silent for {after:?}: it is opened again")]
+    #[error("the watch on the {labels} etcd at {endpoint} was silent for {after:?}: it is opened again")]
     Silent {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// How long nothing came.
         after: Duration,
     },
     /// etcd ended the watch by itself.
-    #[error("the {side} etcd at {endpoint} ended the watch: {reason}")]
+    #[error("the {labels} etcd at {endpoint} ended the watch: {reason}")]
     Cancelled {
         /// Which cluster.
-        side: Side,
+        labels: &'static Labels,
         /// The endpoint.
         endpoint: String,
         /// What etcd said.

@@ -10,13 +10,13 @@ use std::time::Duration;
 use tonic::{Code, Status};
 
 use crate::error::Error;
-use crate::options::Side;
+use crate::labels::Labels;
 use crate::tls::Flaw;
 
 /// Where and during what a failure happened.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct At<'a> {
-    pub side: Side,
+    pub labels: &'static Labels,
     pub endpoint: &'a str,
     pub call: &'static str,
 }
@@ -56,7 +56,7 @@ impl Refused {
             }
             Refused::Files(error) => (**error).clone(),
             Refused::Stale | Refused::Tcp(_) | Refused::Slow(_) => {
-                Error::Connect { side: at.side, endpoint: at.endpoint.to_owned(), problem: self.to_string() }
+                Error::Connect { labels: at.labels, endpoint: at.endpoint.to_owned(), problem: self.to_string() }
             }
         }
     }
@@ -86,8 +86,8 @@ impl Fault {
     }
 
     pub(crate) fn timeout(at: At<'_>, after: Duration) -> Self {
-        let At { side, endpoint, call } = at;
-        Fault::unknown(Error::Timeout { side, endpoint: endpoint.to_owned(), call, after })
+        let At { labels, endpoint, call } = at;
+        Fault::unknown(Error::Timeout { labels, endpoint: endpoint.to_owned(), call, after })
     }
 
     /// Reads a status: ours (connecting failed), the transport's, or etcd's.
@@ -122,38 +122,39 @@ impl Fault {
 
 /// A TLS failure with a hint at its cause. `flaw`: of our own certificate.
 pub(crate) fn handshake(at: At<'_>, problem: String, flaw: Option<&Flaw>) -> Error {
-    let At { side, endpoint, .. } = at;
+    let At { labels, endpoint, .. } = at;
+    let Labels { ca_file, cert_file, key_file, server_name, .. } = labels;
     let text = problem.to_ascii_lowercase().replace([' ', '_'], "");
     let distrusted = text.contains("alert:unknownca") || text.contains("alert:badcertificate");
     let ended = text.contains("alert:certificateexpired") || text.contains("endedtheconnection") || distrusted;
     let hint = if let (Some(Flaw::Expired(end)), true) = (flaw, ended) {
-        format!("our client certificate ended on {end}: renew --{side}-cert")
+        format!("our client certificate ended on {end}: renew {cert_file}")
     } else if text.contains("alert:certificaterequired")
         || text.contains("alert:handshakefailure")
         || ended && flaw == Some(&Flaw::Missing)
     {
-        format!("etcd asks for a client certificate: set --{side}-cert and --{side}-key")
+        format!("etcd asks for a client certificate: set {cert_file} and {key_file}")
     } else if distrusted && flaw == Some(&Flaw::SelfSigned) {
         format!(
-            "etcd does not trust our client certificate, which is signed by itself: give --{side}-cert a certificate signed by etcd's \
+            "etcd does not trust our client certificate, which is signed by itself: give {cert_file} a certificate signed by etcd's \
              --trusted-ca-file, or add this one to that file"
         )
     } else if text.contains("causedasendentity") {
         format!(
             "etcd's server certificate is the certificate of a CA (CA:TRUE), as `openssl req -x509` makes it, and such a one is not \
              accepted from a server: make a CA, sign a certificate with CA:FALSE for etcd's --cert-file with it, and give the CA in \
-             --{side}-cacert; or make the self-signed one with CA:FALSE"
+             {ca_file}; or make the self-signed one with CA:FALSE"
         )
     } else if distrusted {
-        format!("etcd does not trust our client certificate: --{side}-cert must be signed by etcd's --trusted-ca-file")
+        format!("etcd does not trust our client certificate: {cert_file} must be signed by etcd's --trusted-ca-file")
     } else if text.contains("alert:certificateexpired") {
-        format!("our client certificate ran out: renew --{side}-cert")
+        format!("our client certificate ran out: renew {cert_file}")
     } else if text.contains("unknownissuer") || text.contains("badsignature") {
         let api_server = matches!(endpoint.rsplit(':').next(), Some("6443" | "443" | "8443"));
         let port = if api_server { "; this port is an API server's, and etcd's is 2379" } else { "" };
-        format!("etcd's certificate is not signed by the CA in --{side}-cacert{port}")
+        format!("etcd's certificate is not signed by the CA in {ca_file}{port}")
     } else if text.contains("notvalidforname") {
-        format!("etcd's certificate does not name this host: use a name it holds, or set --{side}-server-name")
+        format!("etcd's certificate does not name this host: use a name it holds, or set {server_name}")
     } else if text.contains("expired") || text.contains("notvalidyet") {
         "etcd's certificate is not valid now: renew it, and check both clocks".to_owned()
     } else if text.contains("handshakeeof") {
@@ -162,41 +163,41 @@ pub(crate) fn handshake(at: At<'_>, problem: String, flaw: Option<&Flaw>) -> Err
     } else if text.contains("invalidcontenttype") || text.contains("corruptmessage") || text.contains("eof") {
         "the endpoint may not speak TLS: check whether it is http".to_owned()
     } else {
-        format!("check --{side}-cacert, --{side}-cert and --{side}-key against etcd's own settings")
+        format!("check {ca_file}, {cert_file} and {key_file} against etcd's own settings")
     };
-    Error::Handshake { side, endpoint: endpoint.to_owned(), problem, hint }
+    Error::Handshake { labels, endpoint: endpoint.to_owned(), problem, hint }
 }
 
 /// Reads an error text of etcd's: of a status, or the reason a watch was cancelled for.
 pub(crate) fn of_server(at: At<'_>, code: Code, message: &str) -> Error {
-    let At { side, endpoint, call } = at;
+    let At { labels, endpoint, call } = at;
     let endpoint = endpoint.to_owned();
     let problem = message.to_owned();
     let says = |text: &str| message.contains(text);
     if says("required revision has been compacted") {
-        Error::Compacted { side }
+        Error::Compacted { labels }
     } else if says("required revision is a future revision") {
-        Error::FutureRevision { side }
+        Error::FutureRevision { labels }
     } else if says("database space exceeded") {
-        Error::NoSpace { side }
+        Error::NoSpace { labels }
     } else if says("request is too large") || says("grpc: received message larger than max") {
-        Error::RequestTooLarge { side, call }
+        Error::RequestTooLarge { labels, call }
     } else if says("too many operations in txn request") {
-        Error::TooManyOps { side, call }
+        Error::TooManyOps { labels, call }
     } else if (code == Code::OutOfRange && says("message length too large")) || says("exceeded while decompressing") {
-        Error::MessageTooLarge { side, call }
+        Error::MessageTooLarge { labels, call }
     } else if says("rpc not supported for learner") {
-        Error::Learner { side, endpoint }
+        Error::Learner { labels, endpoint }
     } else if LOST_QUORUM.iter().any(|text| says(text)) {
-        Error::LostQuorum { side, endpoint, problem }
+        Error::LostQuorum { labels, endpoint, problem }
     } else if says("requested lease not found") {
-        Error::LeaseGone { side }
+        Error::LeaseGone { labels }
     } else if says("invalid compression flag") || says("mapped from HTTP status code") {
-        Error::NoEtcd { side, endpoint, call }
+        Error::NoEtcd { labels, endpoint, call }
     } else if UNAUTHENTICATED.iter().any(|text| says(text)) || code == Code::Unauthenticated {
-        Error::Unauthenticated { side, endpoint, problem }
+        Error::Unauthenticated { labels, endpoint, problem }
     } else if says("etcdserver: permission denied") || code == Code::PermissionDenied {
-        Error::PermissionDenied { side, endpoint, call }
+        Error::PermissionDenied { labels, endpoint, call }
     } else {
         of_code(at, code, problem)
     }
@@ -220,16 +221,16 @@ const UNAUTHENTICATED: &[&str] = &[
 ];
 
 fn of_code(at: At<'_>, code: Code, problem: String) -> Error {
-    let At { side, endpoint, call } = at;
+    let At { labels, endpoint, call } = at;
     let endpoint = endpoint.to_owned();
     match code {
-        Code::InvalidArgument => Error::InvalidRequest { side, call, problem },
+        Code::InvalidArgument => Error::InvalidRequest { labels, call, problem },
         // Unknown, Internal and Cancelled are also what the HTTP/2 layer makes of a broken connection.
         Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled | Code::Aborted => {
-            Error::Broken { side, endpoint, call, problem }
+            Error::Broken { labels, endpoint, call, problem }
         }
-        Code::DeadlineExceeded => Error::LostQuorum { side, endpoint, problem },
-        _ => Error::Rpc { side, endpoint, call, code: words(code), problem },
+        Code::DeadlineExceeded => Error::LostQuorum { labels, endpoint, problem },
+        _ => Error::Rpc { labels, endpoint, call, code: words(code), problem },
     }
 }
 
@@ -269,8 +270,9 @@ fn find_refused(status: &Status) -> Option<&Refused> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::labels::tests::STANDBY;
 
-    const AT: At<'_> = At { side: Side::Standby, endpoint: "http://a:2379", call: "a transaction" };
+    const AT: At<'_> = At { labels: &STANDBY, endpoint: "http://a:2379", call: "a transaction" };
 
     fn fault(code: Code, message: &str) -> Fault {
         Fault::from_status(AT, &Status::new(code, message))

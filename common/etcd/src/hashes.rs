@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd_core::kv::Revision;
-use common_etcd_core::members::{Agreement, MemberData, Told, compactions_differ, judge};
+use common_etcd_core::members::{Agreement, HashResult, MemberHash, compactions_differ, compare_members};
 use futures_util::future::join_all;
 
 use crate::cluster::{Etcd, Inner};
@@ -12,8 +12,8 @@ use crate::connection::Method;
 use crate::error::Error;
 use crate::fault::Fault;
 use crate::pool::Member;
-use crate::proto::{HashKvRequest, HashKvResponse, ListedMember, RangeRequest, RangeResponse};
-use crate::read::{IDENTITY_KEY, RANGE};
+use crate::proto::{HashKvRequest, HashKvResponse, ListedMember, RangeResponse};
+use crate::read::RANGE;
 
 const HASH_KV: Method =
     Method { needs_leader: false, ..Method::new("/etcdserverpb.Maintenance/HashKV", "the hash of its keys") };
@@ -55,7 +55,7 @@ impl Etcd {
                 tokio::time::sleep(PAUSE).await;
             }
             let members = self.inner.member_data().await?;
-            agreement = judge(&members);
+            agreement = compare_members(&members);
             let twice = disagreed && matches!(agreement, Agreement::Disagree { .. });
             disagreed = matches!(agreement, Agreement::Disagree { .. });
             if twice || !(disagreed || compactions_differ(&members)) {
@@ -71,11 +71,11 @@ impl Etcd {
 
 impl Inner {
     /// One round: every voting member of the list, with what it told.
-    async fn member_data(&self) -> Result<Vec<MemberData>, Error> {
+    async fn member_data(&self) -> Result<Vec<MemberHash>, Error> {
         let (listed, ways) = self.ways_to_members().await?;
         if let [only] = &listed[..] {
-            let told = Told::NotAsked("it is the only one".to_owned());
-            return Ok(vec![MemberData { endpoint: name(only, None), told }]);
+            let hash = HashResult::NotAsked("it is the only one".to_owned());
+            return Ok(vec![MemberHash { endpoint: name(only, None), hash }]);
         }
         let asked = join_all(ways.iter().map(async |way| (way, self.shown_revision(way).await))).await;
         let (mut reached, mut failed): (Vec<Reached>, Vec<(&str, Error)>) = (Vec::new(), Vec::new());
@@ -92,11 +92,11 @@ impl Inner {
         let mut members = Vec::with_capacity(listed.len());
         for member in &listed {
             let found = reached.iter().find(|reached| reached.id == member.id);
-            let told = match found {
-                Some(reached) => self.told(reached, revision).await,
-                None => Told::NotAsked(why_not_reached(member, &listed, &failed)),
+            let hash = match found {
+                Some(reached) => self.hash(reached, revision).await,
+                None => HashResult::NotAsked(why_not_reached(member, &listed, &failed)),
             };
-            members.push(MemberData { endpoint: name(member, found), told });
+            members.push(MemberHash { endpoint: name(member, found), hash });
         }
         Ok(members)
     }
@@ -117,7 +117,7 @@ impl Inner {
     async fn shown_revision(&self, way: &Arc<Member>) -> Result<(u64, Revision), Error> {
         let ask = async {
             let connection = self.verified_connection(way, RANGE.call).await?;
-            let request = RangeRequest { key: IDENTITY_KEY, keys_only: true, limit: 1, ..Default::default() };
+            let request = self.probe();
             let answer: RangeResponse = self.send(way, &connection, RANGE, request, READ_TIMEOUT).await?;
             let header = answer.header.unwrap_or_default();
             Ok((header.member_id, header.revision))
@@ -130,14 +130,15 @@ impl Inner {
         answer.map_err(|fault| fault.error)
     }
 
-    async fn told(&self, member: &Reached, revision: Revision) -> Told {
-        let spread = || Told::NotAsked("its endpoint leads to another member each time (a load balancer)".to_owned());
+    async fn hash(&self, member: &Reached, revision: Revision) -> HashResult {
+        let spread =
+            || HashResult::NotAsked("its endpoint leads to another member each time (a load balancer)".to_owned());
         match self.shown_revision(&member.way).await {
             Ok((id, _)) if id != member.id => return spread(),
             // It has applied all that the other one had, and counts fewer revisions.
-            Ok((_, own)) if own < revision => return Told::Behind { revision: own },
+            Ok((_, own)) if own < revision => return HashResult::Behind { revision: own },
             Ok(_) => {}
-            Err(error) => return Told::NotAsked(error.to_string()),
+            Err(error) => return HashResult::NotAsked(error.to_string()),
         }
         let connection = member.way.connection().await;
         let request = HashKvRequest { revision };
@@ -145,11 +146,11 @@ impl Inner {
             self.send(&member.way, &connection, HASH_KV, request, HASH_TIMEOUT).await;
         match answer {
             Ok(answer) if answer.header.unwrap_or_default().member_id != member.id => spread(),
-            Ok(answer) => Told::Hash { hash: answer.hash, compacted: answer.compact_revision },
+            Ok(answer) => HashResult::Hash { hash: answer.hash, compacted: answer.compact_revision },
             Err(Fault { error: Error::PermissionDenied { .. }, .. }) => {
-                Told::NotAsked("etcd tells its hash only to a user with the role root".to_owned())
+                HashResult::NotAsked("etcd tells its hash only to a user with the role root".to_owned())
             }
-            Err(fault) => Told::NotAsked(fault.error.to_string()),
+            Err(fault) => HashResult::NotAsked(fault.error.to_string()),
         }
     }
 }

@@ -123,7 +123,7 @@ impl Keeper {
                 }
             }
         }
-        tracing::warn!(side = %self.etcd.side(), "the leader lease may have expired");
+        tracing::warn!(side = %self.etcd.labels(), "the leader lease may have expired");
         self.belief.send_replace(Belief::Gone);
     }
 }
@@ -133,6 +133,6 @@ impl Inner {
     async fn keep_alive(&self, id: i64, per_member: Duration) -> Result<(), Error> {
         let request = LeaseKeepAliveRequest { id };
         let kept: LeaseKeepAliveResponse = self.call(KEEP_ALIVE, request, per_member).await?;
-        if kept.ttl > 0 { Ok(()) } else { Err(Error::LeaseGone { side: self.side() }) }
+        if kept.ttl > 0 { Ok(()) } else { Err(Error::LeaseGone { labels: self.labels() }) }
     }
 }

@@ -1,4 +1,25 @@
-//! One etcd cluster as a client sees it: connections to its members, requests, watches, leases and the election.
+//! An etcd client. [`Etcd`] is one cluster behind all its endpoints:
+//!
+//! - A read moves on to another member when one fails.
+//! - A write is sent once, and its error says whether the outcome is known.
+//! - A [`Watch`] has bounded memory and detects a silent stream.
+//! - [`election`] elects a leader under a lease.
+//!
+//! Values never reach an error or a log line. The request types and the pager are in [`common_etcd_core`].
+//!
+//! ```no_run
+//! use common_etcd::{Etcd, Labels, Options, labels};
+//! use common_etcd_core::kv::KeyRange;
+//!
+//! const SOURCE: Labels = labels!("source", flags = "--", program = "count", permissions = "read access to /registry/");
+//!
+//! # async fn count() -> Result<(), common_etcd::Error> {
+//! let etcd = Etcd::new(Options::new(&SOURCE, vec!["127.0.0.1:2379".into()]))?;
+//! let (keys, revision) = etcd.count(&KeyRange::prefix(b"/registry/")).await?;
+//! println!("{keys} keys at revision {revision}");
+//! # Ok(())
+//! # }
+//! ```
 
 mod alert;
 mod attempts;
@@ -12,16 +33,17 @@ mod endpoint;
 mod error;
 mod fault;
 mod hashes;
+mod labels;
 mod lease;
 mod members;
 mod options;
-mod patience;
 mod pool;
 mod proto;
 mod raft;
 mod read;
 mod status;
 mod tcp;
+mod timeouts;
 mod tls;
 mod version;
 mod watch;
@@ -33,6 +55,7 @@ pub use cluster::{Etcd, Identity};
 pub use compression::Compression;
 pub use endpoint::Address;
 pub use error::{Error, Replaced, WatchError, WriteError};
+pub use labels::Labels;
 pub use members::MemberEntry;
 pub use options::{Auth, Options, TlsFiles};
 pub use status::MemberStatus;

@@ -100,7 +100,7 @@ impl Inner {
     pub(crate) fn usable(&self, member: &Member, connection: &Connection, answer: &MemberListResponse) -> Vec<Dial> {
         let listed = answer.members.iter().filter(|listed| !listed.is_learner).flat_map(|listed| &listed.client_urls);
         let listed: Vec<Address> =
-            listed.filter_map(|url| parse(self.side(), url, self.dialer.with_tls_files).ok()).collect();
+            listed.filter_map(|url| parse(self.labels(), url, self.dialer.with_tls_files).ok()).collect();
         let here = &member.dial.address;
         let peer = connection.peer();
         let is_here = |address: &Address| {
@@ -134,7 +134,7 @@ impl Inner {
             self.send_unchecked(member, connection, method, MemberListRequest {}, timeout).await;
         match answer {
             Ok(answer) if is_of_proxy(&answer) => {
-                Err(Fault::unsent(Error::GrpcProxy { side: self.side(), endpoint: member.url().to_owned() }))
+                Err(Fault::unsent(Error::GrpcProxy { labels: self.labels(), endpoint: member.url().to_owned() }))
             }
             // Why the list is refused says nothing of the member.
             _ => Ok(()),

@@ -5,15 +5,16 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::compression::Compression;
+use bytes::Bytes;
 
-pub use etcd_sync_core::link::side::Side;
+use crate::compression::Compression;
+use crate::labels::Labels;
 
 /// How to reach one cluster.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Which cluster this is.
-    pub side: Side,
+    /// The names that errors use for this cluster and its settings.
+    pub labels: &'static Labels,
     /// Client URLs of its members: `https://host:port`, `http://host:port`, or a bare `host:port`, which means https
     /// when `tls` is given and http when it is not. The default port is 2379.
     pub endpoints: Vec<String>,
@@ -33,13 +34,15 @@ pub struct Options {
     pub watch_silence: Duration,
     /// Whether reads and watches are compressed.
     pub compression: Compression,
+    /// The key that is read to learn the cluster's revision. It need not exist, but the user must be allowed to read it.
+    pub probe_key: Bytes,
 }
 
 impl Options {
     /// Options with the default time-outs (requests 10 s, connecting 2 s, a silent watch 15 s), neither TLS nor authentication.
-    pub fn new(side: Side, endpoints: Vec<String>) -> Self {
+    pub fn new(labels: &'static Labels, endpoints: Vec<String>) -> Self {
         Options {
-            side,
+            labels,
             endpoints,
             tls: None,
             auth: None,
@@ -47,6 +50,7 @@ impl Options {
             connect_timeout: Duration::from_secs(2),
             server_name: None,
             compression: Compression::None,
+            probe_key: Bytes::from_static(b"health"),
             addresses: BTreeMap::new(),
             watch_silence: Duration::from_secs(15),
         }

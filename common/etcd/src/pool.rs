@@ -235,11 +235,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(crate) mod tests {
     use super::*;
     use crate::endpoint::parse_all;
-    use crate::options::{Options, Side};
+    use crate::labels::tests::PRIMARY;
+    use crate::options::Options;
 
     pub(crate) fn dials(names: &[&str]) -> Vec<Dial> {
         let endpoints = names.iter().map(|name| (*name).to_owned()).collect();
-        let addresses = parse_all(&Options::new(Side::Primary, endpoints)).unwrap();
+        let addresses = parse_all(&Options::new(&PRIMARY, endpoints)).unwrap();
         let dial = |address| Dial {
             address: Arc::new(address),
             tls: None,
@@ -260,11 +261,11 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn broken() -> Error {
-        Error::Connect { side: Side::Primary, endpoint: "http://member:2379".into(), problem: "refused".into() }
+        Error::Connect { labels: &PRIMARY, endpoint: "http://member:2379".into(), problem: "refused".into() }
     }
 
     pub(crate) fn foreign() -> Error {
-        Error::ClusterChanged { side: Side::Primary, endpoint: "http://member:2379".into(), expected: 1, got: 2 }
+        Error::ClusterChanged { labels: &PRIMARY, endpoint: "http://member:2379".into(), expected: 1, got: 2 }
     }
 
     #[test]

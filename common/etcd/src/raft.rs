@@ -8,10 +8,10 @@ use common_etcd_core::raft::{RaftReading, RaftStatus};
 use crate::cluster::{Etcd, Inner, STATUS};
 use crate::error::Error;
 use crate::fault::Fault;
-use crate::patience::Patience;
 use crate::pool::Member;
-use crate::proto::{RangeRequest, RangeResponse, StatusRequest, StatusResponse};
-use crate::read::{IDENTITY_KEY, RANGE};
+use crate::proto::{RangeResponse, StatusRequest, StatusResponse};
+use crate::read::RANGE;
+use crate::timeouts::Timeouts;
 
 impl Etcd {
     /// A reading of the raft log from the member in use. `None`: what answers is no single member (a proxy).
@@ -40,12 +40,12 @@ impl Inner {
             .await
             .map_err(|_| Fault::timeout(self.at(member, STATUS.call), timeout))??;
         // On a slow link each answer waits behind the pages of a copy.
-        let patience = Patience::while_it_comes(timeout);
-        let request = RangeRequest { key: IDENTITY_KEY, keys_only: true, limit: 1, ..Default::default() };
+        let timeouts = Timeouts::while_receiving(timeout);
+        let request = self.probe();
         // Once it has answered, the member has applied everything that was committed before.
-        let _: RangeResponse = self.send(member, &connection, RANGE, request, patience).await?;
-        let first: StatusResponse = self.send(member, &connection, STATUS, StatusRequest {}, patience).await?;
-        let second: StatusResponse = self.send(member, &connection, STATUS, StatusRequest {}, patience).await?;
+        let _: RangeResponse = self.send(member, &connection, RANGE, request, timeouts).await?;
+        let first: StatusResponse = self.send(member, &connection, STATUS, StatusRequest {}, timeouts).await?;
+        let second: StatusResponse = self.send(member, &connection, STATUS, StatusRequest {}, timeouts).await?;
         let of = |status: &StatusResponse| {
             let header = status.header.unwrap_or_default();
             (header.member_id, RaftStatus { revision: header.revision, applied_index: status.raft_applied_index })

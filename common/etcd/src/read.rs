@@ -8,13 +8,10 @@ use crate::cluster::{Etcd, Identity};
 use crate::connection::Method;
 use crate::convert::{bounds, key_value};
 use crate::error::Error;
-use crate::patience::Patience;
 use crate::proto::{RangeRequest, RangeResponse};
+use crate::timeouts::Timeouts;
 
 pub(crate) const RANGE: Method = Method { is_bulky: true, ..Method::new("/etcdserverpb.KV/Range", "a read") };
-
-/// What [`Etcd::identity`] looks for. It lies under the prefix every user of etcd-sync may read; it need not exist.
-pub(crate) const IDENTITY_KEY: Bytes = Bytes::from_static(b"/etcd-sync/");
 
 /// A range that is read page by page: [`Etcd::pages`].
 pub struct Pages<'a> {
@@ -36,13 +33,13 @@ impl Pages<'_> {
 }
 
 impl Etcd {
-    /// The cluster's id and newest revision, by a linearizable read of one key under `/etcd-sync/`.
+    /// The cluster's id and newest revision, by a linearizable read of [`Options::probe_key`](crate::Options::probe_key).
     ///
     /// # Errors
     /// Any of [`Error`]'s after the connection; [`Error::ClusterChanged`] only when every endpoint belongs to another
     /// cluster than the first answer.
     pub async fn identity(&self) -> Result<Identity, Error> {
-        let request = RangeRequest { key: IDENTITY_KEY, keys_only: true, limit: 1, ..Default::default() };
+        let request = self.inner.probe();
         let header = self.range(Method { is_bulky: false, ..RANGE }, request).await?.header.unwrap_or_default();
         Ok(Identity { cluster_id: header.cluster_id, revision: header.revision, raft_term: header.raft_term })
     }
@@ -103,8 +100,8 @@ impl Etcd {
     }
 
     async fn range(&self, method: Method, request: RangeRequest) -> Result<RangeResponse, Error> {
-        let patience = Patience::while_it_comes(self.inner.request_timeout);
-        let answer: RangeResponse = self.inner.call(method, request, patience).await?;
+        let timeouts = Timeouts::while_receiving(self.inner.request_timeout);
+        let answer: RangeResponse = self.inner.call(method, request, timeouts).await?;
         self.inner.note_head(answer.header.as_ref());
         Ok(answer)
     }

@@ -50,10 +50,10 @@ impl Etcd {
     }
 
     /// The state of those members that answer within `patience`, with their URLs: one that hangs blocks nothing.
-    pub async fn answering_members(&self, patience: Duration) -> Vec<(String, MemberStatus)> {
+    pub async fn answering_members(&self, timeouts: Duration) -> Vec<(String, MemberStatus)> {
         let inner = &*self.inner;
         let members = inner.pool.given().iter().map(async |member| {
-            let status = tokio::time::timeout(patience, inner.member_status(member)).await.ok()?.ok()?;
+            let status = tokio::time::timeout(timeouts, inner.member_status(member)).await.ok()?.ok()?;
             Some((member.url().to_owned(), status))
         });
         join_all(members).await.into_iter().flatten().collect()

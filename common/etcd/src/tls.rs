@@ -14,12 +14,13 @@ use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 
 use crate::error::Error;
-use crate::options::{Options, Side};
+use crate::labels::Labels;
+use crate::options::Options;
 
 /// Which files one cluster's connections are made with.
 #[derive(Debug)]
 pub(crate) struct Settings {
-    side: Side,
+    labels: &'static Labels,
     ca: PathBuf,
     pair: Option<(PathBuf, PathBuf)>,
     server_name: Option<ServerName<'static>>,
@@ -61,22 +62,27 @@ impl ResolvesClientCert for NoCertificate {
 impl Settings {
     /// Checks that the files fit together; `endpoint` is an https one, for the error message. Does not read them.
     pub(crate) fn new(options: &Options, endpoint: &str) -> Result<Self, Error> {
-        let side = options.side;
+        let labels = options.labels;
         let files = options.tls.clone().unwrap_or_default();
-        let ca = files.ca.ok_or_else(|| Error::MissingCa { side, endpoint: endpoint.to_owned() })?;
-        let alone =
-            |what, flag, path, problem: &str| Error::TlsFile { side, what, flag, path, problem: problem.into() };
+        let ca = files.ca.ok_or_else(|| Error::MissingCa { labels, endpoint: endpoint.to_owned() })?;
+        let alone = |what, setting, path, problem: &str| Error::TlsFile {
+            labels,
+            what,
+            setting,
+            path,
+            problem: problem.into(),
+        };
         let pair = match (files.cert, files.key) {
             (Some(cert), Some(key)) => Some((cert, key)),
             (None, None) => None,
-            (Some(cert), None) => return Err(alone(CERT, "key", cert, "its private key is not given")),
-            (None, Some(key)) => return Err(alone(KEY, "cert", key, "its certificate is not given")),
+            (Some(cert), None) => return Err(alone(CERT, labels.key_file, cert, "its private key is not given")),
+            (None, Some(key)) => return Err(alone(KEY, labels.cert_file, key, "its certificate is not given")),
         };
         let server_name = options.server_name.clone().map(ServerName::try_from).transpose().map_err(|_| {
             let endpoint = options.server_name.clone().unwrap_or_default();
-            Error::BadEndpoint { side, endpoint, problem: format!("--{side}-server-name is not a host name") }
+            Error::BadEndpoint { labels, endpoint, problem: format!("{} is not a host name", labels.server_name) }
         })?;
-        Ok(Settings { side, ca, pair, server_name })
+        Ok(Settings { labels, ca, pair, server_name })
     }
 
     /// The name the server's certificate must carry: the one configured, else the endpoint's host.
@@ -91,16 +97,18 @@ impl Settings {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map_err(|error| self.bad(CA, "cacert", &self.ca, error))?
+            .map_err(|error| self.bad(CA, self.labels.ca_file, &self.ca, error))?
             .with_root_certificates(roots);
         let (mut flaw, asked_in_vain) = (None, Arc::default());
         let mut config = match &self.pair {
             None => builder.with_client_cert_resolver(Arc::new(NoCertificate(Arc::clone(&asked_in_vain)))),
             Some((cert, key)) => {
-                let chain = self.certificates(CERT, "cert", cert, &mut hasher)?;
+                let chain = self.certificates(CERT, self.labels.cert_file, cert, &mut hasher)?;
                 flaw = chain.first().and_then(Flaw::of);
                 let private = self.private_key(key, &mut hasher)?;
-                builder.with_client_auth_cert(chain, private).map_err(|error| self.bad(KEY, "key", key, error))?
+                builder
+                    .with_client_auth_cert(chain, private)
+                    .map_err(|error| self.bad(KEY, self.labels.key_file, key, error))?
             }
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
@@ -109,8 +117,8 @@ impl Settings {
 
     fn roots(&self, hasher: &mut DefaultHasher) -> Result<RootCertStore, Error> {
         let mut roots = RootCertStore::empty();
-        for certificate in self.certificates(CA, "cacert", &self.ca, hasher)? {
-            roots.add(certificate).map_err(|error| self.bad(CA, "cacert", &self.ca, error))?;
+        for certificate in self.certificates(CA, self.labels.ca_file, &self.ca, hasher)? {
+            roots.add(certificate).map_err(|error| self.bad(CA, self.labels.ca_file, &self.ca, error))?;
         }
         Ok(roots)
     }
@@ -118,32 +126,32 @@ impl Settings {
     fn certificates(
         &self,
         what: &'static str,
-        flag: &'static str,
+        setting: &'static str,
         path: &Path,
         hasher: &mut DefaultHasher,
     ) -> Result<Vec<CertificateDer<'static>>, Error> {
-        let bytes = std::fs::read(path).map_err(|error| self.bad(what, flag, path, error))?;
+        let bytes = std::fs::read(path).map_err(|error| self.bad(what, setting, path, error))?;
         bytes.hash(hasher);
         let certificates: Vec<_> = CertificateDer::pem_slice_iter(&bytes)
             .collect::<Result<_, _>>()
-            .map_err(|error| self.bad(what, flag, path, format!("not PEM: {error}")))?;
+            .map_err(|error| self.bad(what, setting, path, format!("not PEM: {error}")))?;
         if certificates.is_empty() {
-            return Err(self.bad(what, flag, path, "it holds no certificate; expected -----BEGIN CERTIFICATE-----"));
+            return Err(self.bad(what, setting, path, "it holds no certificate; expected -----BEGIN CERTIFICATE-----"));
         }
         Ok(certificates)
     }
 
     fn private_key(&self, path: &Path, hasher: &mut DefaultHasher) -> Result<PrivateKeyDer<'static>, Error> {
-        let bytes = std::fs::read(path).map_err(|error| self.bad(KEY, "key", path, error))?;
+        let bytes = std::fs::read(path).map_err(|error| self.bad(KEY, self.labels.key_file, path, error))?;
         bytes.hash(hasher);
         PrivateKeyDer::from_pem_slice(&bytes).map_err(|error| {
             let expected = "expected an unencrypted PKCS#8, PKCS#1 or SEC1 key in PEM form";
-            self.bad(KEY, "key", path, format!("{error}; {expected}"))
+            self.bad(KEY, self.labels.key_file, path, format!("{error}; {expected}"))
         })
     }
 
-    fn bad(&self, what: &'static str, flag: &'static str, path: &Path, problem: impl ToString) -> Error {
-        Error::TlsFile { side: self.side, what, flag, path: path.to_owned(), problem: problem.to_string() }
+    fn bad(&self, what: &'static str, setting: &'static str, path: &Path, problem: impl ToString) -> Error {
+        Error::TlsFile { labels: self.labels, what, setting, path: path.to_owned(), problem: problem.to_string() }
     }
 }
 

@@ -81,7 +81,7 @@ impl WatchHealth {
     }
 
     /// How long silence is no sign of death now.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn timeouts(&self) -> Duration {
         if self.caught_up { self.silence } else { self.silence * CATCHING_UP }
     }
 
@@ -107,20 +107,20 @@ mod tests {
     #[test]
     fn silence_is_a_sign_once_a_watch_has_caught_up() {
         let mut health = WatchHealth::new(SILENCE, 5, 9);
-        assert!(health.patience() > Duration::from_secs(1_000));
+        assert!(health.timeouts() > Duration::from_secs(1_000));
         health.on_events(7, 9, true);
-        assert!(health.patience() > Duration::from_secs(1_000), "8 and 9 may still be to come");
+        assert!(health.timeouts() > Duration::from_secs(1_000), "8 and 9 may still be to come");
         health.on_events(9, 9, false);
-        assert!(health.patience() > Duration::from_secs(1_000), "the rest of revision 9 is to come");
+        assert!(health.timeouts() > Duration::from_secs(1_000), "the rest of revision 9 is to come");
         health.on_events(9, 9, true);
-        assert_eq!(health.patience(), SILENCE);
+        assert_eq!(health.timeouts(), SILENCE);
         // It was slow and is read from the history again.
         health.on_events(12, 30, true);
-        assert!(health.patience() > SILENCE);
+        assert!(health.timeouts() > SILENCE);
         health.on_progress(30, Instant::now());
-        assert_eq!(health.patience(), SILENCE);
+        assert_eq!(health.timeouts(), SILENCE);
         for (start, newest) in [(0, 9), (10, 9), (12, 9)] {
-            assert_eq!(WatchHealth::new(SILENCE, start, newest).patience(), SILENCE, "nothing to read from {start} on");
+            assert_eq!(WatchHealth::new(SILENCE, start, newest).timeouts(), SILENCE, "nothing to read from {start} on");
         }
     }
 

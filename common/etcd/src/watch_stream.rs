@@ -99,13 +99,13 @@ impl WatchStream {
     /// The next message worth passing on. Silence counts from here on: time in which it waits for our reader is not etcd's fault.
     async fn read(&mut self, ask: &mut Interval) -> Result<WatchMessage, WatchError> {
         loop {
-            let patience = self.health.patience();
-            let silent_at = Instant::now() + patience;
+            let timeouts = self.health.timeouts();
+            let silent_at = Instant::now() + timeouts;
             let answer = loop {
                 tokio::select! {
                     biased;
                     answer = self.answers.message() => break answer,
-                    () = sleep_until(silent_at) => return Err(self.silent(patience)),
+                    () = sleep_until(silent_at) => return Err(self.silent(timeouts)),
                     _ = ask.tick() => {
                         let request = RequestUnion::Progress(WatchProgressRequest {});
                         // When requests pile up the stream is stuck; the silence shows it.
@@ -165,7 +165,7 @@ impl WatchStream {
         // The next watch should try another member.
         let error = Fault::timeout(at, after).error;
         self.etcd.inner.note(&self.member, &error);
-        WatchError::Silent { side: at.side, endpoint: at.endpoint.to_owned(), after }
+        WatchError::Silent { labels: at.labels, endpoint: at.endpoint.to_owned(), after }
     }
 
     /// Fails when the member has stopped applying.
@@ -173,9 +173,9 @@ impl WatchStream {
         let inner = &self.etcd.inner;
         let stalled = self.health.stalled(&inner.heads(), Instant::now());
         let Some((revision, head)) = stalled else { return Ok(()) };
-        let At { side, endpoint, .. } = inner.at(&self.member, WATCH.call);
+        let At { labels, endpoint, .. } = inner.at(&self.member, WATCH.call);
         let after = inner.watch_silence;
-        Err(self.failed(Error::Stalled { side, endpoint: endpoint.to_owned(), revision, head, after }))
+        Err(self.failed(Error::Stalled { labels, endpoint: endpoint.to_owned(), revision, head, after }))
     }
 
     fn failed(&self, error: Error) -> WatchError {
@@ -188,12 +188,12 @@ impl WatchStream {
 fn cancelled(inner: &Inner, member: &Member, answer: &WatchResponse) -> WatchError {
     let at = inner.at(member, WATCH.call);
     if answer.compact_revision != 0 {
-        return WatchError::Compacted { side: inner.side(), compact_revision: answer.compact_revision };
+        return WatchError::Compacted { labels: inner.labels(), compact_revision: answer.compact_revision };
     }
     match of_server(at, Code::Unavailable, &answer.cancel_reason) {
         Error::Broken { endpoint, problem, .. } => {
             let reason = if problem.is_empty() { "no reason given".to_owned() } else { problem };
-            WatchError::Cancelled { side: inner.side(), endpoint, reason }
+            WatchError::Cancelled { labels: inner.labels(), endpoint, reason }
         }
         error => WatchError::Store(error),
     }

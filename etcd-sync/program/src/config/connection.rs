@@ -81,7 +81,7 @@ impl Connection {
     /// The same in the words of the store.
     pub fn options(&self) -> Options {
         let ConnectionArgs { endpoints, cacert, cert, key, user, password_file, server_name } = self.flags.clone();
-        let mut options = Options::new(self.side, endpoints);
+        let mut options = etcd_sync_store::options(self.side, endpoints);
         if cacert.is_some() || cert.is_some() {
             options.tls = Some(TlsFiles { ca: cacert, cert, key });
         }

@@ -56,7 +56,12 @@ impl Cluster {
         let auth = self.plan.options.auth;
         let auth = auth.then(|| Auth { user: USER.to_owned(), password_file: self.password_file() });
         // The default 10 s can be short on a test machine that builds something else.
-        Options { tls, auth, request_timeout: Duration::from_secs(30), ..Options::new(side, self.endpoints()) }
+        Options {
+            tls,
+            auth,
+            request_timeout: Duration::from_secs(30),
+            ..etcd_sync_store::options(side, self.endpoints())
+        }
     }
 
     /// A new client of this cluster as `etcd-sync` has it, with connections of its own, for tests of the store.

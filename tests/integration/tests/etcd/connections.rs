@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
-use common_etcd::{Error, Etcd, Options, TlsFiles, WatchError, WatchMessage};
+use common_etcd::{Error, Etcd, TlsFiles, WatchError, WatchMessage};
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_harness::certs::{Authority, self_signed};
@@ -65,7 +65,7 @@ async fn a_member_that_has_stopped_applying_loses_its_watch() -> Result<()> {
             to = later;
         }
     });
-    let mut options = Options::new(Side::Primary, vec![url]);
+    let mut options = etcd_sync_store::options(Side::Primary, vec![url]);
     options.watch_silence = Duration::from_secs(2);
     let client = Etcd::new(options)?;
     let mut watch = client.watch(KeyRange::prefix(b"/registry/"), 0).await?;

@@ -37,7 +37,7 @@ async fn part(cluster: &Cluster) -> Result<()> {
 }
 
 fn store(endpoints: Vec<String>) -> Result<Etcd> {
-    Etcd::new(Options::new(Side::Primary, endpoints)).context("a client")
+    Etcd::new(etcd_sync_store::options(Side::Primary, endpoints)).context("a client")
 }
 
 fn agree(asked: usize) -> Agreement {
@@ -137,7 +137,7 @@ async fn without_the_role_root_nothing_fails() -> Result<()> {
     let password = tempfile::NamedTempFile::new()?;
     std::fs::write(password.path(), "secret")?;
     let auth = Some(Auth { user: "reader".into(), password_file: password.path().to_owned() });
-    let etcd = Etcd::new(Options { auth, ..Options::new(Side::Primary, cluster.endpoints()) })?;
+    let etcd = Etcd::new(Options { auth, ..etcd_sync_store::options(Side::Primary, cluster.endpoints()) })?;
     let Agreement::NotAsked(why) = etcd.members_agree().await? else { anyhow::bail!("they were asked") };
     ensure!(why.contains("role root"), "{why}");
     Ok(())

@@ -61,7 +61,7 @@ pub async fn changes_since(
     revision: Revision,
     mut each: impl FnMut(&Event) -> bool,
 ) -> Result<()> {
-    let side = etcd.side();
+    let side = etcd.labels().cluster;
     let head = etcd.identity().await.with_context(|| format!("the {side} cannot be read"))?.revision;
     if head <= revision {
         return Ok(());

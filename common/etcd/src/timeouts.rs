@@ -27,28 +27,28 @@ pub(crate) fn to_send(bytes: usize) -> Duration {
 
 /// How long a request may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Patience {
+pub(crate) struct Timeouts {
     /// While nothing comes over its connection.
     pub silence: Duration,
     /// In all.
     pub most: Duration,
 }
 
-impl Patience {
+impl Timeouts {
     /// For an answer that may be large.
-    pub(crate) fn while_it_comes(silence: Duration) -> Self {
-        Patience { silence, most: silence.max(LONGEST) }
+    pub(crate) fn while_receiving(silence: Duration) -> Self {
+        Timeouts { silence, most: silence.max(LONGEST) }
     }
 
     /// The same with a shorter time of silence.
     pub(crate) fn within(self, silence: Duration) -> Self {
-        if self.most == self.silence { Patience::from(silence) } else { Patience { silence, ..self } }
+        if self.most == self.silence { Timeouts::from(silence) } else { Timeouts { silence, ..self } }
     }
 }
 
-impl From<Duration> for Patience {
+impl From<Duration> for Timeouts {
     fn from(most: Duration) -> Self {
-        Patience { silence: most, most }
+        Timeouts { silence: most, most }
     }
 }
 
@@ -66,8 +66,8 @@ impl Received {
     ///
     /// # Errors
     /// How long it has waited.
-    pub(crate) async fn wait<F: Future>(&self, patience: Patience, answer: F) -> Result<F::Output, Duration> {
-        let (mut wait, mut answer) = (Wait::begin(patience, Instant::now(), self.bytes()), pin!(answer));
+    pub(crate) async fn wait<F: Future>(&self, timeouts: Timeouts, answer: F) -> Result<F::Output, Duration> {
+        let (mut wait, mut answer) = (Wait::begin(timeouts, Instant::now(), self.bytes()), pin!(answer));
         loop {
             if let Ok(answer) = timeout_at(wait.until, answer.as_mut()).await {
                 return Ok(answer);
@@ -80,7 +80,7 @@ impl Received {
 /// One wait for an answer.
 #[derive(Debug)]
 struct Wait {
-    patience: Patience,
+    timeouts: Timeouts,
     began: Instant,
     /// When to check whether anything has come, and what had come before.
     until: Instant,
@@ -88,17 +88,17 @@ struct Wait {
 }
 
 impl Wait {
-    fn begin(patience: Patience, now: Instant, received: u64) -> Self {
-        Wait { patience, began: now, until: now + patience.silence, before: received }
+    fn begin(timeouts: Timeouts, now: Instant, received: u64) -> Self {
+        Wait { timeouts, began: now, until: now + timeouts.silence, before: received }
     }
 
     /// Waits on when something has come.
     fn go_on(&mut self, now: Instant, received: u64) -> Result<(), Duration> {
-        let last = self.began + self.patience.most;
+        let last = self.began + self.timeouts.most;
         if now >= last || received - self.before < COMING_BYTES {
             return Err(now - self.began);
         }
-        (self.until, self.before) = ((now + self.patience.silence).min(last), received);
+        (self.until, self.before) = ((now + self.timeouts.silence).min(last), received);
         Ok(())
     }
 }
@@ -158,9 +158,9 @@ mod tests {
     const SILENCE: Duration = Duration::from_secs(10);
 
     /// How long an answer is waited for that never comes, while `per_second` bytes come for `seconds`.
-    fn waited(per_second: u64, seconds: u64, patience: Patience) -> Duration {
+    fn waited(per_second: u64, seconds: u64, timeouts: Timeouts) -> Duration {
         let began = Instant::now();
-        let mut wait = Wait::begin(patience, began, 0);
+        let mut wait = Wait::begin(timeouts, began, 0);
         loop {
             let now = wait.until;
             if let Err(waited) = wait.go_on(now, per_second * (now - began).as_secs().min(seconds)) {
@@ -171,18 +171,18 @@ mod tests {
 
     #[test]
     fn an_answer_may_take_long_as_long_as_it_comes() {
-        let patience = Patience::while_it_comes(SILENCE);
-        assert_eq!(waited(10_000, 1_000, patience), LONGEST);
-        assert_eq!(waited(10_000, 1_000, patience.within(SILENCE / 2)), LONGEST);
+        let timeouts = Timeouts::while_receiving(SILENCE);
+        assert_eq!(waited(10_000, 1_000, timeouts), LONGEST);
+        assert_eq!(waited(10_000, 1_000, timeouts.within(SILENCE / 2)), LONGEST);
         assert_eq!(waited(10_000, 1_000, SILENCE.into()), SILENCE);
     }
 
     #[test]
     fn silence_and_pings_are_no_answer() {
-        let patience = Patience::while_it_comes(SILENCE);
-        assert_eq!(waited(0, 1_000, patience), SILENCE);
-        assert_eq!(waited(17, 1_000, patience), SILENCE);
+        let timeouts = Timeouts::while_receiving(SILENCE);
+        assert_eq!(waited(0, 1_000, timeouts), SILENCE);
+        assert_eq!(waited(17, 1_000, timeouts), SILENCE);
         // It came for a while, and then no more.
-        assert!(waited(10_000, 25, patience) <= Duration::from_secs(25) + 2 * SILENCE);
+        assert!(waited(10_000, 25, timeouts) <= Duration::from_secs(25) + 2 * SILENCE);
     }
 }

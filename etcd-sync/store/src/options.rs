@@ -1,0 +1,23 @@
+//! The client options of the two clusters of a link.
+
+use bytes::Bytes;
+use common_etcd::{Labels, Options, labels};
+use etcd_sync_core::link::side::Side;
+
+const PROGRAM: &str = "etcd-sync";
+const PERMISSIONS: &str = "the prefixes named in docs/security.md";
+
+const PRIMARY: Labels = labels!("primary", flags = "--primary-", program = PROGRAM, permissions = PERMISSIONS);
+const STANDBY: Labels = labels!("standby", flags = "--standby-", program = PROGRAM, permissions = PERMISSIONS);
+
+/// Every etcd user of etcd-sync may read this prefix.
+const PROBE_KEY: Bytes = Bytes::from_static(b"/etcd-sync/");
+
+/// The default options for one side. Errors name that side's flags.
+pub fn options(side: Side, endpoints: Vec<String>) -> Options {
+    let labels = match side {
+        Side::Primary => &PRIMARY,
+        Side::Standby => &STANDBY,
+    };
+    Options { probe_key: PROBE_KEY, ..Options::new(labels, endpoints) }
+}
