@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::Report;
 use etcd_sync_program::config::{Config, MonitorConfig};
 use etcd_sync_program::logging::DETAIL;
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::compare::{Base, CompareOptions};
 use etcd_sync_store::link::cuts::Cuts;
 use etcd_sync_store::link::pace::{Pace, Paced};

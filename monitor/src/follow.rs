@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::from_printable;
 use etcd_sync_program::config::{Config, MonitorConfig};
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::compare::Base;
 use etcd_sync_store::link::follow::Follower;
 use etcd_sync_store::link::pair::Pair;

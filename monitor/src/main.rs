@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use etcd_sync_program::Stop;
+use common_runtime::Stop;
 use etcd_sync_program::config::{Config, MonitorConfig};
 
 use crate::board::Board;

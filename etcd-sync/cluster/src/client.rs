@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use common_text::causes;
 use etcd_sync_operations::api_server::ApiServer;
 use etcd_sync_operations::credentials::SIGNER_NAMESPACE;
-use etcd_sync_operations::text::causes;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client, Config};
 

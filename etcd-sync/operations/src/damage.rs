@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use bytes::Bytes;
+use common_text::count;
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::{is_standby, mark};
@@ -13,8 +14,6 @@ use etcd_sync_core::object::foreign::{self, Touch};
 use etcd_sync_core::scope::content::{self, CRDS, Kinds, NAMESPACES};
 use etcd_sync_core::scope::{Decision, Scope};
 use serde_json::{Value, json};
-
-use crate::text::count;
 
 /// Follows the standby's history, and keeps for each key when others changed it first since it was right. What a synchronizer writes
 /// makes a key right again.

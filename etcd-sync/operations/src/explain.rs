@@ -1,12 +1,11 @@
 //! `etcd-sync plan --explain KEY`: what decides whether one key is synchronized.
 
+use common_text::wrap;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use serde::Serialize;
-
-use crate::text::wrap;
 
 /// What becomes of a key, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -1,12 +1,12 @@
 //! The text of `etcd-sync plan`: what a synchronization would do with every key, and the conflicts it would meet.
 
-use serde_json::{Value, json};
-
-use crate::preflight::{Finding, Level};
-use crate::text::wrap;
+use common_text::wrap;
 use etcd_sync_compare::conflicts::Report;
 use etcd_sync_compare::plan::{Outcome as Fate, Plan};
 use etcd_sync_core::scope::Scope;
+use serde_json::{Value, json};
+
+use crate::preflight::{Finding, Level};
 
 /// The plan for people. `paused`: nothing of it would be done; `phase`: where the link is.
 pub fn text(

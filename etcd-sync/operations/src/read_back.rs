@@ -1,6 +1,6 @@
 //! What `status` and the preflight say of objects that the standby's API server cannot read.
 
-use crate::text::{ago, count};
+use common_text::{ago, count};
 use etcd_sync_core::link::read_back::ReadBack;
 
 /// What to do about them.

@@ -1,11 +1,10 @@
 //! A promotion that is taken back: what was written since on the promoted cluster, and by whom.
 
+use common_text::{count, wrap};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::foreign::{Touch, judge, manager};
-
-use crate::text::{count, wrap};
 
 /// Field managers that only carry out what others have asked for.
 const CONTROLLERS: [&str; 6] = [

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
+use common_text::count;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Phase;
 
 use crate::procedure::life::{Alive, SERVES_NOTHING};
 use crate::procedure::{Refusal as Unfit, decide};
-use crate::text::count;
 
 /// What the standby has on record.
 #[derive(Clone, Debug, PartialEq, Eq)]

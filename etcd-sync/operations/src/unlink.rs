@@ -1,13 +1,12 @@
 //! `unlink`: what a standby has on record of one link, and the transaction that removes it. Synchronized keys stay as they are.
 
+use common_text::{ago, count};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use serde_json::{Value, json};
-
-use crate::text::{ago, count};
 
 /// Why nothing is removed. Each text says what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,7 +1,10 @@
 //! The monitor's last verdict. It is kept in the standby's etcd: on the day the primary is lost nobody can compare any more, and the
 //! monitor itself may be lost with it.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use common_text::{age, count, moment};
 use etcd_sync_compare::check::{Basis, ComparedAt, Difference, Finding, Kept, Report, SurplusReason};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
@@ -9,9 +12,6 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, ROLE_STANDBY, StateKeys};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::time::Duration;
-
-use crate::text::{age, count, moment};
 
 /// A verdict that was made longer before the last contact with the primary says little, in milliseconds.
 const AGE_MAX_MS: u64 = 15 * 60 * 1_000;

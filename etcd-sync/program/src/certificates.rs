@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use common_etcd::TlsFiles;
+use common_runtime::metrics::Page;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_operations::preflight::switch::Certificate;
 use etcd_sync_store::Side;
@@ -12,7 +13,6 @@ use rustls::pki_types::pem::PemObject;
 use x509_parser::parse_x509_certificate;
 
 use crate::config::{Config, Connection};
-use crate::metrics::Page;
 
 /// How long files may take.
 const FILES: Duration = Duration::from_secs(2);

@@ -2,6 +2,7 @@
 
 use std::io::IsTerminal;
 
+use common_runtime::traces::SPANS;
 use opentelemetry_sdk::trace::SdkTracer;
 use tracing::Subscriber;
 use tracing::level_filters::LevelFilter;
@@ -14,7 +15,6 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::args::{LogFormat, LogLevel};
 use crate::config::LogConfig;
-use crate::traces::SPANS;
 
 /// The tracing target of lines about single keys.
 pub const DETAIL: &str = "detail";

@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use common_runtime::Stop;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{error, info};
 
 use crate::config::{Config, RulesFile};
-use crate::stop::Stop;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 

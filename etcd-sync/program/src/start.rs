@@ -3,11 +3,11 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use etcd_sync_operations::text::causes;
+use common_runtime::traces::Traces;
+use common_text::causes;
 
 use crate::args::ArgsError;
 use crate::config::Config;
-use crate::traces::Traces;
 use crate::{logging, reload};
 
 /// Exit code of a program that could not do its work.

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Error, Result, bail};
 use common_etcd::WriteError;
+use common_runtime::clock::now_ms;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::question::{Acceptance, Question, Topic};
@@ -13,7 +14,6 @@ use etcd_sync_operations::accept::{Gave, Given, Next, Plan, Refusal, gave, givin
 use etcd_sync_operations::saved::{FORMAT, Head, What, file_name};
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{AcceptConfig, BackupPlace, Config};
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use serde_json::json;

@@ -4,12 +4,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
+use common_text::causes;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::{How, Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_operations::procedure::Outcome as Ended;
-use etcd_sync_operations::text::causes;
 use etcd_sync_operations::uninstall::{Refusal, Task, Waiting};
 use etcd_sync_operations::verdict::{Last, Verdict};
 use etcd_sync_program::config::Config;

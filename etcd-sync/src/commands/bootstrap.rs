@@ -7,13 +7,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, Result, bail, ensure};
 use aws_lc_rs::digest::{SHA256, digest};
+use common_runtime::Stop;
+use common_runtime::clock::now_ms;
 use etcd_sync_cluster::secrets::{Content, Written, write};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
 use etcd_sync_operations::bootstrap::{self, Link, Refusal, Verdict};
 use etcd_sync_operations::preflight::{judge, refusal, text};
+use etcd_sync_program::certificates;
 use etcd_sync_program::config::{BootstrapConfig, Config};
-use etcd_sync_program::{Stop, certificates, now_ms};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use zeroize::Zeroizing;

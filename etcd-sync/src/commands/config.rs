@@ -8,14 +8,15 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, absolute};
 
 use anyhow::{Context, Result, anyhow};
+use common_runtime::clock::now_ms;
+use common_text::moment;
 use etcd_sync_cluster::Access;
 use etcd_sync_operations::pod_files::{
     Files, Object, Omitted, Refusal, Report, Settings, Written, environment, sources, yaml,
 };
-use etcd_sync_operations::text::moment;
 use etcd_sync_program::args::{TableOutput, settings};
+use etcd_sync_program::certificates;
 use etcd_sync_program::config::{Config, InstalledConfig};
-use etcd_sync_program::{certificates, now_ms};
 use serde_json::Value;
 
 use crate::cluster::Cluster;

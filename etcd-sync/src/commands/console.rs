@@ -1,7 +1,7 @@
 //! `etcd-sync console`: keeps a pod alive in which people run the other commands. The image has nothing else that could.
 
 use anyhow::Result;
-use etcd_sync_program::Stop;
+use common_runtime::Stop;
 use tracing::info;
 
 use crate::output::Outcome;

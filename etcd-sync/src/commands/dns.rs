@@ -4,9 +4,9 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use common_text::wrap;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_operations::dns::{Answer as DnsAnswer, Verdict, list};
-use etcd_sync_operations::text::wrap;
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, DnsAction, DnsCommandConfig};
 use etcd_sync_store::link::pair::Pair;

@@ -4,11 +4,11 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
+use common_runtime::clock::now_ms;
 use etcd_sync_operations::drill::{Drill, Part, PartName};
 use etcd_sync_operations::procedure::{Command, plan};
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, DrillConfig};
-use etcd_sync_program::now_ms;
 
 use crate::operations::drill::{dns, failover, kinds, restart};
 use crate::operations::procedure::look::look;

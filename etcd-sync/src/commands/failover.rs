@@ -1,6 +1,7 @@
 //! `etcd-sync failover`: the primary is gone, and the standby takes its place.
 
 use anyhow::Result;
+use common_text::wrap;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_operations::damage::{Damaged, text};
@@ -10,7 +11,6 @@ use etcd_sync_operations::procedure::{
     Accepted, Command, MissedWhy, Missing, Outcome as Ended, Question, Refusal, Run, Step, Unknown, Workloads, decide,
     plan,
 };
-use etcd_sync_operations::text::wrap;
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, FailoverConfig};
 use serde_json::json;

@@ -1,11 +1,11 @@
 //! `etcd-sync journal`: what the failover commands have done.
 
 use anyhow::Result;
+use common_text::wrap;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_operations::procedure::{Command, Run, State, Step, table};
-use etcd_sync_operations::text::wrap;
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, JournalConfig};
 use etcd_sync_store::link::pair::Pair;

@@ -5,14 +5,14 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Error, Result};
 use common_etcd::Etcd;
+use common_runtime::Stop;
+use common_text::wrap;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Phase, cluster_id_text};
 use etcd_sync_operations::procedure::{Command as Of, Run, Step};
 use etcd_sync_operations::rejoin::{Divergence, Outcome as Done, Plan, Refusal, Stand, remaining_steps};
 use etcd_sync_operations::saved::{What, file_name};
-use etcd_sync_operations::text::wrap;
-use etcd_sync_program::Stop;
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, RejoinConfig};
 use etcd_sync_store::link::pair::Pair;

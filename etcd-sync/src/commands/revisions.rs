@@ -2,12 +2,12 @@
 
 use anyhow::{Context, Result};
 use common_etcd::{Etcd, MemberEntry};
+use common_runtime::clock::now_ms;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_operations::revisions::{Layout, Member, Refusal, Revisions, marking, steps};
 use etcd_sync_program::args::{EtcdLayout, RevisionsArgs, TableOutput};
 use etcd_sync_program::config::Config;
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::record::Record;
 
 use super::rejoin::is_of_before;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::cluster_id_text;
@@ -10,7 +11,6 @@ use etcd_sync_operations::status::{Candidate, Head, Status};
 use etcd_sync_operations::verdict::Verdict;
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, StatusConfig};
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::record::{Record, damaged_keys, saved_keys, waiting_keys};
 
 use crate::facts::links::{Link, others};

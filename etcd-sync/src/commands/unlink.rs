@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use common_etcd::Etcd;
+use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::role::Role;
@@ -9,7 +10,6 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_operations::unlink::{Plan, Refusal, remove};
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, UnlinkConfig};
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::record::{Record, saved_keys, waiting_keys};
 
 use crate::facts::links::links;

@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use common_etcd::Etcd;
+use common_runtime::Stop;
+use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::question::Question;
 use etcd_sync_core::link::state::Condition;
-use etcd_sync_program::{Stop, now_ms};
 use tracing::warn;
 
 /// The key and who may write it.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common_runtime::clock::now_ms;
 use etcd_sync_cluster::lease::LeaderLease;
 use etcd_sync_program::certificates::{Ends, Watched};
-use etcd_sync_program::now_ms;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 

@@ -8,9 +8,8 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::routing::get;
+use common_runtime::metrics::CONTENT_TYPE;
 use etcd_sync_program::certificates::Watched;
-use etcd_sync_program::metrics::CONTENT_TYPE;
-use etcd_sync_program::serve;
 use tracing::{error, info};
 
 use super::health::Health;
@@ -24,7 +23,7 @@ struct Server {
 
 /// Listens until the process ends. `certificates`: those whose expiry the metrics show.
 pub async fn serve(listen: SocketAddr, health: Arc<Health>, certificates: Watched) -> Result<()> {
-    let listener = etcd_sync_program::listen::bind(listen)
+    let listener = common_http::bind(listen)
         .await
         .with_context(|| format!("cannot listen on {listen}: give a free address with --listen ADDR:PORT"))?;
     info!(address = %listener.local_addr()?, "serving /healthz, /readyz and /metrics");
@@ -35,7 +34,7 @@ pub async fn serve(listen: SocketAddr, health: Arc<Health>, certificates: Watche
         .route("/metrics", get(metrics))
         .with_state(server);
     tokio::spawn(async move {
-        if let Err(error) = serve::answer(listener, router, None, std::future::pending()).await {
+        if let Err(error) = common_http::answer(listener, router, None, std::future::pending()).await {
             error!(%error, "the HTTP server failed: restart the program");
         }
     });

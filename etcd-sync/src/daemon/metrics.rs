@@ -1,8 +1,8 @@
 //! `/metrics`, in Prometheus' text format. Every gauge is set from one snapshot at the moment of the scrape.
 
+use common_runtime::metrics::Page;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_program::certificates::Ends;
-use etcd_sync_program::metrics::Page;
 
 use super::health::{Role, Snapshot};
 

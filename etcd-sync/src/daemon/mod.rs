@@ -34,6 +34,7 @@ use anyhow::{Context, Result};
 use common_etcd::election::{Leadership, campaign};
 use common_etcd::{Error, Etcd};
 use common_kms::{self, Encryption};
+use common_runtime::Stop;
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
@@ -47,7 +48,7 @@ use etcd_sync_core::session::{
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_program::certificates::Watched;
 use etcd_sync_program::config::{Config, LeaseConfig, RunConfig};
-use etcd_sync_program::{Stop, reload};
+use etcd_sync_program::reload;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::{Error, Etcd};
+use common_runtime::clock::now_ms;
 use etcd_sync_cluster::Cluster;
 use etcd_sync_cluster::kinds::{read_kind, served};
 use etcd_sync_core::etcd::kv::printable;
@@ -19,7 +20,6 @@ use etcd_sync_core::scope::directory::directory;
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::drill::resource_name;
 use etcd_sync_operations::read_back::REMEDY;
-use etcd_sync_program::now_ms;
 use etcd_sync_store::{Wanted, resource};
 use tokio::time::sleep;
 use tracing::{debug, error, info};

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use axum::http::Request;
+use common_text::causes;
 use etcd_sync_cluster::{Access, Cluster, Error as ClusterError, client, kinds};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::paused::Served;
 use etcd_sync_operations::api_server::{ApiServer, ApiServers};
 use etcd_sync_operations::preflight::{ApiFact, Signer};
-use etcd_sync_operations::text::causes;
 use kube::Client;
 use serde_json::Value;
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
+use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, prefix_end, printable, successor};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
@@ -9,7 +10,6 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{ROLE, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::scope::{STATE_ROOT, Scope};
 use etcd_sync_operations::bootstrap::is_receiving;
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::record::Record;
 
 /// A link of which a cluster has a record.

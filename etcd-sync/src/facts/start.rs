@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchMessage};
+use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::Fence;
@@ -17,7 +18,6 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::session::{BACKLOG_LEAST, Carried, CatchUp, Diverged, Now, Refusal, Start, open};
-use etcd_sync_program::now_ms;
 use etcd_sync_store::Wanted;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, ask_witness, damaged_keys, edited_keys, finished_keys, local_keys};

@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WriteError};
 use common_kms::Encryption;
+use common_text::count;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable, successor};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
@@ -14,7 +15,6 @@ use etcd_sync_core::link::waiting::{Until, kind_of, volume_of};
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_operations::activation::{Fate, Why, claim_of, decide, is_anothers, place};
 use etcd_sync_operations::restore::{GENERATION, Item, order};
-use etcd_sync_operations::text::count;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tokio::time::sleep;
 

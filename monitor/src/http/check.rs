@@ -7,10 +7,10 @@ use axum::extract::State;
 use axum::http::header::{ACCEPT, HOST};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
+use common_http::Caller;
+use common_text::moment;
 use etcd_sync_compare::check::Report;
-use etcd_sync_operations::text::moment;
 use etcd_sync_operations::verdict::Last;
-use etcd_sync_program::serve::Caller;
 use serde_json::json;
 
 use super::host::scheme;

@@ -7,8 +7,8 @@ use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::http::header::HOST;
 use axum::http::uri::Authority;
+use common_http::Caller;
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_program::serve::Caller;
 
 /// Endings that no public name has.
 const INTERNAL: [&str; 3] = [".localhost", ".svc", ".svc.cluster.local"];

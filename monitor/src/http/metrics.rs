@@ -5,11 +5,11 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use common_runtime::clock::now_ms;
+use common_runtime::metrics::Page;
 use etcd_sync_compare::check::ResourceCount;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_program::certificates::Ends;
-use etcd_sync_program::metrics::Page;
-use etcd_sync_program::now_ms;
 
 use super::Server;
 use crate::board::Board;
@@ -134,5 +134,5 @@ impl Metrics {
 pub async fn metrics(State(server): State<Arc<Server>>) -> Response {
     let certificates = server.certificates.ends().await;
     let page = server.metrics.render(&server.board, certificates);
-    (StatusCode::OK, [("content-type", etcd_sync_program::metrics::CONTENT_TYPE)], page).into_response()
+    (StatusCode::OK, [("content-type", common_runtime::metrics::CONTENT_TYPE)], page).into_response()
 }

@@ -20,10 +20,10 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use etcd_sync_program::Stop;
+use common_http::Identity;
+use common_runtime::Stop;
 use etcd_sync_program::certificates::Watched;
 use etcd_sync_program::config::{Config, MonitorConfig};
-use etcd_sync_program::serve::{self, Identity};
 use tokio::sync::Semaphore;
 use tracing::info;
 
@@ -61,7 +61,7 @@ struct Server {
 /// Answers until the process should end.
 pub async fn serve(config: Arc<Config<MonitorConfig>>, board: Arc<Board>, checks: Checks, stop: Stop) -> Result<()> {
     let listen = config.command.listen;
-    let listener = etcd_sync_program::listen::bind(listen)
+    let listener = common_http::bind(listen)
         .await
         .with_context(|| format!("cannot listen on {listen}: give a free address with --listen ADDR:PORT"))?;
     info!(address = %listener.local_addr()?, "serving /, /check, /metrics, /healthz and /readyz");
@@ -86,7 +86,7 @@ pub async fn serve(config: Arc<Config<MonitorConfig>>, board: Arc<Board>, checks
     });
     let router = router(server);
     let mut ending = stop;
-    serve::answer(listener, router, identity, async move { ending.wanted().await })
+    common_http::answer(listener, router, identity, async move { ending.wanted().await })
         .await
         .context("the HTTP server failed")
 }

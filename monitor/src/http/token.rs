@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Extension, Form};
-use etcd_sync_program::serve::Caller;
+use common_http::Caller;
 use serde::Deserialize;
 use tracing::error;
 

@@ -1,11 +1,11 @@
 //! Tests of what is judged, shown and covered.
 
+use common_text::WIDTH;
 use etcd_sync_core::link::question::Losses;
 use etcd_sync_core::scope::ScopeConfig;
 
 use super::*;
 use crate::fixture::checkpoint;
-use crate::text::WIDTH;
 
 fn scope() -> Scope {
     Scope::new(&ScopeConfig::default()).unwrap()

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use common_text::{age, ago, count, moment, wrap};
 use etcd_sync_core::link::question::{ACCEPTANCE_MS, GROUPS_MAX, Topic};
 use serde_json::{Value, json};
 
 use super::{Count, Loss, Plan};
-use crate::text::{age, ago, count, moment, wrap};
 
 /// What became of the answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

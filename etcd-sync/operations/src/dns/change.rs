@@ -3,11 +3,11 @@
 use std::fmt::Write;
 use std::net::IpAddr;
 
+use common_text::wrap;
 use serde_json::{Value, json};
 
 use super::{Family, NameServer, Records, Target, Update, list, seconds};
-
-use crate::text::{redacted_command, wrap};
+use crate::redact::redacted_command;
 
 /// How the name is changed.
 #[derive(Clone, Debug, PartialEq, Eq)]

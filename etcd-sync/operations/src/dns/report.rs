@@ -1,11 +1,11 @@
 //! What all servers say, for people and programs.
 
+use common_text::wrap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::change::said;
 use super::{Answer, Judgement, Kind, Said, Target, Verdict, list, seconds};
-use crate::text::wrap;
 
 /// Of what stands below a word of eight columns.
 const INDENT: &str = "        ";
@@ -192,11 +192,11 @@ impl Report<'_> {
 
 #[cfg(test)]
 mod tests {
+    use common_text::WIDTH;
     use proptest::prelude::*;
 
     use super::super::judge::tests::{answer, failed, target};
     use super::*;
-    use crate::text::WIDTH;
 
     #[test]
     fn a_name_on_its_way_in_words() {

@@ -1,10 +1,10 @@
 //! Every synchronized kind, as its API server serves it and as its etcd holds it.
 
-use crate::preflight::Level;
-use crate::text::count;
+use common_text::count;
 use etcd_sync_core::scope::directory::is_omitted;
 
 use super::Trial;
+use crate::preflight::Level;
 
 /// One kind.
 #[derive(Clone, Debug, PartialEq, Eq)]

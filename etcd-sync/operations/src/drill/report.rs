@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use common_text::{count, moment, span, wrap};
 use serde_json::{Value, json};
 
 use super::{Drill, Part, Trial};
 use crate::preflight::Level;
-use crate::text::{count, moment, span, wrap};
 
 /// Trials that passed are only counted.
 fn worth_telling(part: &Part) -> impl Iterator<Item = &Trial> {

@@ -1,7 +1,7 @@
+use common_text::WIDTH;
 use etcd_sync_core::scope::directory::directory as directory_of;
 
 use super::*;
-use crate::text::WIDTH;
 
 fn trial(name: &str, level: Level) -> Trial {
     Trial {

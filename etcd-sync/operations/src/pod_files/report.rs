@@ -1,9 +1,9 @@
 //! What was written, for people and programs: paths and names of flags, never a value.
 
+use common_text::{date, wrap};
 use serde_json::{Value, json};
 
 use super::Omitted;
-use crate::text::{date, wrap};
 
 /// What became of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

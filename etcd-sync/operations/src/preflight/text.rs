@@ -1,7 +1,8 @@
 //! Findings for people, on a terminal of 80 columns.
 
+use common_text::{count, wrap};
+
 use super::{Check, Finding, Level, worst};
-use crate::text::{count, wrap};
 
 /// Where the text begins: behind the level and the name of the check.
 const INDENT: &str = "                     ";
@@ -74,7 +75,7 @@ fn summary(findings: &[Finding]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::text::WIDTH;
+    use common_text::WIDTH;
 
     use super::*;
 

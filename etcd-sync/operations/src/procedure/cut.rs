@@ -1,7 +1,7 @@
 //! A cut between the two sites looks like the end of the primary. Whether the workload clusters answer from here tells on which side
 //! of it this site is.
 
-use crate::text::count;
+use common_text::count;
 
 /// What the workload clusters showed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,8 +43,9 @@ impl Workloads {
 
 #[cfg(test)]
 mod tests {
+    use common_text::wrap;
+
     use super::*;
-    use crate::text::wrap;
 
     #[test]
     fn workload_clusters_tell_which_site_is_cut_off() {

@@ -1,10 +1,10 @@
 //! What a switch leaves to people, once the new primary works.
 
+use common_text::wrap;
 use serde::{Deserialize, Serialize};
 
 use super::{Command, Outcome, Restarting, Run, State, Step};
 use crate::restart::{ELASTICSEARCH, SERVICES_AT_ONCE};
-use crate::text::wrap;
 
 /// What the platform's procedure runs before each restart of Elasticsearch.
 const SCRIPT: &str = "ensure-asm-template.sh";

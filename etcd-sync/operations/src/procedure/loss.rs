@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use crate::text::{count, moment, span, wrap};
+use common_text::{count, moment, span, wrap};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
+use serde::{Deserialize, Serialize};
 
 /// The most that can be lost: what the primary acknowledged behind the last revision applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

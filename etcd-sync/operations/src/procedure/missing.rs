@@ -1,9 +1,9 @@
 //! Keys that the standby lacks when it is about to be promoted, and what goes with them.
 
+use common_text::{count, moment, wrap};
 use serde::Serialize;
 
 use crate::preflight::switch::comparison::MACHINES;
-use crate::text::{count, moment, wrap};
 
 /// Keys shown of each list.
 const SHOWN_MAX: usize = 20;

@@ -1,7 +1,7 @@
 //! What a run is going to do, step by step, in words that leave nothing to decide.
 
 use super::{Command, Planned, Step};
-use crate::text::redacted_command;
+use crate::redact::redacted_command;
 
 /// What the operator asked for. A run that goes on must be asked for the same.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,8 +1,9 @@
 //! Why a run does not begin, or does not go on. Each text says what to do.
 
+use common_text::{count, first};
+
 use super::life::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
 use super::{Command, Missing, Step};
-use crate::text::{count, first};
 
 /// Why a run does not begin, or does not go on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

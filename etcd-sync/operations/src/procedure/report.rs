@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use common_text::{WIDTH, count, moment, span, wrap};
+use etcd_sync_core::link::state::Phase;
 use serde_json::{Value, json};
 
 use super::{Command, Outcome, Planned, Replanned, Run, State, Step, StepRecord};
-use crate::text::{WIDTH, count, moment, span, wrap};
-use etcd_sync_core::link::state::Phase;
 
 /// Where a step's words begin: behind number, name, outcome and time.
 const INDENT: &str = "                                           ";

@@ -1,9 +1,10 @@
+use common_text::WIDTH;
+use etcd_sync_core::link::state::{Phase, PrimaryContact};
+use etcd_sync_core::object::{Header, Owner};
 use proptest::prelude::*;
 
 use super::*;
-use crate::text::{WIDTH, redacted_command};
-use etcd_sync_core::link::state::{Phase, PrimaryContact};
-use etcd_sync_core::object::{Header, Owner};
+use crate::redact::redacted_command;
 
 fn intent(command: Command) -> Intent {
     Intent {

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
-use super::{Candidate, Fate, Plan, Row, Warning, WarningKind};
-use crate::text::short_age;
+use common_text::short_age;
 use etcd_sync_compare::check::{KEPT_MAX, SurplusReason};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::object::object_key::{ObjectKey, namespace_of};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
+use serde_json::{Value, json};
+
+use super::{Candidate, Fate, Plan, Row, Warning, WarningKind};
 
 /// Where claims of volumes are kept, behind the Kubernetes prefix.
 const CLAIMS: &str = "persistentvolumeclaims/";

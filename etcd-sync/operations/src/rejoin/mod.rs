@@ -13,7 +13,7 @@ pub use self::plan::{Line, Note, Plan};
 pub use self::steps::{remaining_steps, settled_before};
 pub use self::text::{Outcome, Proof};
 
-use crate::text::moment;
+use common_text::moment;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};

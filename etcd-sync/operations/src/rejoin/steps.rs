@@ -1,9 +1,10 @@
 //! The steps of a rejoin in words, for the journal.
 
+use common_text::{count, moment};
+use etcd_sync_core::link::rejoining::Rejoining;
+
 use super::{Outcome, Plan, Proof};
 use crate::procedure::{Outcome as Ended, Planned, Step};
-use crate::text::{count, moment};
-use etcd_sync_core::link::rejoining::Rejoining;
 
 impl Plan {
     /// What is going to be done. `file` is where values are saved.

@@ -1,12 +1,12 @@
 //! A plan and its outcome, for people and for programs.
 
-use serde_json::{Value, json};
-
-use super::{Change, Line, Note, Origin, Plan};
-use crate::text::{ago, wrap};
+use common_text::{ago, wrap};
 use etcd_sync_compare::check::Kept;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::How;
+use serde_json::{Value, json};
+
+use super::{Change, Line, Note, Origin, Plan};
 
 /// How the final comparison came out.
 #[derive(Clone, Debug, PartialEq, Eq)]

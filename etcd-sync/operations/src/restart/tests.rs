@@ -1,7 +1,8 @@
 use std::collections::BTreeMap;
 
+use common_text::WIDTH;
+
 use super::*;
-use crate::text::WIDTH;
 
 fn pod(name: &str, uid: &str, owner: Option<(&str, &str)>) -> Pod {
     let owner = owner.map(|(kind, name)| Owner {

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use common_text::{count, span, wrap};
+
 use super::{
     ClusterPlan, ClusterReport, Left, LeftPod, Owner, OwnerReport, PlannedPod, Progress, RestartPlan, RestartReport,
     ServicePlan,
 };
-use crate::text::{count, span, wrap};
 
 impl RestartPlan {
     /// The plan for people.

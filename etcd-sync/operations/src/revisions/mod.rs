@@ -11,7 +11,7 @@ use etcd_sync_core::link::state::StateKeys;
 use serde_json::{Value, json};
 
 pub use self::steps::{Layout, Member, Step, steps};
-use crate::text::wrap;
+use common_text::wrap;
 
 /// Why there is nothing to print.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

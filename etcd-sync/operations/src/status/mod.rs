@@ -4,13 +4,13 @@ mod report;
 
 pub use report::{Candidate, Head, Status};
 
-use crate::text::{moment, wrap};
+use common_text::{moment, wrap};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::{How, Promotion, Role};
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::session::Refusal;
 
-/// The first line of a plan that no synchronizer would carry out, at [`crate::text::WIDTH`] columns.
+/// The first line of a plan that no synchronizer would carry out, at [`common_text::WIDTH`] columns.
 pub fn paused(refusal: &Refusal, role: &Role, promotion: Option<&Promotion>) -> String {
     let why = match (refusal, role) {
         (Refusal::Promoted { .. }, Role::Primary) => {
@@ -71,9 +71,10 @@ pub fn primary_now(checkpoint: Option<&Checkpoint>, role: &Role, cluster: &str, 
 
 #[cfg(test)]
 mod tests {
+    use common_text::WIDTH;
+
     use super::*;
     use crate::fixture::checkpoint;
-    use crate::text::WIDTH;
 
     fn promotion() -> Promotion {
         Promotion {

@@ -3,21 +3,21 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use common_text::{age, ago, count};
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::paused::Paused;
+use etcd_sync_core::link::question::{Acceptance, Question};
+use etcd_sync_core::link::read_back::ReadBack;
+use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::state::{Checkpoint, Condition, Phase};
+use etcd_sync_core::object::foreign::Damage;
 use serde_json::{Value, json};
 
 use super::{ahead, ended, primary_now};
 use crate::accept::name;
 use crate::read_back;
 use crate::revisions::Revisions;
-use crate::text::{age, ago, count};
 use crate::verdict::Verdict;
-use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_core::link::question::{Acceptance, Question};
-use etcd_sync_core::link::read_back::ReadBack;
-use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_core::link::state::{Checkpoint, Condition, Phase};
-use etcd_sync_core::object::foreign::Damage;
 
 /// Damaged keys that are named to people.
 const DAMAGE_NAMED: usize = 3;

@@ -1,9 +1,9 @@
 //! The flags of `accept`.
 
 use clap::Args;
+use common_runtime::flags::{number, some_text};
 
 use super::ConfirmArgs;
-use super::values::{number, some_text};
 
 /// `etcd-sync accept`.
 #[derive(Clone, Debug, Args)]

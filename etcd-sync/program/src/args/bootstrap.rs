@@ -3,9 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-
-use super::switch::Switch;
-use super::values::some_text;
+use common_runtime::flags::{Switch, some_text};
 
 /// `etcd-sync bootstrap`.
 #[derive(Clone, Debug, Args)]

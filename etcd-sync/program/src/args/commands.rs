@@ -4,10 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use common_runtime::flags::{Switch, bytes, duration, listen, number, some_text};
 use etcd_sync_core::link::format;
-
-use super::switch::Switch;
-use super::values::{bytes, duration, listen, number, some_text};
 
 /// `etcd-sync run`.
 #[derive(Clone, Debug, Args)]

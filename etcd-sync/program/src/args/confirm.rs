@@ -1,9 +1,9 @@
 //! The flags of every command that shows a plan and asks before it changes anything.
 
 use clap::Args;
+use common_runtime::flags::Switch;
 
 use super::TableOutput;
-use super::switch::Switch;
 
 /// How the plan is shown, and whether it is asked for.
 #[derive(Clone, Copy, Debug, Args)]

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-
-use super::values::some_text;
+use common_runtime::flags::some_text;
 
 /// The connection flags of one side, whichever it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use common_runtime::flags::{address, duration, duration_or_never, some_text};
 use etcd_sync_operations::dns::NameServer;
 
-use super::values::{address, domain, duration, duration_or_never, name_server, some_text, ttl};
+use super::values::{domain, name_server, ttl};
 use super::{ConfirmArgs, TableOutput};
 
 /// Which name, where it must point, how it is changed and which servers are queried: a group of several commands.

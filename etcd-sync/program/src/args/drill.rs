@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use common_runtime::flags::duration;
 
-use super::values::{domain, duration};
+use super::values::domain;
 use super::{DnsArgs, ReadinessArgs, RestartArgs, TableOutput};
 
 /// `etcd-sync drill`.

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use common_runtime::flags::some_text;
 
 use super::TableOutput;
-use super::values::some_text;
 
 /// `etcd-sync config`.
 #[derive(Clone, Debug, Args)]

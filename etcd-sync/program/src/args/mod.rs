@@ -23,7 +23,6 @@ mod restart;
 mod saved;
 mod scope;
 mod sources;
-mod switch;
 #[cfg(test)]
 mod tests;
 mod unlink;
@@ -55,9 +54,9 @@ pub use saved::{OriginArg, PruneArgs, RestoreArgs};
 pub use scope::ScopeArgs;
 pub use unlink::UnlinkArgs;
 
+use common_runtime::flags::{Switch, some_text};
 pub(crate) use scope::or_none;
-use switch::Switch;
-use values::{link, some_text};
+use values::link;
 
 /// Keeps the etcd of a standby Kubernetes cluster equal to its primary's.
 ///

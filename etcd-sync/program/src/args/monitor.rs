@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-
-use super::values::{bytes, duration, duration_or_never, listen, number, some_text};
+use common_runtime::flags::{bytes, duration, duration_or_never, listen, number, some_text};
 
 /// What and how often the monitor compares, and for whom.
 #[derive(Clone, Debug, Args)]

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use common_runtime::flags::{Switch, duration, number};
 
-use super::switch::Switch;
-use super::values::{duration, monitor, number};
+use super::values::monitor;
 use super::{DnsArgs, TableOutput};
 
 /// What a look at both clusters before a switch needs to know. Commands that look flatten it into their flags.

@@ -4,9 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use common_runtime::flags::{Switch, duration, number, some_text};
 
-use super::switch::Switch;
-use super::values::{duration, number, some_text};
 use super::{ConfirmArgs, DnsArgs, ReadinessArgs, RestartArgs, TableOutput};
 
 /// What all commands with a journal have in common.

@@ -4,10 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use common_runtime::flags::{Switch, duration, number};
 
 use super::ConfirmArgs;
-use super::switch::Switch;
-use super::values::{duration, number};
 
 /// `etcd-sync rejoin`.
 #[derive(Clone, Debug, Args)]

@@ -4,11 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use common_runtime::flags::{duration, some_text};
 use etcd_sync_operations::nslookup::PodRef;
 use etcd_sync_operations::restart::{SERVICES, WORKLOAD_SERVICES};
 
 use super::ConfirmArgs;
-use super::values::{duration, pod, some_text};
+use super::values::pod;
 
 /// What is restarted, and where a name is looked up: of every command that does either.
 #[derive(Clone, Debug, Args)]

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
+use common_runtime::flags::{Switch, duration, number, some_text};
 
 use super::ConfirmArgs;
-use super::switch::Switch;
-use super::values::{duration, key, number, some_text};
+use super::values::key;
 
 /// `etcd-sync prune`.
 #[derive(Clone, Debug, Args)]

@@ -3,10 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use common_runtime::flags::{Switch, some_text};
 use etcd_sync_core::scope::ScopeConfig;
-
-use super::switch::Switch;
-use super::values::some_text;
 
 /// The only value of a list that is meant to be empty.
 const NONE: &str = "none";

@@ -9,14 +9,15 @@ use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Error, Result, bail};
+use common_runtime::clock::now_ms;
+use common_text::causes;
 use etcd_sync_cluster::secrets::{self, Found, TlsPair, Written};
 use etcd_sync_cluster::{Cluster, Error as ClusterError, cert_manager};
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_operations::bootstrap::Link;
 use etcd_sync_operations::credentials::{Names, NotMade, is_due};
-use etcd_sync_operations::text::causes;
+use etcd_sync_program::certificates;
 use etcd_sync_program::config::{BootstrapConfig, Config, Connection, ConnectionFiles};
-use etcd_sync_program::{certificates, now_ms};
 use rcgen::KeyPair;
 use zeroize::Zeroizing;
 

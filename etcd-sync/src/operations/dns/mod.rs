@@ -15,20 +15,19 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use command::Action;
+pub use error::DnsError;
 use etcd_sync_operations::dns::{
     Answer, Change, KEY_FILE_MAX, Kind, Records, Report, Said, Target, TsigKey, Verdict, Way, seconds,
 };
-use etcd_sync_operations::text::redacted_command;
+use etcd_sync_operations::redact::redacted_command;
 use etcd_sync_program::config::{DnsChange, DnsConfig};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use tracing::warn;
-use zeroize::Zeroizing;
-
-use command::Action;
-pub use error::DnsError;
 use servers::Server;
+use tracing::warn;
 use update::Primary;
+use zeroize::Zeroizing;
 
 /// Pause between two looks.
 const PAUSE: Duration = Duration::from_secs(1);

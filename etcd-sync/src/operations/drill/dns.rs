@@ -4,12 +4,12 @@ use std::cell::Cell;
 use std::time::Instant;
 
 use anyhow::Result;
+use common_runtime::Stop;
 use etcd_sync_operations::dns::{Verdict, list};
 use etcd_sync_operations::drill::{Part, PartName};
 use etcd_sync_operations::preflight::Level;
 use etcd_sync_operations::procedure::Outcome;
-use etcd_sync_operations::text::redacted_command;
-use etcd_sync_program::Stop;
+use etcd_sync_operations::redact::redacted_command;
 
 use super::{part, trial};
 use crate::operations::dns::{Dns, Switched};

@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
+use common_text::count;
 use etcd_sync_operations::drill::{Part, PartName, Trial};
 use etcd_sync_operations::preflight::Level;
-use etcd_sync_operations::text::count;
 
 use super::{part, trial};
 use crate::facts::damage::{Found, damaged};

@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
+use common_text::count;
 use etcd_sync_cluster::restart::Search;
 use etcd_sync_operations::drill::{Part, PartName, Trial};
 use etcd_sync_operations::preflight::Level;
 use etcd_sync_operations::restart::ClusterPlan;
-use etcd_sync_operations::text::count;
 
 use super::{part, trial};
 use crate::operations::procedure::Context;

@@ -3,14 +3,13 @@
 use std::path::Path;
 
 use anyhow::{Error, Result};
+use common_runtime::traces::SPANS;
+use common_text::{causes, wrap};
 use etcd_sync_operations::procedure::{Command, Outcome, Planned, Refusal, Run, State, Step};
-use etcd_sync_operations::text::{causes, wrap};
 use etcd_sync_program::args::TableOutput;
-use etcd_sync_program::traces::SPANS;
 use etcd_sync_store::link::pair::Pair;
 use serde_json::json;
-use tracing::warn;
-use tracing::{Instrument, info_span};
+use tracing::{Instrument, info_span, warn};
 
 use super::Context;
 use super::journal::{Journal, new_id};

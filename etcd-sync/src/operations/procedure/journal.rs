@@ -5,11 +5,11 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
 use common_etcd::{Etcd, WriteError};
+use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_operations::procedure::{Command, Outcome, Run, State, Step, StepRecord};
-use etcd_sync_program::now_ms;
 use serde_json::Value;
 use tracing::warn;
 

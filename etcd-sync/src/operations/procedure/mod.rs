@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 use common_kms::Encryption;
+use common_runtime::clock::now_ms;
 use etcd_sync_cluster::Cluster;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::procedure::{Command, DnsHow, Domain, Intent, WritersHow};
 use etcd_sync_operations::restart::ELASTICSEARCH;
 use etcd_sync_program::config::{Config, DnsChange, ProcedureConfig};
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use tracing::warn;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use axum::http::Request;
+use common_text::causes;
 use etcd_sync_operations::preflight::switch::{ApiServerFact, Sides};
-use etcd_sync_operations::text::causes;
 
 use super::{Clusters, PRIMARY_FLAG, Reached, STANDBY_FLAG, within};
 use crate::facts::apiserver;

@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 use common_kms::Encryption;
+use common_runtime::clock::now_ms;
+use common_text::causes;
 use etcd_sync_cluster::{Cluster, Error as ClusterError};
 use etcd_sync_compare::check::Report;
 use etcd_sync_operations::preflight::switch::{self, Compared, Comparison, Facts, Last, Sides};
 use etcd_sync_operations::preflight::{Finding, Level, brief, text, worst};
-use etcd_sync_operations::text::causes;
 use etcd_sync_program::config::{Config, ReadinessConfig};
-use etcd_sync_program::now_ms;
 use serde_json::{Value, json};
 
 pub use etcd_sync_operations::preflight::switch::For;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use common_runtime::{Stop, Switch};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::session::BrakeLimits;
 use etcd_sync_operations::rejoin::Proof;
 use etcd_sync_program::config::{DeletionLimits, RunConfig};
-use etcd_sync_program::{Stop, Switch};
 use etcd_sync_store::link::record::Record;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use common_etcd::Error;
+use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::provenance::LOCAL_KEYS_MAX;
@@ -15,7 +16,6 @@ use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::session::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_operations::rejoin::{self, Divergence, Found, Origin, Plan, Refusal};
 use etcd_sync_operations::saved::{FORMAT, Head, What};
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::record::{local_keys, waiting_values};
 use futures_util::stream::{StreamExt, iter};
 

@@ -19,10 +19,10 @@ pub use steps::{From, RejoinSteps};
 
 use anyhow::{Context, Result};
 use common_kms::Encryption;
+use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_operations::procedure::Command;
 use etcd_sync_program::config::{Config, RejoinConfig};
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::pair::Pair;
 
 use crate::operations::procedure::Executor;

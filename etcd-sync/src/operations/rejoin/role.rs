@@ -3,12 +3,12 @@
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use common_etcd::WriteError;
+use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::{Rejoining, ledger_changes, take_role};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::record::local_keys;
 
 use super::{Known, Rejoin, Saved};

@@ -1,11 +1,11 @@
 //! The steps of a rejoin, as the executor takes them. What one step finds, the next ones work with.
 
 use anyhow::{Context, Result, bail};
+use common_runtime::Stop;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_operations::procedure::{Outcome as Ended, Step};
 use etcd_sync_operations::rejoin::{Outcome as Done, Plan, Refusal, settled_before};
-use etcd_sync_program::Stop;
 use serde_json::json;
 
 use super::{Follower, Known, Rejoin, Saved, Synchronizer};

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use common_runtime::Stop;
 use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::kube::objects::{APPS, config_map};
 use etcd_sync_harness::kube::{ControlPlane, Kubelet, Kwok};
 use etcd_sync_harness::sites::{ENCRYPTION_FILE, NAMESPACE, Site, Sites, TOKEN_SECRET, secret};
 use etcd_sync_harness::tools::{self, HelmVersion};
-use etcd_sync_program::Stop;
 use serde_json::json;
 
 const ZONE: &str = "example.test";

@@ -1,9 +1,11 @@
 //! Certificates that end: nothing connects any more on the day they do.
 
+use std::time::Duration;
+
+use common_text::{age, date};
+
 use super::{Certificate, CertificateFact, CertificateUse, Facts};
 use crate::preflight::{Check, Finding};
-use crate::text::{age, date};
-use std::time::Duration;
 
 pub fn judge(facts: &Facts) -> Vec<Finding> {
     let check = Check::Certificates;

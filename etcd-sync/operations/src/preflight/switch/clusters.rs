@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use common_text::{age, count, first};
+use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::state::Phase;
+
 use super::{ApiServerFact, Facts, For, MachinesFact};
 use crate::preflight::{Check, Finding, Level};
 use crate::read_back::REMEDY;
-use crate::text::{age, count, first};
-use etcd_sync_core::link::side::Side;
-use etcd_sync_core::link::state::Phase;
 
 /// TSIG allows 300 s, and freshly made certificates and tokens much less.
 const CLOCK_WARN_MS: u64 = 2_000;

@@ -1,11 +1,12 @@
 //! Whether the standby has all keys: the one finding that must stop everything.
 
-use super::{Compared, Comparison, Facts, For, Last};
-use crate::preflight::{Check, Finding, Level};
-use crate::text::{count, first};
-use crate::verdict::when;
+use common_text::{count, first};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::too_large;
+
+use super::{Compared, Comparison, Facts, For, Last};
+use crate::preflight::{Check, Finding, Level};
+use crate::verdict::when;
 
 /// Keys named in one finding; the report has all of them.
 const NAMED_MAX: usize = 5;

@@ -1,10 +1,11 @@
 //! The link itself: who synchronizes, how far it is, and which cluster is what.
 
-use super::{Facts, For, PrimaryFact, StandbyFact};
-use crate::preflight::{Check, Finding, Level};
-use crate::text::{age, ago, count};
+use common_text::{age, ago, count};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Phase;
+
+use super::{Facts, For, PrimaryFact, StandbyFact};
+use crate::preflight::{Check, Finding, Level};
 
 const UNREAD: &str = "check --standby-endpoints and its certificates: nothing can be done without the standby's etcd";
 const SILENT: &str =

@@ -7,7 +7,7 @@ use etcd_sync_cluster::restart::restart_coredns;
 use etcd_sync_cluster::{Cluster, Error, lookup};
 use etcd_sync_operations::nslookup::PodRef;
 use etcd_sync_operations::procedure::Outcome;
-use etcd_sync_operations::text::redacted_command;
+use etcd_sync_operations::redact::redacted_command;
 use etcd_sync_program::args::TableOutput;
 use serde_json::json;
 use tracing::info;

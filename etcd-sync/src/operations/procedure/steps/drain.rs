@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use common_text::span;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_operations::procedure::Outcome;
-use etcd_sync_operations::text::span;
 
 use crate::operations::procedure::Context;
 

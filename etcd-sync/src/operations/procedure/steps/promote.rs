@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use common_etcd::WriteError;
+use common_runtime::clock::now_ms;
+use common_text::count;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::fence::other_role;
 use etcd_sync_core::link::role::{How, Promotion, Role, promote};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_operations::procedure::{Accepted, Life, Loss, Outcome, Refusal, Run, Step, decide};
-use etcd_sync_operations::text::count;
-use etcd_sync_program::now_ms;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use tracing::warn;

@@ -1,10 +1,11 @@
 //! What holds old state is restarted.
 
 use anyhow::{Context as _, Result};
+use common_text::count;
 use etcd_sync_cluster::restart::{self, Search};
 use etcd_sync_operations::procedure::{Outcome, Restarting, Step};
+use etcd_sync_operations::redact::redacted_command;
 use etcd_sync_operations::restart::{ELASTICSEARCH, OwnerReport};
-use etcd_sync_operations::text::{count, redacted_command};
 use tracing::info;
 
 use crate::operations::procedure::Context;

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use common_text::wrap;
 use etcd_sync_operations::procedure::{Outcome, STOP_API_SERVER};
-use etcd_sync_operations::text::{redacted_command, wrap};
+use etcd_sync_operations::redact::redacted_command;
 use etcd_sync_program::args::TableOutput;
 use tracing::info;
 

@@ -3,8 +3,6 @@
 use std::error::Error;
 use std::time::{Duration, UNIX_EPOCH};
 
-use crate::saved::fingerprint;
-
 /// Columns of a terminal that nobody has widened.
 pub const WIDTH: usize = 80;
 
@@ -110,17 +108,6 @@ pub fn causes(error: &(dyn Error + 'static)) -> String {
         source = cause.source();
     }
     text
-}
-
-/// A command line as plans and journals show it: it may hold a secret, so only its first word, unless that sets a variable,
-/// and a digest by which it is recognized.
-pub fn redacted_command(command: &str) -> String {
-    let digest: String = fingerprint(command.as_bytes())[..4].iter().map(|byte| format!("{byte:02x}")).collect();
-    match command.split_once(char::is_whitespace) {
-        Some((first, _)) if first.contains('=') => format!("`…` ({digest})"),
-        Some((first, _)) => format!("`{first} …` ({digest})"),
-        None => format!("`{command}`"),
-    }
 }
 
 #[cfg(test)]

@@ -1,9 +1,6 @@
 //! The HTTP server of both programs. Untrusted clients reach it: whatever they do, a probe and an operator get their answer.
 //! HTTP/1 only, so that a connection never has more than one request under way.
 
-mod guests;
-mod identity;
-
 use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
@@ -30,8 +27,8 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tower_service::Service;
 
-use self::guests::{Guests, Standing};
-pub use self::identity::Identity;
+use crate::limiter::{Guests, Standing};
+use crate::tls::Identity;
 
 /// How long a TLS handshake may take, a request's header, and the pause between two requests.
 const HEADER: Duration = Duration::from_secs(15);

@@ -15,11 +15,11 @@ pub const SPANS: &str = "spans";
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends spans in the background, and the last ones when it is dropped.
-pub(crate) struct Traces(SdkTracerProvider);
+pub struct Traces(SdkTracerProvider);
 
 impl Traces {
     /// Inside of the runtime; nothing is sent yet.
-    pub(crate) fn new(service: &str, endpoint: &str) -> Result<Traces> {
+    pub fn new(service: &str, endpoint: &str) -> Result<Traces> {
         let exporter = SpanExporter::builder().with_tonic().with_endpoint(endpoint).build();
         let exporter =
             exporter.context("--otlp-endpoint: give the collector's gRPC port, as in http://collector:4317")?;
@@ -27,7 +27,8 @@ impl Traces {
         Ok(Traces(SdkTracerProvider::builder().with_resource(resource).with_batch_exporter(exporter).build()))
     }
 
-    pub(crate) fn tracer(&self) -> SdkTracer {
+    /// The tracer.
+    pub fn tracer(&self) -> SdkTracer {
         self.0.tracer("etcd-sync")
     }
 }

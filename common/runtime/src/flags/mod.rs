@@ -1,0 +1,7 @@
+//! Building blocks for clap flags.
+
+mod switch;
+mod values;
+
+pub use switch::Switch;
+pub use values::{address, bytes, duration, duration_or_never, host_port, listen, number, some_text};
