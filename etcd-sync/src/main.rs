@@ -8,8 +8,8 @@ mod output;
 
 use std::process::ExitCode;
 
+use common_runtime::config::ConfigError;
 use etcd_sync_cluster as cluster;
-use etcd_sync_program::args::ArgsError;
 use etcd_sync_program::config::{CommandConfig, Config};
 
 /// A key takes the standby longer than it takes us, so a second thread would only cost CPU time and memory.
@@ -22,12 +22,15 @@ fn main() -> ExitCode {
     let config = Config::load();
     // A configuration that cannot be used never worked: it must not forbid to uninstall.
     if let Err(error) = &config
-        && !matches!(error, ArgsError::CommandLine(_))
+        && !matches!(error, ConfigError::CommandLine(_))
         && std::env::args().nth(1).as_deref() == Some("before-uninstall")
     {
         return commands::before_uninstall::unknown(&error.to_string()).into();
     }
-    etcd_sync_program::start("etcd-sync", WORKER_THREADS, config, dispatch)
+    match config {
+        Ok(config) => config.program("etcd-sync", WORKER_THREADS).run(async || dispatch(config).await),
+        Err(error) => error.report(),
+    }
 }
 
 /// A refusal that a command has nothing to add to is shown here.

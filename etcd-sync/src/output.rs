@@ -6,7 +6,7 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use anyhow::{Context, Error, Result};
-use etcd_sync_program::FAILED;
+use common_runtime::EXIT_FAILURE;
 use etcd_sync_program::args::TableOutput;
 
 /// How a command ended.
@@ -27,7 +27,7 @@ impl From<Outcome> for ExitCode {
         match outcome {
             Outcome::Success => ExitCode::SUCCESS,
             Outcome::Differences => ExitCode::from(1),
-            Outcome::Failed => ExitCode::from(FAILED),
+            Outcome::Failed => ExitCode::from(EXIT_FAILURE),
             Outcome::LeftToPeople => ExitCode::from(3),
         }
     }

@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use etcd_sync_program::config::{Config, MonitorConfig};
 
 use crate::board::Board;
@@ -29,12 +29,15 @@ const WORKER_THREADS: usize = 2;
 static ALLOCATOR: dlmalloc::GlobalDlmalloc = dlmalloc::GlobalDlmalloc;
 
 fn main() -> ExitCode {
-    etcd_sync_program::start("etcd-sync-monitor", WORKER_THREADS, Config::load_monitor(), run)
+    match Config::load_monitor() {
+        Ok(config) => config.program("etcd-sync-monitor", WORKER_THREADS).run(async || run(config).await),
+        Err(error) => error.report(),
+    }
 }
 
 /// Observes, compares and answers until SIGTERM or SIGINT, or until one of the clusters is another one than before.
 async fn run(config: Config<MonitorConfig>) -> Result<ExitCode> {
-    let stop = Stop::on_signals().context("cannot listen for signals")?;
+    let stop = Shutdown::on_signals().context("cannot listen for signals")?;
     let stop = etcd_sync_program::reload::on_new_rules(&config, stop);
     let pair = config.pair()?;
     let config = Arc::new(config);

@@ -1,9 +1,45 @@
-//! The frame of a program.
+//! The frame of a program: configuration, start and shutdown, logs, traces, metrics, input files, retries and progress.
+//! Text for terminals is in the pure crate [`common_text`].
+//!
+//! ```no_run
+//! use std::process::ExitCode;
+//!
+//! use clap::Parser;
+//! use common_runtime::config::Sources;
+//! use common_runtime::logging::LogArgs;
+//! use common_runtime::{Program, Shutdown};
+//!
+//! #[derive(Parser)]
+//! struct Cli {
+//!     #[command(flatten)]
+//!     log: LogArgs,
+//! }
+//!
+//! fn main() -> ExitCode {
+//!     let sources = Sources::new("WAITER_");
+//!     let cli: Cli = match sources.parse(std::env::args_os(), &sources.environment(&[])) {
+//!         Ok(cli) => cli,
+//!         Err(error) => return error.report(),
+//!     };
+//!     Program::new("waiter", cli.log.into()).run(async || {
+//!         Shutdown::on_signals()?.requested().await;
+//!         Ok::<_, std::io::Error>(ExitCode::SUCCESS)
+//!     })
+//! }
+//! ```
 
 pub mod clock;
+pub mod config;
 pub mod flags;
+pub mod input;
+pub mod logging;
 pub mod metrics;
+mod program;
+pub mod progress;
+mod restart;
 mod shutdown;
 pub mod traces;
 
-pub use shutdown::{Stop, Switch};
+pub use program::{EXIT_FAILURE, Program};
+pub use restart::Restart;
+pub use shutdown::{Shutdown, ShutdownGuard};

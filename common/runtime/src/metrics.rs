@@ -1,13 +1,12 @@
-//! A page of metrics in Prometheus' text format, set again at every scrape; nothing global.
+//! Metrics in Prometheus' text format. A program sets them at every scrape; there is no global state.
 
 use metrics::{Key, Label, Level, Metadata, Recorder};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
 
-const METADATA: Metadata<'_> = Metadata::new("etcd_sync", Level::INFO, None);
+const METADATA: Metadata<'_> = Metadata::new(module_path!(), Level::INFO, None);
 
-/// What every program tells of itself; those of the process under the names of Prometheus' own libraries.
-const COMMON: [(&str, &str); 6] = [
-    ("etcd_sync_build_info", "1, with the version of the program"),
+/// Process metrics, named as in Prometheus' client libraries.
+const PROCESS: [(&str, &str); 5] = [
     ("process_cpu_seconds_total", "User and system CPU time"),
     ("process_resident_memory_bytes", "Resident memory"),
     ("process_open_fds", "Open file descriptors"),
@@ -15,23 +14,26 @@ const COMMON: [(&str, &str); 6] = [
     ("process_start_time_seconds", "When the process started"),
 ];
 
-/// What the page is.
+/// The content type of [`Registry::render`].
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// The page.
-pub struct Page {
+/// The metrics of a program.
+pub struct Registry {
+    build_info: &'static str,
     recorder: PrometheusRecorder,
     handle: PrometheusHandle,
 }
 
-impl Page {
-    /// Describes every metric: (name, help).
-    pub fn new(descriptions: &[(&'static str, &'static str)]) -> Self {
+impl Registry {
+    /// Describes every metric as (name, help). `build_info` names the gauge that has the program's version as a label.
+    pub fn new(build_info: &'static str, descriptions: &[(&'static str, &'static str)]) -> Self {
         let recorder = PrometheusBuilder::new().build_recorder();
-        for (name, help) in descriptions.iter().chain(&COMMON) {
+        for (name, help) in
+            descriptions.iter().chain(&PROCESS).chain(&[(build_info, "1, with the version of the program")])
+        {
             recorder.describe_gauge((*name).into(), None, (*help).into());
         }
-        Page { handle: recorder.handle(), recorder }
+        Registry { build_info, handle: recorder.handle(), recorder }
     }
 
     /// Sets a gauge.
@@ -44,9 +46,9 @@ impl Page {
         self.recorder.register_counter(&key(name, labels), &METADATA).absolute(value);
     }
 
-    /// The text.
+    /// The response to a scrape.
     pub fn render(&self) -> String {
-        self.gauge("etcd_sync_build_info", Some(("version", env!("CARGO_PKG_VERSION"))), 1.0);
+        self.gauge(self.build_info, Some(("version", env!("CARGO_PKG_VERSION"))), 1.0);
         let process = metrics_process::collector::collect();
         self.counter("process_cpu_seconds_total", &[], process.cpu_seconds_total.unwrap_or(0.0) as u64);
         for (name, value) in [

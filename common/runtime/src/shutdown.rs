@@ -1,17 +1,21 @@
-//! The wish to stop, from SIGTERM or SIGINT, seen by everything that waits.
+//! Graceful shutdown.
 
 use std::io;
 
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-/// Resolves when the process should end. Cheap to clone.
+/// A request to shut down, which any number of tasks can wait for. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Stop(watch::Receiver<bool>);
+pub struct Shutdown(watch::Receiver<bool>);
 
-impl Stop {
-    /// Listens for the signals.
-    pub fn on_signals() -> io::Result<Stop> {
+/// Requests the shutdown of a [`Shutdown::child`] when it is dropped.
+#[derive(Debug)]
+pub struct ShutdownGuard(watch::Sender<bool>);
+
+impl Shutdown {
+    /// A shutdown that SIGTERM or SIGINT requests.
+    pub fn on_signals() -> io::Result<Shutdown> {
         let (sender, receiver) = watch::channel(false);
         let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
         tokio::spawn(async move {
@@ -19,41 +23,36 @@ impl Stop {
                 _ = terminate.recv() => {}
                 _ = interrupt.recv() => {}
             }
-            // Nobody listens any more when this fails: the process is ending already.
+            // Without a receiver, the process is already ending.
             let _ = sender.send(true);
             std::future::pending::<()>().await;
         });
-        Ok(Stop(receiver))
+        Ok(Shutdown(receiver))
     }
 
-    /// A wish of its own for a part of the process: it is there when the switch is dropped, or when the process should end.
-    pub fn part(&self) -> (Switch, Stop) {
+    /// A shutdown for a part of the process. It is requested with this one, or when the guard is dropped.
+    pub fn child(&self) -> (ShutdownGuard, Shutdown) {
         let (sender, receiver) = watch::channel(false);
-        let (wanted, mut whole) = (sender.clone(), self.clone());
+        let (child, mut parent) = (sender.clone(), self.clone());
         tokio::spawn(async move {
             tokio::select! {
-                () = whole.wanted() => drop(wanted.send(true)),
-                // Nobody listens any more, or the switch was dropped.
-                () = wanted.closed() => {}
+                () = parent.requested() => drop(child.send(true)),
+                () = child.closed() => {}
             }
         });
-        (Switch(sender), Stop(receiver))
+        (ShutdownGuard(sender), Shutdown(receiver))
     }
 
-    /// Waits until the process should end.
-    pub async fn wanted(&mut self) {
-        // The sender lives as long as the process.
-        let _ = self.0.wait_for(|wanted| *wanted).await;
+    /// Waits until the shutdown is requested.
+    pub async fn requested(&mut self) {
+        // A sender is dropped only after it has requested the shutdown.
+        let _ = self.0.wait_for(|requested| *requested).await;
     }
 }
 
-/// Ends what was given the [`Stop`] that came with it, when it is dropped.
-#[derive(Debug)]
-pub struct Switch(watch::Sender<bool>);
-
-impl Drop for Switch {
+impl Drop for ShutdownGuard {
     fn drop(&mut self) {
-        // Nobody is left when this fails.
+        // This fails only if nothing waits any more.
         let _ = self.0.send(true);
     }
 }
@@ -63,14 +62,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_part_ends_with_its_switch_or_with_the_whole() {
-        let (whole, receiver) = watch::channel(false);
-        let stop = Stop(receiver);
-        let ((first, mut ends), (_second, mut goes)) = (stop.part(), stop.part());
-        drop(first);
-        ends.wanted().await;
-        assert!(!*goes.0.borrow());
-        let _ = whole.send(true);
-        goes.wanted().await;
+    async fn a_child_ends_with_its_guard_or_its_parent() {
+        let (parent, receiver) = watch::channel(false);
+        let shutdown = Shutdown(receiver);
+        let ((guard, mut first), (_guard, mut second)) = (shutdown.child(), shutdown.child());
+        drop(guard);
+        first.requested().await;
+        assert!(!*second.0.borrow());
+        let _ = parent.send(true);
+        second.requested().await;
     }
 }

@@ -2,11 +2,18 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
 use opentelemetry::trace::TracerProvider;
-use opentelemetry_otlp::{SpanExporter, WithExportConfig};
+use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{SdkTracer, SdkTracerProvider};
+
+/// The flag for traces.
+#[derive(Clone, Debug, clap::Args)]
+pub struct TraceArgs {
+    /// Send OpenTelemetry traces to this collector, by gRPC without TLS: `http://collector:4317`
+    #[arg(long, global = true, value_name = "URL", help_heading = "Logging")]
+    pub otlp_endpoint: Option<String>,
+}
 
 /// The tracing target of spans that are exported.
 pub const SPANS: &str = "spans";
@@ -14,21 +21,22 @@ pub const SPANS: &str = "spans";
 /// A collector that does not answer must not block the end of a command.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
+#[derive(Debug, thiserror::Error)]
+#[error("--otlp-endpoint: give the collector's gRPC port, as in http://collector:4317")]
+pub(crate) struct EndpointError(#[from] ExporterBuildError);
+
 /// Sends spans in the background, and the last ones when it is dropped.
-pub struct Traces(SdkTracerProvider);
+pub(crate) struct Traces(SdkTracerProvider);
 
 impl Traces {
     /// Inside of the runtime; nothing is sent yet.
-    pub fn new(service: &str, endpoint: &str) -> Result<Traces> {
-        let exporter = SpanExporter::builder().with_tonic().with_endpoint(endpoint).build();
-        let exporter =
-            exporter.context("--otlp-endpoint: give the collector's gRPC port, as in http://collector:4317")?;
+    pub(crate) fn new(service: &str, endpoint: &str) -> Result<Traces, EndpointError> {
+        let exporter = SpanExporter::builder().with_tonic().with_endpoint(endpoint).build()?;
         let resource = Resource::builder().with_service_name(service.to_owned()).build();
         Ok(Traces(SdkTracerProvider::builder().with_resource(resource).with_batch_exporter(exporter).build()))
     }
 
-    /// The tracer.
-    pub fn tracer(&self) -> SdkTracer {
+    pub(crate) fn tracer(&self) -> SdkTracer {
         self.0.tracer("etcd-sync")
     }
 }

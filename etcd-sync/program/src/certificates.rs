@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use common_etcd::TlsFiles;
-use common_runtime::metrics::Page;
+use common_runtime::metrics::Registry;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_operations::preflight::switch::Certificate;
 use etcd_sync_store::Side;
@@ -57,7 +57,7 @@ impl Ends {
     }
 
     /// Sets the gauge of both sides; what is not known is NaN, which no alert takes for zero.
-    pub fn show(self, page: &Page, name: &'static str) {
+    pub fn show(self, page: &Registry, name: &'static str) {
         for (side, at) in [(Side::Primary, self.primary), (Side::Standby, self.standby)] {
             page.gauge(name, Some(("side", side.name())), at.map_or(f64::NAN, |at| at as f64));
         }

@@ -1,11 +1,11 @@
-//! What the two programs have in common: flags, environment and file turned into a validated configuration, the log, the
-//! wish to stop, the HTTP server, metrics, certificates, and the frame of `main`.
+//! What the programs of a link share: flags and their validated configuration.
 
 pub mod args;
 pub mod certificates;
 pub mod config;
-pub mod logging;
+mod file_keys;
 pub mod reload;
-mod start;
+mod sources;
 
-pub use start::{FAILED, start};
+pub use file_keys::FILE_KEYS;
+pub use sources::{SOURCES, environment};

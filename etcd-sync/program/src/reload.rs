@@ -1,12 +1,8 @@
 //! New rules while a program runs. Everything in a process relies on one scope, so it stops as on SIGTERM and starts again in its own place.
 
-use std::os::unix::process::CommandExt;
-use std::process::Command;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{error, info};
@@ -16,31 +12,21 @@ use crate::config::{Config, RulesFile};
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// A wish to stop that also comes when `--rules-file` has other rules. With a mistake in them the old ones stay.
-pub fn on_new_rules<C>(config: &Config<C>, mut stop: Stop) -> Stop {
+pub fn on_new_rules<C>(config: &Config<C>, mut stop: Shutdown) -> Shutdown {
     let Some(file) = config.rules_file.clone() else { return stop };
-    let (switch, part) = stop.part();
+    let (switch, part) = stop.child();
     let in_force = config.scope.fingerprint();
     tokio::spawn(async move {
         tokio::select! {
-            () = changed(&file, &in_force) => file.has_changed.store(true, Ordering::SeqCst),
-            () = stop.wanted() => return,
+            () = changed(&file, &in_force) => file.restart.request(),
+            () = stop.requested() => return,
         }
         drop(switch);
         // A signal that comes while the work ends is not lost.
-        stop.wanted().await;
-        file.has_changed.store(false, Ordering::SeqCst);
+        stop.requested().await;
+        file.restart.cancel();
     });
     part
-}
-
-/// Replaces this process by a new one of the same command line, if its work ended for new rules.
-pub(crate) fn start_again_if_changed(file: &RulesFile) -> Result<()> {
-    if !file.has_changed.load(Ordering::SeqCst) {
-        return Ok(());
-    }
-    let mut args = std::env::args_os();
-    Err(Command::new(args.next().unwrap_or_default()).args(args).exec())
-        .context("cannot start again with the new rules")
 }
 
 async fn changed(file: &RulesFile, in_force: &str) {

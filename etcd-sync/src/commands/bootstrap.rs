@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, Result, bail, ensure};
 use aws_lc_rs::digest::{SHA256, digest};
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use common_runtime::clock::now_ms;
 use etcd_sync_cluster::secrets::{Content, Written, write};
 use etcd_sync_core::link::role::Role;
@@ -118,7 +118,7 @@ async fn encryption_secret(config: &mut Config, options: &BootstrapConfig, secre
 
 /// Keeps the Secret of the encryption config like this node's file, until stopped: values that a new key has encrypted wait for it.
 async fn follow(mut config: Config, options: &BootstrapConfig) -> Result<Outcome> {
-    let mut stop = Stop::on_signals().context("cannot listen for signals")?;
+    let mut stop = Shutdown::on_signals().context("cannot listen for signals")?;
     let secret = options.encryption_secret.as_deref().context("--encryption-secret is missing")?;
     let file = config.encryption_config.clone().context("--encryption-config is missing")?;
     let mut copied = Vec::new();
@@ -142,7 +142,7 @@ async fn follow(mut config: Config, options: &BootstrapConfig) -> Result<Outcome
             }
         }
         tokio::select! {
-            () = stop.wanted() => return Ok(Outcome::Success),
+            () = stop.requested() => return Ok(Outcome::Success),
             () = tokio::time::sleep(LOOK_PAUSE) => {}
         }
     }

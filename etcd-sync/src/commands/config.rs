@@ -9,12 +9,13 @@ use std::path::{Path, absolute};
 
 use anyhow::{Context, Result, anyhow};
 use common_runtime::clock::now_ms;
+use common_runtime::config::parse_settings;
 use common_text::moment;
 use etcd_sync_cluster::Access;
 use etcd_sync_operations::pod_files::{
     Files, Object, Omitted, Refusal, Report, Settings, Written, environment, sources, yaml,
 };
-use etcd_sync_program::args::{TableOutput, settings};
+use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::certificates;
 use etcd_sync_program::config::{Config, InstalledConfig};
 use serde_json::Value;
@@ -85,7 +86,7 @@ impl Pod {
     async fn settings(&self, cluster: &Cluster, folder: &Path) -> Result<(Settings, Vec<Omitted>)> {
         let map = || format!("the ConfigMap {CONSOLE} in {}", self.namespace);
         let text = std::str::from_utf8(self.files.config()).with_context(map)?;
-        let mut of_pod = settings(text).map_err(|problem| anyhow!("{}: {problem}", map()))?;
+        let mut of_pod = parse_settings(text).map_err(|problem| anyhow!("{}: {problem}", map()))?;
         of_pod.extend(environment(&self.template, &members(cluster).await?));
         let (mut settings, mut omitted) = self.files.place(of_pod, text_of(folder)?);
         if !settings.contains_key("standby-kubeconfig") && !settings.contains_key("standby-api-server") {
@@ -165,7 +166,7 @@ fn keep(path: &Path, text: &str, new: &Settings) -> Result<(Option<String>, Vec<
     };
     let copy = format!("{}.{}", path.display(), moment(now_ms()).replace([':', '-'], ""));
     replace(Path::new(&copy), &old).with_context(|| format!("cannot write {copy}"))?;
-    let old = settings(&String::from_utf8_lossy(&old)).unwrap_or_default();
+    let old = parse_settings(&String::from_utf8_lossy(&old)).unwrap_or_default();
     Ok((Some(copy), old.into_keys().filter(|key| !new.contains_key(key)).collect()))
 }
 

@@ -1,7 +1,7 @@
 //! `etcd-sync console`: keeps a pod alive in which people run the other commands. The image has nothing else that could.
 
 use anyhow::Result;
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use tracing::info;
 
 use crate::output::Outcome;
@@ -11,6 +11,6 @@ pub async fn run() -> Result<Outcome> {
     info!(
         "ready: run the commands beside this one, as `kubectl exec -it deploy/etcd-sync-console -- etcd-sync status`"
     );
-    Stop::on_signals()?.wanted().await;
+    Shutdown::on_signals()?.requested().await;
     Ok(Outcome::Success)
 }

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Error, Result};
 use common_etcd::Etcd;
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use common_text::wrap;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
@@ -137,7 +137,7 @@ impl Command<'_> {
         if let Answer::No(why) = confirm(plan.to_save(), action, self.options.yes, self.options.output)? {
             return Ok(self.refuse(Some(&plan), &format!("nothing was done: {why}")));
         }
-        let stop = Stop::on_signals().context("cannot listen for signals")?;
+        let stop = Shutdown::on_signals().context("cannot listen for signals")?;
         let from = From::Plan { plan: &plan, now };
         let steps = RejoinSteps::new(self.rejoin, known, &stop, from, place);
         self.carry_out(Some(&plan), begun, steps).await
@@ -162,7 +162,7 @@ impl Command<'_> {
             self.tell(None, Some(&begun.run), None, None, None);
             return Ok(Outcome::Success);
         }
-        let stop = Stop::on_signals().context("cannot listen for signals")?;
+        let stop = Shutdown::on_signals().context("cannot listen for signals")?;
         let steps = RejoinSteps::new(self.rejoin, known, &stop, From::Role(rejoining), self.place().0);
         self.carry_out(None, begun, steps).await
     }
@@ -228,7 +228,7 @@ impl Command<'_> {
     /// Writes down that a run has ended which was interrupted before it could.
     async fn settle(&self, known: &Known, begun: Begun, why: &str) -> Result<Run> {
         self.executor.show("\nAn earlier run was interrupted before it could write down that it had ended:\n");
-        let stop = Stop::on_signals().context("cannot listen for signals")?;
+        let stop = Shutdown::on_signals().context("cannot listen for signals")?;
         let mut steps = RejoinSteps::new(self.rejoin, known, &stop, From::End(why), self.place().0);
         let Attempted { run, error } = self.executor.carry_out(begun, &mut steps).await?;
         self.executor.show_end(&run);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use common_etcd::Etcd;
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
@@ -20,7 +20,7 @@ pub struct ConditionKey<'a> {
 impl ConditionKey<'_> {
     /// Writes why replication is paused, and what is asked of the operator with it. A question that stands already stays where
     /// there is no new one: it is answered, or replication goes on.
-    pub async fn write(&self, why: &str, question: Option<&Question>, stop: &mut Stop) -> bool {
+    pub async fn write(&self, why: &str, question: Option<&Question>, stop: &mut Shutdown) -> bool {
         let condition = Condition { paused: why.to_owned(), since_ms: now_ms(), holder: self.holder.to_owned() };
         let value = serde_json::to_vec(&condition).unwrap_or_default().into();
         let mut changes = vec![Op::Put { key: self.fence.keys.condition.clone(), value, lease: 0 }];
@@ -30,13 +30,13 @@ impl ConditionKey<'_> {
     }
 
     /// Writes that replication is not paused, and that nothing is asked.
-    pub async fn clear(&self, stop: &mut Stop) -> bool {
+    pub async fn clear(&self, stop: &mut Shutdown) -> bool {
         let keys = [&self.fence.keys.condition, &self.fence.keys.question];
         self.commit(keys.map(|key| Op::Delete { key: key.clone() }).to_vec(), stop).await
     }
 
     /// Fenced like every write: on a promoted standby not even this is written. False: it could not be written.
-    async fn commit(&self, changes: Vec<Op>, stop: &mut Stop) -> bool {
+    async fn commit(&self, changes: Vec<Op>, stop: &mut Shutdown) -> bool {
         let keys = &self.fence.keys;
         let absent = |key: &Bytes| Compare::CreateRevision { key: key.clone(), revision: 0 };
         let standby = vec![is_standby(keys)];
@@ -47,7 +47,7 @@ impl ConditionKey<'_> {
             let txn = Txn { compares, success: changes.clone(), failure: vec![] };
             let written = tokio::select! {
                 // A standby that hangs must not block the end.
-                () = stop.wanted() => return false,
+                () = stop.requested() => return false,
                 written = self.standby.txn(txn) => written,
             };
             match written {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use common_etcd::election::Leadership;
 use common_etcd::{Error, Etcd, Identity, Watch, WatchError, WatchMessage, WriteError};
 use common_kms::values;
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use common_runtime::clock::now_ms;
 use common_runtime::traces::SPANS;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
@@ -111,13 +111,13 @@ struct Watches {
 impl Driver<'_> {
     /// Works until the session ends; gives the phase it came to. Transactions under way are abandoned then: whether they were applied is read from
     /// the record when the next session begins.
-    pub async fn run(&self, mut session: Session, stop: &mut Stop) -> (Outcome, Phase, Carried) {
+    pub async fn run(&self, mut session: Session, stop: &mut Shutdown) -> (Outcome, Phase, Carried) {
         let outcome = self.work(&mut session, stop).await;
         self.health.update_session(&session);
         (outcome, session.checkpoint().phase, session.carried())
     }
 
-    async fn work(&self, session: &mut Session, stop: &mut Stop) -> Outcome {
+    async fn work(&self, session: &mut Session, stop: &mut Shutdown) -> Outcome {
         let mut answers = JoinSet::new();
         let mut watches = Watches::default();
         let mut tick = interval(TICK);
@@ -141,7 +141,7 @@ impl Driver<'_> {
                 self.condition.clear(stop).await;
             }
             let handled = tokio::select! {
-                () = stop.wanted() => return Outcome::Stopped,
+                () = stop.requested() => return Outcome::Stopped,
                 () = self.leadership.lost() => return Outcome::LeadershipLost,
                 Some(answer) = answers.join_next() => match answer {
                     Ok(answer) => self.on_answer(answer, session, &mut answers, &mut watches),

@@ -39,7 +39,7 @@ impl Daemon {
         loop {
             let mut stop = self.stop.clone();
             let tried = tokio::select! {
-                () = stop.wanted() => return Some(Term::Stopped),
+                () = stop.requested() => return Some(Term::Stopped),
                 () = leadership.lost() => return Some(Term::Lost),
                 tried = self.try_again(encrypted, phase) => tried,
             };
@@ -49,7 +49,7 @@ impl Daemon {
                 Err(error) => self.pause(fence, "encryption_config", &error.to_string(), None).await,
             }
             tokio::select! {
-                () = self.stop.wanted() => return Some(Term::Stopped),
+                () = self.stop.requested() => return Some(Term::Stopped),
                 () = leadership.lost() => return Some(Term::Lost),
                 () = sleep(pause::INTERVAL) => {}
             }

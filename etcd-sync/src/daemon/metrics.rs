@@ -1,13 +1,13 @@
 //! `/metrics`, in Prometheus' text format. Every gauge is set from one snapshot at the moment of the scrape.
 
-use common_runtime::metrics::Page;
+use common_runtime::metrics::Registry;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_program::certificates::Ends;
 
 use super::health::{Role, Snapshot};
 
 /// The process's metrics; nothing global.
-pub struct Metrics(Page);
+pub struct Metrics(Registry);
 
 /// (name, help)
 const DESCRIPTIONS: &[(&str, &str)] = &[
@@ -49,7 +49,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
 impl Metrics {
     /// Names and describes everything.
     pub fn new() -> Self {
-        Metrics(Page::new(DESCRIPTIONS))
+        Metrics(Registry::new("etcd_sync_build_info", DESCRIPTIONS))
     }
 
     /// The page.

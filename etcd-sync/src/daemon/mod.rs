@@ -34,7 +34,7 @@ use anyhow::{Context, Result};
 use common_etcd::election::{Leadership, campaign};
 use common_etcd::{Error, Etcd};
 use common_kms::{self, Encryption};
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
@@ -94,7 +94,7 @@ struct Daemon {
     /// What the last preflight warned of: it is logged once.
     warned: BTreeSet<String>,
     health: Arc<Health>,
-    stop: Stop,
+    stop: Shutdown,
     /// What one session leaves to the next.
     carried: Carried,
     /// The primary's cluster id, in hexadecimal, as the last session found it.
@@ -116,7 +116,7 @@ enum Term {
 
 /// Synchronizes until SIGTERM or SIGINT.
 pub async fn run(config: Config, run: RunConfig) -> Result<()> {
-    let stop = Stop::on_signals().context("cannot listen for signals")?;
+    let stop = Shutdown::on_signals().context("cannot listen for signals")?;
     let stop = reload::on_new_rules(&config, stop);
     let health = Arc::new(Health::new(run.ready_lag));
     http::serve(run.listen, Arc::clone(&health), Watched::new(&config)).await?;
@@ -143,7 +143,7 @@ pub fn inside(
     config: &Config,
     run: RunConfig,
     health: Arc<Health>,
-    stop: Stop,
+    stop: Shutdown,
 ) -> Result<impl Future<Output = Result<()>> + Send + use<>> {
     let daemon = begin(config, run, Arc::clone(&health), stop)?;
     progress::show(health);
@@ -151,7 +151,7 @@ pub fn inside(
     Ok(Box::pin(daemon.campaign_forever()))
 }
 
-fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Stop) -> Result<Daemon> {
+fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -> Result<Daemon> {
     let encryption = config.encryption()?;
     common_kms::warn_of_mode(config.encryption_config.as_deref());
     let session = SessionConfig {
@@ -212,7 +212,7 @@ impl Daemon {
             let (prefix, ttl) = (&self.keys.leader_prefix, self.run.leader_ttl);
             let reads = format::suffix(self.run.state_format);
             let elected =
-                campaign(&self.standby, prefix, &reads, holder.as_bytes(), ttl, waiting, self.stop.wanted()).await;
+                campaign(&self.standby, prefix, &reads, holder.as_bytes(), ttl, waiting, self.stop.requested()).await;
             let leadership = match elected {
                 Ok(Some(leadership)) => leadership,
                 Ok(None) => {
@@ -342,7 +342,7 @@ impl Daemon {
                 repair.spawn(Repair { standby, keys, scope, encryption: self.encryption.clone() }.run());
             }
             tokio::select! {
-                () = self.stop.wanted() => return Term::Stopped,
+                () = self.stop.requested() => return Term::Stopped,
                 () = leadership.lost() => return Term::Lost,
                 () = pause::wait(&self.standby, &self.keys, words, wait) => {}
             }
@@ -352,7 +352,7 @@ impl Daemon {
     /// True when the process should end.
     async fn wait(&mut self, pause: Duration) -> bool {
         tokio::select! {
-            () = self.stop.wanted() => true,
+            () = self.stop.requested() => true,
             () = sleep(pause) => false,
         }
     }

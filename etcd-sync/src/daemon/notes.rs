@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use common_runtime::logging::DETAIL;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::too_large;
 use etcd_sync_core::session::Note;
-use etcd_sync_program::logging::DETAIL;
 use tracing::{error, info, warn};
 
 /// Keys named in the log for each kind of note.

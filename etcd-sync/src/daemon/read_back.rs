@@ -20,6 +20,7 @@ use etcd_sync_core::scope::directory::directory;
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::drill::resource_name;
 use etcd_sync_operations::read_back::REMEDY;
+use etcd_sync_store::link::sample;
 use etcd_sync_store::{Wanted, resource};
 use tokio::time::sleep;
 use tracing::{debug, error, info};
@@ -157,7 +158,7 @@ impl Reader {
     async fn written(&self) -> Result<BTreeSet<String>, Error> {
         let mut all = BTreeSet::new();
         for prefix in self.scope.kubernetes_prefixes() {
-            let sample = etcd_sync_store::link::sample(&self.standby, prefix, &self.scope, Wanted::InScope).await?;
+            let sample = sample(&self.standby, prefix, &self.scope, Wanted::InScope).await?;
             let copied = sample.iter().filter(|kv| self.scope.in_scope(&kv.key));
             all.extend(copied.filter_map(|kv| resource(prefix, &kv.key)).map(printable));
         }

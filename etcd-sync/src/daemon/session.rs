@@ -102,7 +102,7 @@ impl Daemon {
             Ok(if is_new { self.preflight_facts(true).await.ok() } else { None })
         };
         let (mut start, read) = tokio::select! {
-            () = stop.wanted() => return Err(Outcome::Stopped),
+            () = stop.requested() => return Err(Outcome::Stopped),
             () = leadership.lost() => return Err(Outcome::LeadershipLost),
             gathered = try_join(facts, early) => gathered.map_err(Outcome::Failed)?,
         };
@@ -110,7 +110,7 @@ impl Daemon {
         start.skew.served = self.served.clone();
         let renewed = async { self.skew_reader().renewed(&start.skew, built_in(&self.api_servers).await).await };
         start.skew = tokio::select! {
-            () = stop.wanted() => return Err(Outcome::Stopped),
+            () = stop.requested() => return Err(Outcome::Stopped),
             renewed = renewed => renewed.map_err(Outcome::Failed)?,
         };
         self.served = start.skew.served.clone();
@@ -123,13 +123,13 @@ impl Daemon {
         // A session that resumes was checked before the copy.
         if session.checkpoint().phase != Phase::Streaming {
             tokio::select! {
-                () = stop.wanted() => return Err(Outcome::Stopped),
+                () = stop.requested() => return Err(Outcome::Stopped),
                 () = leadership.lost() => return Err(Outcome::LeadershipLost),
                 passed = self.preflight(read, first) => passed?,
             }
         }
         tokio::select! {
-            () = stop.wanted() => return Err(Outcome::Stopped),
+            () = stop.requested() => return Err(Outcome::Stopped),
             () = leadership.lost() => return Err(Outcome::LeadershipLost),
             taken = role::take(&primary, &self.standby, fence, &self.scope, no_role) => taken?,
         }

@@ -17,8 +17,8 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::preflight::{ApiFact, Decrypts, Facts, Member, PrefixFact, Probe, Sample};
 use etcd_sync_program::config::Config;
-use etcd_sync_store::link::pair;
 use etcd_sync_store::link::waiting::waiting_bytes;
+use etcd_sync_store::link::{self, holds_kubernetes, other_prefixes, pair};
 use etcd_sync_store::{ENCRYPTED, Wanted, resource};
 
 use crate::facts::apiserver;
@@ -107,8 +107,8 @@ pub async fn facts_of_standby(pair: Pair<'_>, allow_unproved_encryption: bool) -
         let (mut copies, mut own) = (Vec::new(), Vec::new());
         for prefix in scope.kubernetes_prefixes() {
             let (in_scope, out_of_scope) = tokio::try_join!(
-                etcd_sync_store::link::sample(standby, prefix, scope, Wanted::InScope),
-                etcd_sync_store::link::sample(standby, prefix, scope, Wanted::OutOfScope)
+                link::sample(standby, prefix, scope, Wanted::InScope),
+                link::sample(standby, prefix, scope, Wanted::OutOfScope)
             )?;
             tokio::join!(encryption.unwrap_keys(&in_scope), encryption.unwrap_keys(&out_of_scope));
             let copied = in_scope.iter().filter(|kv| scope.in_scope(&kv.key));
@@ -123,7 +123,7 @@ pub async fn facts_of_standby(pair: Pair<'_>, allow_unproved_encryption: bool) -
     let (primary_samples, standby_samples) = samples?;
     let mut prefixes = Vec::new();
     for prefix in scope.kubernetes_prefixes() {
-        let holds = etcd_sync_store::link::holds_kubernetes(standby, prefix.as_bytes()).await?;
+        let holds = holds_kubernetes(standby, prefix.as_bytes()).await?;
         prefixes.push(PrefixFact { prefix: prefix.to_owned(), primary: false, standby: holds });
     }
     Ok(Facts {
@@ -143,7 +143,7 @@ async fn idle_rules(pair: Pair<'_>) -> Result<Option<Vec<String>>, Error> {
     if pair.scope.rules().is_empty() {
         return Ok(None);
     }
-    etcd_sync_store::link::idle_rules(&pair.primary, pair.scope).await.map(Some)
+    link::idle_rules(&pair.primary, pair.scope).await.map(Some)
 }
 
 /// The addresses of each API server's own Service: it gets the first one of its network.
@@ -177,8 +177,8 @@ async fn samples(pair: Pair<'_>) -> Result<(Vec<Sample>, Vec<Sample>), Error> {
     let wanted = if pair.first { Wanted::Any } else { Wanted::OutOfScope };
     for prefix in scope.kubernetes_prefixes() {
         let (of_primary, of_standby) = tokio::try_join!(
-            etcd_sync_store::link::sample(primary, prefix, scope, Wanted::InScope),
-            etcd_sync_store::link::sample(standby, prefix, scope, wanted)
+            link::sample(primary, prefix, scope, Wanted::InScope),
+            link::sample(standby, prefix, scope, wanted)
         )?;
         tokio::join!(encryption.unwrap_keys(&of_primary), encryption.unwrap_keys(&of_standby));
         let in_scope = of_primary.iter().filter(|kv| scope.in_scope(&kv.key) && kv.lease == 0);
@@ -245,14 +245,12 @@ async fn prefixes(pair: Pair<'_>) -> Result<(Vec<PrefixFact>, Vec<String>), Erro
     let mut facts = Vec::new();
     for prefix in &known {
         let bytes = prefix.as_bytes();
-        let (primary, standby) = tokio::try_join!(
-            etcd_sync_store::link::holds_kubernetes(&pair.primary, bytes),
-            etcd_sync_store::link::holds_kubernetes(&pair.standby, bytes)
-        )?;
+        let (primary, standby) =
+            tokio::try_join!(holds_kubernetes(&pair.primary, bytes), holds_kubernetes(&pair.standby, bytes))?;
         facts.push(PrefixFact { prefix: (*prefix).to_owned(), primary, standby });
     }
     let other = match facts.iter().any(|fact| fact.primary && !fact.standby) {
-        true => etcd_sync_store::link::other_prefixes(&pair.standby, &known).await?,
+        true => other_prefixes(&pair.standby, &known).await?,
         false => Vec::new(),
     };
     Ok((facts, other))

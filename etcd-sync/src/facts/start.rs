@@ -22,7 +22,7 @@ use etcd_sync_store::Wanted;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, ask_witness, damaged_keys, edited_keys, finished_keys, local_keys};
 use etcd_sync_store::link::waiting::{has_mirrored_volumes, waiting};
-use etcd_sync_store::link::{history, identity};
+use etcd_sync_store::link::{history, identity, sample};
 use tokio::time::timeout;
 
 use super::links;
@@ -154,7 +154,7 @@ async fn are_swapped(primary: &Etcd, standby: &Etcd, scope: &Scope) -> Result<bo
 async fn holds_any(etcd: &Etcd, scope: &Scope) -> Result<bool, Error> {
     let (kinds, keyring) = (Kinds::default(), Keyring::none());
     for prefix in scope.kubernetes_prefixes() {
-        let found = etcd_sync_store::link::sample(etcd, prefix, scope, Wanted::InScope).await?;
+        let found = sample(etcd, prefix, scope, Wanted::InScope).await?;
         let counts = |kv: &KeyValue| scope.decide_kv(kv) == Decision::InScope;
         if found.iter().any(|kv| counts(kv) && !content::is_filtered(scope, &kinds, &keyring, kv)) {
             return Ok(true);

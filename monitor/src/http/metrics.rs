@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use common_runtime::clock::now_ms;
-use common_runtime::metrics::Page;
+use common_runtime::metrics::Registry;
 use etcd_sync_compare::check::ResourceCount;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_program::certificates::Ends;
@@ -17,7 +17,7 @@ use crate::history::History;
 use crate::view::{Observed, Verdict};
 
 /// The monitor's metrics; nothing global.
-pub struct Metrics(Page);
+pub struct Metrics(Registry);
 
 /// (name, help)
 const DESCRIPTIONS: &[(&str, &str)] = &[
@@ -56,7 +56,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
 impl Metrics {
     /// Names and describes everything.
     pub fn new() -> Self {
-        Metrics(Page::new(DESCRIPTIONS))
+        Metrics(Registry::new("etcd_sync_build_info", DESCRIPTIONS))
     }
 
     fn render(&self, board: &Board, certificates: Ends) -> String {

@@ -21,7 +21,7 @@ use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use common_http::Identity;
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use etcd_sync_program::certificates::Watched;
 use etcd_sync_program::config::{Config, MonitorConfig};
 use tokio::sync::Semaphore;
@@ -55,11 +55,16 @@ struct Server {
     pages: Arc<Semaphore>,
     /// For those who have the token, and for the others: neither waits for what the others ask.
     rendered: [Rendered; 2],
-    stop: Stop,
+    stop: Shutdown,
 }
 
 /// Answers until the process should end.
-pub async fn serve(config: Arc<Config<MonitorConfig>>, board: Arc<Board>, checks: Checks, stop: Stop) -> Result<()> {
+pub async fn serve(
+    config: Arc<Config<MonitorConfig>>,
+    board: Arc<Board>,
+    checks: Checks,
+    stop: Shutdown,
+) -> Result<()> {
     let listen = config.command.listen;
     let listener = common_http::bind(listen)
         .await
@@ -86,7 +91,7 @@ pub async fn serve(config: Arc<Config<MonitorConfig>>, board: Arc<Board>, checks
     });
     let router = router(server);
     let mut ending = stop;
-    common_http::answer(listener, router, identity, async move { ending.wanted().await })
+    common_http::answer(listener, router, identity, async move { ending.requested().await })
         .await
         .context("the HTTP server failed")
 }

@@ -1,7 +1,18 @@
-//! Text for people at a terminal: at most [`WIDTH`] columns; how times, counts and lists are written.
+//! Text for terminals: lines and tables of at most [`WIDTH`] columns, times, counts and lists. No I/O, clock or async.
+//!
+//! ```
+//! use common_text::{count, table};
+//!
+//! let rows = [["NAME".to_owned(), "SIZE".to_owned()], ["secrets".to_owned(), count(2, "key")]];
+//! assert_eq!(table(&rows), "NAME     SIZE\nsecrets  2 keys\n");
+//! ```
+
+mod table;
 
 use std::error::Error;
 use std::time::{Duration, UNIX_EPOCH};
+
+pub use table::table;
 
 /// Columns of a terminal that nobody has widened.
 pub const WIDTH: usize = 80;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use common_text::{WIDTH, count, moment, span, wrap};
+use common_text::{count, moment, span, wrap};
 use etcd_sync_core::link::state::Phase;
 use serde_json::{Value, json};
 
@@ -213,16 +213,5 @@ pub fn table(runs: &[Run], link: &str) -> String {
     }
     let head = ["RUN", "COMMAND", "STATE", "NEXT", "BY"].map(str::to_owned);
     let rows: Vec<[String; 5]> = std::iter::once(head).chain(runs.iter().map(Run::row)).collect();
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..5).map(width).collect();
-    let line = |row: &[String; 5]| {
-        let cells: Vec<String> = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}")).collect();
-        let line = cells.join("  ");
-        match line.trim_end() {
-            fits if fits.chars().count() <= WIDTH => format!("{fits}\n"),
-            // The whole name is in the run's own page.
-            long => format!("{}…\n", long.chars().take(WIDTH - 1).collect::<String>()),
-        }
-    };
-    rows.iter().map(line).collect()
+    common_text::table(&rows)
 }

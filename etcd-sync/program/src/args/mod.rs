@@ -9,8 +9,6 @@ mod confirm;
 mod connection;
 mod dns;
 mod drill;
-mod error;
-mod file;
 mod installed;
 mod kubernetes;
 mod monitor;
@@ -22,17 +20,16 @@ mod rejoin;
 mod restart;
 mod saved;
 mod scope;
-mod sources;
 #[cfg(test)]
 mod tests;
 mod unlink;
 mod values;
 
-use std::collections::BTreeMap;
-use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{Parser, Subcommand};
+use common_runtime::logging::LogArgs;
+use common_runtime::traces::TraceArgs;
 
 pub use accept::AcceptArgs;
 pub use bootstrap::{BootstrapArgs, SignArgs};
@@ -41,8 +38,6 @@ pub use confirm::ConfirmArgs;
 pub use connection::{CompressionArg, ConnectionArgs, PrimaryArgs, StandbyArgs};
 pub use dns::{DnsArgs, DnsCommandArgs, DnsSwitchArgs, DnsVerifyArgs, UndoArgs};
 pub use drill::DrillArgs;
-pub use error::ArgsError;
-pub use file::settings;
 pub use installed::InstalledArgs;
 pub use kubernetes::KubernetesArgs;
 pub use monitor::MonitorArgs;
@@ -107,21 +102,17 @@ pub struct GlobalArgs {
     #[arg(long, global = true, value_name = "NAME", default_value = "default", value_parser = link)]
     pub link: String,
 
-    /// Form of the log lines on stderr
-    #[arg(long, global = true, value_name = "FORMAT", default_value = "text", help_heading = "Logging")]
-    pub log_format: LogFormat,
-
-    /// Minimum log level
-    #[arg(long, global = true, value_name = "LEVEL", default_value = "info", help_heading = "Logging")]
-    pub log_level: LogLevel,
+    /// Format and level of the log.
+    #[command(flatten)]
+    pub log: LogArgs,
 
     /// Log a line for every key that is written, deleted or buffered (never its value)
     #[arg(long, global = true, switch = false, help_heading = "Logging")]
     pub detail: bool,
 
-    /// Send OpenTelemetry traces to this collector, by gRPC without TLS: `http://collector:4317`
-    #[arg(long, global = true, value_name = "URL", help_heading = "Logging")]
-    pub otlp_endpoint: Option<String>,
+    /// Traces.
+    #[command(flatten)]
+    pub traces: TraceArgs,
 
     /// The cluster that is read.
     #[command(flatten)]
@@ -208,72 +199,4 @@ pub enum CommandArgs {
     RestartServices(RestartServicesArgs),
     /// Wait until stopped: the pod etcd-sync-console of the Helm chart runs this, and people run the other commands beside it
     Console,
-}
-
-/// Form of the log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// For people.
-    Text,
-    /// One JSON object a line.
-    Json,
-}
-
-/// Minimum log level.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogLevel {
-    /// What failed.
-    Error,
-    /// What needs attention.
-    Warn,
-    /// What happened.
-    Info,
-    /// How it happened.
-    Debug,
-    /// Everything.
-    Trace,
-}
-
-/// The environment variables that matter: ours, and those that name this replica, its user and the API server around it.
-pub type Environment = BTreeMap<String, OsString>;
-
-/// What others set: the pod's name and namespace, how people run commands beside it, the host's name, where a pod and where kubectl find
-/// the API server of their cluster, and the user and where that user's files are.
-const AROUND: [&str; 12] = [
-    "POD_NAME",
-    "POD_NAMESPACE",
-    "CONSOLE",
-    "HOSTNAME",
-    "KUBERNETES_SERVICE_HOST",
-    "KUBERNETES_SERVICE_PORT",
-    "KUBECONFIG",
-    "SUDO_USER",
-    "USER",
-    "LOGNAME",
-    "HOME",
-    "XDG_STATE_HOME",
-];
-
-/// Reads the variables of [`Environment`] from this process.
-pub fn environment() -> Environment {
-    std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value)))
-        .filter(|(name, _)| name.starts_with("ETCD_SYNC_") || AROUND.contains(&name.as_str()))
-        .collect()
-}
-
-/// Reads the command line, environment and file of this process. The caller prints an error with
-/// [`ArgsError::report`], which gives the exit code too (help and version are errors in this sense, with code 0).
-pub fn parse<C: Parser>() -> Result<C, ArgsError> {
-    parse_from(std::env::args_os(), &environment())
-}
-
-/// As [`parse`], with everything given. The first argument is the program's name.
-pub fn parse_from<C, I>(args: I, environment: &Environment) -> Result<C, ArgsError>
-where
-    C: Parser,
-    I: IntoIterator,
-    I::Item: AsRef<OsStr>,
-{
-    sources::parse(args.into_iter().map(|arg| arg.as_ref().to_owned()).collect(), environment)
 }

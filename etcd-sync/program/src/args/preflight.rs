@@ -89,14 +89,16 @@ mod tests {
 
     use etcd_sync_operations::preflight::switch::For;
 
-    use super::super::{Environment, parse_from};
+    use common_runtime::config::Environment;
+
+    use crate::SOURCES;
     use crate::config::{CommandConfig, Config, PreflightConfig};
 
     fn preflight(args: &[&str], variables: &[(&str, &str)]) -> Result<PreflightConfig, String> {
         let environment: Environment =
             variables.iter().map(|(name, value)| ((*name).to_owned(), OsString::from(value))).collect();
         let reach = ["etcd-sync", "--primary-endpoints=p", "--standby-endpoints=s", "preflight"];
-        let made = parse_from(reach.iter().chain(args), &environment).and_then(|cli| Config::new(cli, &environment));
+        let made = SOURCES.parse(reach.iter().chain(args), &environment).and_then(|cli| Config::new(cli, &environment));
         match made.map_err(|error| error.to_string())?.command {
             CommandConfig::Preflight(preflight) => Ok(preflight),
             other => panic!("{other:?}"),

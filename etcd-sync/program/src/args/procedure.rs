@@ -133,7 +133,9 @@ pub struct JournalArgs {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Environment, parse_from};
+    use common_runtime::config::Environment;
+
+    use crate::SOURCES;
     use crate::config::Config;
 
     #[test]
@@ -142,7 +144,7 @@ mod tests {
             let sides = ["--primary-endpoints=http://a:2379", "--standby-endpoints=http://b:2379"];
             let args = ["etcd-sync", "failover", sides[0], sides[1], "--before-elasticsearch-command=true", label];
             let environment = Environment::new();
-            let cli = parse_from(args, &environment).map_err(|error| error.to_string())?;
+            let cli = SOURCES.parse(args, &environment).map_err(|error| error.to_string())?;
             Config::new(cli, &environment).map_err(|error| error.to_string())
         };
         given("--restart-labels=service_name=cpaas-elasticsearch").unwrap();

@@ -56,13 +56,18 @@ pub struct RestartServicesArgs {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Environment, parse_from};
+    use common_runtime::config::Environment;
+
+    use crate::SOURCES;
     use crate::config::{CommandConfig, Config, RestartServicesConfig};
 
     fn config(args: &[&str]) -> Result<Config, String> {
         let environment = Environment::new();
         let args = ["etcd-sync", "restart-services"].iter().chain(args);
-        parse_from(args, &environment).and_then(|cli| Config::new(cli, &environment)).map_err(|error| error.to_string())
+        SOURCES
+            .parse(args, &environment)
+            .and_then(|cli| Config::new(cli, &environment))
+            .map_err(|error| error.to_string())
     }
 
     fn restart(args: &[&str]) -> RestartServicesConfig {

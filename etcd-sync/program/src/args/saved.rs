@@ -121,7 +121,9 @@ mod tests {
 
     use etcd_sync_operations::prune::{Origin, Selection};
 
-    use super::super::{Environment, parse_from};
+    use common_runtime::config::Environment;
+
+    use crate::SOURCES;
     use crate::config::{BackupPlace, CommandConfig, Config, PruneConfig, RestoreConfig, RestoreSource};
 
     const REACH: [&str; 2] = ["--primary-endpoints=https://p:2379", "--standby-endpoints=https://s:2379"];
@@ -130,7 +132,7 @@ mod tests {
         let environment: Environment =
             variables.iter().map(|(name, value)| ((*name).to_owned(), OsString::from(value))).collect();
         let args = ["etcd-sync"].iter().chain(&REACH).chain(args);
-        let made = parse_from(args, &environment).and_then(|cli| Config::new(cli, &environment));
+        let made = SOURCES.parse(args, &environment).and_then(|cli| Config::new(cli, &environment));
         made.map(|made| made.command).map_err(|error| error.to_string())
     }
 

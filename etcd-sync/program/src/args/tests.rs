@@ -4,12 +4,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::CommandFactory;
+use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_core::session::BrakeLimits;
+use etcd_sync_operations::api_server::ApiServers;
 
 use super::*;
+use crate::SOURCES;
 use crate::config::{CommandConfig, Config, MonitorConfig, RunConfig};
-use etcd_sync_operations::api_server::ApiServers;
 
 /// The flags that every command needs.
 const REACH: [&str; 2] = ["--primary-endpoints=https://p:2379", "--standby-endpoints=https://s:2379"];
@@ -36,11 +38,11 @@ impl File {
     }
 }
 
-fn cli(args: &[&str], environment: &Environment) -> Result<Cli, ArgsError> {
-    parse_from(std::iter::once(&"etcd-sync").chain(args), environment)
+fn cli(args: &[&str], environment: &Environment) -> Result<Cli, ConfigError> {
+    SOURCES.parse(std::iter::once(&"etcd-sync").chain(args), environment)
 }
 
-fn config(args: &[&str], environment: &Environment) -> Result<Config, ArgsError> {
+fn config(args: &[&str], environment: &Environment) -> Result<Config, ConfigError> {
     let args: Vec<&str> = args.iter().copied().chain(REACH).collect();
     Config::new(cli(&args, environment)?, environment)
 }
@@ -60,8 +62,8 @@ fn error(args: &[&str], environment: &Environment) -> String {
 
 #[test]
 fn clap_finds_no_fault_with_the_definition() {
-    super::sources::documented(Cli::command()).debug_assert();
-    super::sources::documented(MonitorCli::command()).debug_assert();
+    SOURCES.document(Cli::command()).debug_assert();
+    SOURCES.document(MonitorCli::command()).debug_assert();
 }
 
 #[test]
@@ -192,7 +194,7 @@ fn a_bad_value_names_flag_source_and_expectation() {
         ("primary-endpoints <URL,...>", "a:1,,b:2", "expected a value that is not empty"),
     ] {
         let name = flag.split([' ', '[']).next().unwrap();
-        let variable = super::sources::variable(name);
+        let variable = SOURCES.variable(name);
         let shown = if value.contains(",,") { "" } else { value };
         let expected = format!("{variable}: invalid value '{shown}' for '--{flag}': {expected}");
         assert_eq!(error_without_reach(&["run"], &env(&[(&variable, value)])), expected);
@@ -365,9 +367,9 @@ fn help_comes_first_and_names_variables_and_defaults() {
         let words = help.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(words.contains(part), "{part}\n{help}");
     }
-    let ArgsError::CommandLine(version) = cli(&["--version"], &broken).unwrap_err() else { panic!() };
+    let ConfigError::CommandLine(version) = cli(&["--version"], &broken).unwrap_err() else { panic!() };
     assert_eq!((version.exit_code(), version.use_stderr()), (0, false));
-    let ArgsError::CommandLine(nothing) = cli(&[], &env(&[])).unwrap_err() else { panic!() };
+    let ConfigError::CommandLine(nothing) = cli(&[], &env(&[])).unwrap_err() else { panic!() };
     assert_eq!(nothing.exit_code(), 2);
 }
 
@@ -376,9 +378,9 @@ fn a_trailing_double_dash_does_no_harm() {
     assert_eq!(cli(&["run", "--"], &env(&[("ETCD_SYNC_LINK", "a")])).unwrap().global.link, "a");
 }
 
-fn monitor(args: &[&str], environment: &Environment) -> Result<Config<MonitorConfig>, ArgsError> {
+fn monitor(args: &[&str], environment: &Environment) -> Result<Config<MonitorConfig>, ConfigError> {
     let args = std::iter::once("etcd-sync-monitor").chain(args.iter().copied()).chain(REACH);
-    Config::monitor(parse_from(args, environment)?, environment)
+    Config::monitor(SOURCES.parse(args, environment)?, environment)
 }
 
 #[test]

@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use common_runtime::config::Environment;
+
 use super::environment::{by, service_host};
 use super::limit;
-use crate::args::{AcceptArgs, Environment, TableOutput};
+use crate::args::{AcceptArgs, TableOutput};
 
 /// `accept`.
 #[derive(Clone, Debug)]

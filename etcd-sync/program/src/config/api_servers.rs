@@ -2,18 +2,19 @@
 
 use std::path::PathBuf;
 
+use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_operations::api_server::{ApiServer, ApiServers};
 
 use super::environment::{SERVICE_ACCOUNT, service_host, variable};
-use crate::args::{ArgsError, Environment, KubernetesArgs};
+use crate::args::KubernetesArgs;
 
 /// What the flags say, and for the standby the cluster around.
-pub(super) fn api_servers(args: KubernetesArgs, environment: &Environment) -> Result<ApiServers, ArgsError> {
+pub(super) fn api_servers(args: KubernetesArgs, environment: &Environment) -> Result<ApiServers, ConfigError> {
     let server = |flag: &'static str, url: Option<String>, files: [(&'static str, Option<PathBuf>); 2]| {
         let Some(url) = url else {
             let given = files.into_iter().find(|(_, file)| file.is_some());
             return given.map_or(Ok(None), |(given, _)| {
-                Err(ArgsError::Useless { given: given.to_owned(), missing: flag.to_owned() })
+                Err(ConfigError::Requires { given: given.to_owned(), missing: flag.to_owned() })
             });
         };
         let [(_, token_file), (_, cacert)] = files;

@@ -1,8 +1,9 @@
 //! What `bootstrap` is to do.
 
+use common_runtime::config::Environment;
 use etcd_sync_operations::credentials::Names;
 
-use crate::args::{BootstrapArgs, Environment};
+use crate::args::BootstrapArgs;
 
 /// `bootstrap`.
 #[derive(Clone, Debug)]

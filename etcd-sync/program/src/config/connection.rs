@@ -3,9 +3,11 @@
 use std::path::Path;
 
 use common_etcd::{Auth, Compression, Etcd, Options, TlsFiles};
+use common_runtime::config::ConfigError;
 use etcd_sync_store::Side;
 
-use crate::args::{ArgsError, CompressionArg, ConnectionArgs};
+use crate::SOURCES;
+use crate::args::{CompressionArg, ConnectionArgs};
 
 /// How to reach one cluster.
 #[derive(Clone, Debug)]
@@ -28,11 +30,11 @@ pub struct ConnectionFiles<'a> {
 
 impl Connection {
     /// A command that does without this etcd needs no endpoints either.
-    pub(super) fn new(side: Side, flags: ConnectionArgs, needed: bool) -> Result<Connection, ArgsError> {
+    pub(super) fn new(side: Side, flags: ConnectionArgs, needed: bool) -> Result<Connection, ConfigError> {
         let flag = |name: &str| format!("{side}-{name}");
         if needed && flags.endpoints.is_empty() {
             let what = "the client URLs of the etcd members, like https://10.0.0.1:2379,https://10.0.0.2:2379";
-            return Err(ArgsError::Missing { flag: flag("endpoints"), what });
+            return Err(SOURCES.missing(&flag("endpoints"), what));
         }
         let pairs = [
             ("cert", flags.cert.is_some(), "key", flags.key.is_some()),
@@ -40,8 +42,8 @@ impl Connection {
         ];
         for (one, has_one, other, has_other) in pairs {
             match (has_one, has_other) {
-                (true, false) => return Err(ArgsError::Alone { given: flag(one), missing: flag(other) }),
-                (false, true) => return Err(ArgsError::Alone { given: flag(other), missing: flag(one) }),
+                (true, false) => return Err(ConfigError::Unpaired { given: flag(one), missing: flag(other) }),
+                (false, true) => return Err(ConfigError::Unpaired { given: flag(other), missing: flag(one) }),
                 _ => {}
             }
         }

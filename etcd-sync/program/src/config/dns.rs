@@ -3,9 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use common_runtime::config::ConfigError;
 use etcd_sync_operations::dns::{NameServer, Target};
 
-use crate::args::{ArgsError, ConfirmArgs, DnsArgs, DnsCommandArgs, TableOutput};
+use crate::SOURCES;
+use crate::args::{ConfirmArgs, DnsArgs, DnsCommandArgs, TableOutput};
 
 /// The group of flags that several commands share.
 #[derive(Clone, Debug)]
@@ -83,7 +85,7 @@ pub enum DnsAction {
 
 impl DnsConfig {
     /// Validates what the flags say together.
-    pub fn new(args: DnsArgs) -> Result<DnsConfig, ArgsError> {
+    pub fn new(args: DnsArgs) -> Result<DnsConfig, ConfigError> {
         let given = [
             ("dns-address", !args.dns_address.is_empty()),
             ("dns-server", args.dns_server.is_some()),
@@ -95,11 +97,11 @@ impl DnsConfig {
         ];
         // Else a switch would leave the name alone although somebody meant it to be changed.
         if let (None, Some((given, _))) = (&args.domain, given.iter().find(|(_, given)| *given)) {
-            return Err(ArgsError::Useless { given: (*given).to_owned(), missing: "domain".to_owned() });
+            return Err(ConfigError::Requires { given: (*given).to_owned(), missing: "domain".to_owned() });
         }
         if args.domain.is_some() && args.dns_address.is_empty() {
             let what = "every address that the name must have after the switch, like the standby's virtual IP";
-            return Err(ArgsError::Missing { flag: "dns-address".to_owned(), what });
+            return Err(SOURCES.missing("dns-address", what));
         }
         let target = args.domain.map(|name| Target {
             name,
@@ -107,21 +109,21 @@ impl DnsConfig {
             ttl_s: args.dns_ttl,
         });
         if let (Some(target), Some(zone)) = (&target, &args.dns_zone) {
-            let wrong = |error: etcd_sync_operations::dns::NotInZone| ArgsError::Value {
+            let wrong = |error: etcd_sync_operations::dns::NotInZone| ConfigError::Value {
                 origin: "--domain, --dns-zone".to_owned(),
                 problem: error.to_string(),
             };
             target.check_zone(zone).map_err(wrong)?;
         }
         let change = match (args.dns_server, args.dns_command) {
-            (Some(_), Some(_)) => return Err(ArgsError::Both { one: "dns-server", other: "dns-command" }),
+            (Some(_), Some(_)) => return Err(ConfigError::Conflict { one: "dns-server", other: "dns-command" }),
             (None, _) if args.dns_tsig_key_file.is_some() => {
                 let (given, missing) = ("dns-tsig-key-file".to_owned(), "dns-server".to_owned());
-                return Err(ArgsError::Useless { given, missing });
+                return Err(ConfigError::Requires { given, missing });
             }
             (Some(server), None) => {
                 let what = "the zone that --dns-server is to change, like example.com";
-                let missing = || ArgsError::Missing { flag: "dns-zone".to_owned(), what };
+                let missing = || SOURCES.missing("dns-zone", what);
                 let zone = args.dns_zone.clone().ok_or_else(missing)?;
                 DnsChange::Update { server, zone, key_file: args.dns_tsig_key_file }
             }
@@ -140,7 +142,7 @@ impl DnsConfig {
 }
 
 impl DnsCommandConfig {
-    pub(super) fn new(args: DnsCommandArgs) -> Result<DnsCommandConfig, ArgsError> {
+    pub(super) fn new(args: DnsCommandArgs) -> Result<DnsCommandConfig, ConfigError> {
         let (action, dns, output) = match args {
             DnsCommandArgs::Verify(args) => (DnsAction::Verify, args.dns, args.output),
             DnsCommandArgs::Switch(args) => {
@@ -151,7 +153,7 @@ impl DnsCommandConfig {
         let dns = DnsConfig::new(dns)?;
         if dns.target.is_none() {
             let what = "the name that users reach the platform by, like global.example.com";
-            return Err(ArgsError::Missing { flag: "domain".to_owned(), what });
+            return Err(SOURCES.missing("domain", what));
         }
         Ok(DnsCommandConfig { action, dns, output })
     }
@@ -162,15 +164,17 @@ mod tests {
     use std::ffi::OsString;
     use std::io::Write;
 
+    use common_runtime::config::Environment;
+
     use super::*;
-    use crate::args::{Environment, parse_from};
+    use crate::SOURCES;
     use crate::config::{CommandConfig, Config};
 
     fn config(args: &[&str], variables: &[(&str, &str)]) -> Result<DnsCommandConfig, String> {
         let environment: Environment =
             variables.iter().map(|(name, value)| ((*name).to_owned(), OsString::from(value))).collect();
         let args = ["etcd-sync", "dns"].iter().chain(args);
-        let made = parse_from(args, &environment).and_then(|cli| Config::new(cli, &environment));
+        let made = SOURCES.parse(args, &environment).and_then(|cli| Config::new(cli, &environment));
         match made.map(|made| made.command) {
             Ok(CommandConfig::Dns(dns)) => Ok(dns),
             Ok(other) => panic!("{other:?}"),

@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
-use crate::args::{ArgsError, DrillArgs, Environment};
+use common_runtime::config::{ConfigError, Environment};
 
 use super::ProcedureConfig;
+use crate::args::DrillArgs;
 
 /// `drill`.
 #[derive(Clone, Debug)]
@@ -20,17 +21,17 @@ pub struct DrillConfig {
 }
 
 impl DrillConfig {
-    pub(super) fn new(args: DrillArgs, environment: &Environment) -> Result<DrillConfig, ArgsError> {
+    pub(super) fn new(args: DrillArgs, environment: &Environment) -> Result<DrillConfig, ConfigError> {
         let DrillArgs { drill_name, markdown, json, output, timeout, readiness, dns, restart } = args;
         if drill_name.is_some() && dns.domain.is_none() {
-            return Err(ArgsError::Useless { given: "drill-name".to_owned(), missing: "domain".to_owned() });
+            return Err(ConfigError::Requires { given: "drill-name".to_owned(), missing: "domain".to_owned() });
         }
         if let (Some(name), Some(domain)) = (&drill_name, &dns.domain)
             && name.trim_end_matches('.').eq_ignore_ascii_case(domain.trim_end_matches('.'))
         {
             let problem =
                 "it is the domain itself, and a drill deletes its name in the end: give a name that is not in use";
-            return Err(ArgsError::Value { origin: "--drill-name".to_owned(), problem: problem.to_owned() });
+            return Err(ConfigError::Value { origin: "--drill-name".to_owned(), problem: problem.to_owned() });
         }
         let procedure = ProcedureConfig::rehearsal(output, timeout, readiness, dns, restart, environment)?;
         Ok(DrillConfig { name: drill_name, markdown, json, procedure })
@@ -39,13 +40,15 @@ impl DrillConfig {
 
 #[cfg(test)]
 mod tests {
-    use crate::args::{Environment, parse_from};
+    use common_runtime::config::Environment;
+
+    use crate::SOURCES;
     use crate::config::{CommandConfig, Config};
 
     fn name(args: &[&str]) -> Result<Option<String>, String> {
         let environment = Environment::new();
         let reach = ["etcd-sync", "--primary-endpoints=p", "--standby-endpoints=s", "drill"];
-        let made = parse_from(reach.iter().chain(args), &environment).and_then(|cli| Config::new(cli, &environment));
+        let made = SOURCES.parse(reach.iter().chain(args), &environment).and_then(|cli| Config::new(cli, &environment));
         match made.map_err(|error| error.to_string())?.command {
             CommandConfig::Drill(drill) => Ok(drill.name),
             other => panic!("{other:?}"),

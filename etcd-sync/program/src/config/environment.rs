@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::args::Environment;
+use common_runtime::config::Environment;
 
 /// What every pod finds in itself, unless its service account is not mounted.
 pub(super) const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";

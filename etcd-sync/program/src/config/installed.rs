@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
+use common_runtime::config::Environment;
+
 use super::environment::variable;
-use crate::args::{Environment, InstalledArgs, TableOutput};
+use crate::args::{InstalledArgs, TableOutput};
 
 /// The kubeconfig of a node that kubeadm has made.
 const OF_NODE: &str = "/etc/kubernetes/admin.conf";

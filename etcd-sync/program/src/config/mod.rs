@@ -21,6 +21,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_kms::{Encryption, EncryptionError};
+use common_runtime::config::{ConfigError, Environment};
+use common_runtime::logging::LogConfig;
+use common_runtime::{Program, Restart};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Scope, ScopeConfig, ScopeError};
 use etcd_sync_operations::api_server::ApiServers;
@@ -28,8 +31,7 @@ use etcd_sync_store::Side;
 use etcd_sync_store::link::pair::Pair;
 
 use crate::args::{
-    ArgsError, CheckOutput, Cli, CommandArgs, ConfirmArgs, Environment, GlobalArgs, LogFormat, LogLevel, MonitorCli,
-    RevisionsArgs, SignArgs, TableOutput,
+    CheckOutput, Cli, CommandArgs, ConfirmArgs, GlobalArgs, MonitorCli, RevisionsArgs, SignArgs, TableOutput,
 };
 
 pub use accept::{AcceptConfig, BackupPlace};
@@ -69,19 +71,6 @@ pub struct Config<C = CommandConfig> {
     pub api_servers: ApiServers,
     /// What to do.
     pub command: C,
-}
-
-/// What is logged, and how.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogConfig {
-    /// Form of the lines.
-    pub format: LogFormat,
-    /// Minimum log level.
-    pub level: LogLevel,
-    /// Whether to log a line for every key.
-    pub detail: bool,
-    /// Whether to log each endpoint that fails. What a single command cannot do it says itself.
-    pub endpoints: bool,
 }
 
 /// What to do.
@@ -212,12 +201,12 @@ pub struct MonitorConfig {
 
 impl Config {
     /// Reads and validates the command line, environment and file of this process.
-    pub fn load() -> Result<Config, ArgsError> {
-        Config::new(crate::args::parse()?, &crate::args::environment())
+    pub fn load() -> Result<Config, ConfigError> {
+        Config::new(crate::SOURCES.parse(std::env::args_os(), &crate::environment())?, &crate::environment())
     }
 
     /// Validates what the flags say together. `environment` names this replica and the cluster around it.
-    pub fn new(cli: Cli, environment: &Environment) -> Result<Config, ArgsError> {
+    pub fn new(cli: Cli, environment: &Environment) -> Result<Config, ConfigError> {
         let environment = &environment::with_name(environment, cli.by);
         let command = match cli.command {
             CommandArgs::Run(args) => CommandConfig::Run(RunConfig::new(args, environment)),
@@ -271,9 +260,11 @@ impl Config {
             }
             _ => NeedsEtcd::BOTH,
         };
-        let endpoints = matches!(command, CommandConfig::Run(_));
+        // A single command reports a failed endpoint in its own output.
+        let debug_only: &[&str] =
+            if matches!(command, CommandConfig::Run(_)) { &[] } else { &[common_etcd::ENDPOINTS] };
         let config = Config::with(cli.global, command, needs, environment)?;
-        Ok(Config { log: LogConfig { endpoints, ..config.log }, ..config })
+        Ok(Config { log: LogConfig { debug_only, ..config.log }, ..config })
     }
 }
 
@@ -289,12 +280,12 @@ impl NeedsEtcd {
 
 impl Config<MonitorConfig> {
     /// As [`Config::load`], for the monitor.
-    pub fn load_monitor() -> Result<Self, ArgsError> {
-        Config::monitor(crate::args::parse()?, &crate::args::environment())
+    pub fn load_monitor() -> Result<Self, ConfigError> {
+        Config::monitor(crate::SOURCES.parse(std::env::args_os(), &crate::environment())?, &crate::environment())
     }
 
     /// As [`Config::new`], for the monitor.
-    pub fn monitor(cli: MonitorCli, environment: &Environment) -> Result<Self, ArgsError> {
+    pub fn monitor(cli: MonitorCli, environment: &Environment) -> Result<Self, ConfigError> {
         let args = cli.monitor;
         let command = MonitorConfig {
             listen: args.listen,
@@ -314,21 +305,19 @@ impl Config<MonitorConfig> {
 }
 
 impl<C> Config<C> {
-    fn with(global: GlobalArgs, command: C, needs: NeedsEtcd, environment: &Environment) -> Result<Self, ArgsError> {
+    fn with(global: GlobalArgs, command: C, needs: NeedsEtcd, environment: &Environment) -> Result<Self, ConfigError> {
         let (path, flags) = (global.scope.rules_file.clone(), ScopeConfig::from(global.scope));
-        let scope = Scope::new(&flags).map_err(|source| ArgsError::Scope { flags: scope_flags(&source), source })?;
-        let rules_file = path.map(|path| RulesFile { path, flags, has_changed: Arc::default() });
+        let scope = Scope::new(&flags).map_err(|source| ConfigError::Value {
+            origin: scope_flags(&source).to_owned(),
+            problem: source.to_string(),
+        })?;
+        let rules_file = path.map(|path| RulesFile { path, flags, restart: Restart::default() });
         let scope = rules_file.as_ref().map_or(Ok(scope), RulesFile::scope)?;
         Ok(Config {
             link: global.link,
             rules_file,
-            otlp_endpoint: global.otlp_endpoint,
-            log: LogConfig {
-                format: global.log_format,
-                level: global.log_level,
-                detail: global.detail,
-                endpoints: true,
-            },
+            otlp_endpoint: global.traces.otlp_endpoint,
+            log: LogConfig { detail: global.detail, ..global.log.into() },
             primary: Connection::new(Side::Primary, global.primary.into(), needs.primary)?
                 .compressed(global.primary_compression),
             standby: Connection::new(Side::Standby, global.standby.into(), needs.standby)?,
@@ -337,6 +326,12 @@ impl<C> Config<C> {
             api_servers: api_servers::api_servers(global.kubernetes, environment)?,
             command,
         })
+    }
+
+    /// The frame for a program with this configuration.
+    pub fn program(&self, name: &'static str, worker_threads: usize) -> Program {
+        let restart = self.rules_file.as_ref().map(|file| file.restart.clone()).unwrap_or_default();
+        Program { name, worker_threads, log: self.log, otlp_endpoint: self.otlp_endpoint.clone(), restart }
     }
 
     /// The same link in the other direction.

@@ -4,10 +4,11 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use common_runtime::config::ConfigError;
 use etcd_sync_operations::preflight::switch::{For, Limits};
 
 use super::DnsConfig;
-use crate::args::{ArgsError, PreflightArgs, PurposeArg, ReadinessArgs, TableOutput};
+use crate::args::{PreflightArgs, PurposeArg, ReadinessArgs, TableOutput};
 
 /// What every command that looks first needs.
 #[derive(Clone, Debug)]
@@ -66,7 +67,7 @@ impl ReadinessConfig {
 }
 
 impl PreflightConfig {
-    pub(super) fn new(args: PreflightArgs) -> Result<PreflightConfig, ArgsError> {
+    pub(super) fn new(args: PreflightArgs) -> Result<PreflightConfig, ConfigError> {
         Ok(PreflightConfig {
             readiness: ReadinessConfig::new(args.readiness, args.timeout),
             purpose: match args.purpose {

@@ -3,15 +3,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_operations::restart::ELASTICSEARCH;
-
-use crate::args::{
-    ArgsError, ConfirmArgs, DnsArgs, Environment, FailoverArgs, JournalArgs, ProcedureArgs, ReadinessArgs, RestartArgs,
-    SwitchoverArgs, TableOutput,
-};
 
 use super::environment::{by, variable};
 use super::{DnsConfig, ReadinessConfig, RestartConfig};
+use crate::args::{
+    ConfirmArgs, DnsArgs, FailoverArgs, JournalArgs, ProcedureArgs, ReadinessArgs, RestartArgs, SwitchoverArgs,
+    TableOutput,
+};
 
 /// What all commands with a journal have in common.
 #[derive(Clone, Debug)]
@@ -88,12 +88,12 @@ pub struct JournalConfig {
 }
 
 impl ProcedureConfig {
-    pub(super) fn new(args: ProcedureArgs, environment: &Environment) -> Result<ProcedureConfig, ArgsError> {
+    pub(super) fn new(args: ProcedureArgs, environment: &Environment) -> Result<ProcedureConfig, ConfigError> {
         let restart = RestartConfig::from(args.restart);
         // Else it would never be run, although somebody meant it to.
         if args.before_elasticsearch_command.is_some() && !restart.labels.iter().any(|label| label == ELASTICSEARCH) {
             let given = "before-elasticsearch-command".to_owned();
-            return Err(ArgsError::Useless { given, missing: format!("restart-labels {ELASTICSEARCH}") });
+            return Err(ConfigError::Requires { given, missing: format!("restart-labels {ELASTICSEARCH}") });
         }
         Ok(ProcedureConfig {
             output: args.confirm.output,
@@ -120,7 +120,7 @@ impl ProcedureConfig {
         dns: DnsArgs,
         restart: RestartArgs,
         environment: &Environment,
-    ) -> Result<ProcedureConfig, ArgsError> {
+    ) -> Result<ProcedureConfig, ConfigError> {
         let (accept, journal_folder) = (Vec::new(), None);
         let confirm = ConfirmArgs { output, dry_run: true, yes: false };
         let before_elasticsearch_command = None;
@@ -139,7 +139,7 @@ impl ProcedureConfig {
 }
 
 impl SwitchoverConfig {
-    pub(super) fn new(args: SwitchoverArgs, environment: &Environment) -> Result<SwitchoverConfig, ArgsError> {
+    pub(super) fn new(args: SwitchoverArgs, environment: &Environment) -> Result<SwitchoverConfig, ConfigError> {
         Ok(SwitchoverConfig {
             procedure: ProcedureConfig::new(args.procedure, environment)?,
             mark_primary_demoted: args.mark_primary_demoted,
@@ -152,7 +152,7 @@ impl SwitchoverConfig {
 }
 
 impl FailoverConfig {
-    pub(super) fn new(args: FailoverArgs, environment: &Environment) -> Result<FailoverConfig, ArgsError> {
+    pub(super) fn new(args: FailoverArgs, environment: &Environment) -> Result<FailoverConfig, ConfigError> {
         Ok(FailoverConfig {
             procedure: ProcedureConfig::new(args.procedure, environment)?,
             accept_missing: args.accept_missing,

@@ -3,11 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use common_runtime::config::Environment;
+
 use super::environment::{by, service_host};
 use super::limit;
 use super::procedure::journal_folder;
 use super::run::holder;
-use crate::args::{Environment, RejoinArgs, TableOutput};
+use crate::args::{RejoinArgs, TableOutput};
 
 /// `rejoin`.
 #[derive(Clone, Debug)]

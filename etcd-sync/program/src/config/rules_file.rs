@@ -2,27 +2,27 @@
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
+use common_runtime::Restart;
+use common_runtime::config::ConfigError;
+use common_runtime::input::{CONFIG_BYTES_MAX, read_text};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
-
-use crate::args::ArgsError;
 
 /// Where it is, and the scope that it adds to.
 #[derive(Clone, Debug)]
 pub struct RulesFile {
     pub(super) path: PathBuf,
     pub(super) flags: ScopeConfig,
-    /// The work has ended because the rules are others.
-    pub(crate) has_changed: Arc<AtomicBool>,
+    /// Requested when the rules have changed.
+    pub(crate) restart: Restart,
 }
 
 impl RulesFile {
     /// The scope with the file as it is now. Blocks on the disk.
-    pub(crate) fn scope(&self) -> Result<Scope, ArgsError> {
-        let bad = |problem: String| ArgsError::Rules { file: self.path.clone(), problem };
-        let text = match std::fs::read_to_string(&self.path) {
+    pub(crate) fn scope(&self) -> Result<Scope, ConfigError> {
+        let origin = format!("--rules-file {} (in the chart, the ConfigMap etcd-sync-rules)", self.path.display());
+        let bad = |problem: String| ConfigError::Value { origin: origin.clone(), problem };
+        let text = match read_text(&self.path, CONFIG_BYTES_MAX) {
             // A ConfigMap that nobody has made yet.
             Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
             read => read.map_err(|error| bad(error.to_string()))?,

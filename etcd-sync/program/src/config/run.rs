@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use common_runtime::config::Environment;
 use etcd_sync_core::session::BrakeLimits;
 
 use super::environment::{console, host, namespace, service_host, variable};
-use crate::args::{Environment, RunArgs};
+use crate::args::RunArgs;
 
 /// `run`.
 #[derive(Clone, Debug)]

@@ -4,11 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::error::ErrorKind;
+use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_operations::prune::{Origin, Selection};
 
 use super::environment::service_host;
 use super::limit;
-use crate::args::{ArgsError, ConfirmArgs, Environment, OriginArg, PruneArgs, RestoreArgs, TableOutput};
+use crate::args::{ConfirmArgs, OriginArg, PruneArgs, RestoreArgs, TableOutput};
 
 /// `prune`.
 #[derive(Clone, Debug)]
@@ -95,12 +96,12 @@ impl PruneConfig {
 }
 
 impl RestoreConfig {
-    pub(super) fn new(args: RestoreArgs) -> Result<RestoreConfig, ArgsError> {
+    pub(super) fn new(args: RestoreArgs) -> Result<RestoreConfig, ConfigError> {
         let RestoreArgs { file, saved, discard, confirm, accept_other_cluster, without_primary, limit: keys } = args;
         let unusable = |kind, problem: &str| clap::Error::raw(kind, format!("{problem}\n")).into();
         let source = match (file, saved) {
             (_, false) if discard => {
-                return Err(ArgsError::Useless { given: "discard".into(), missing: "saved".into() });
+                return Err(ConfigError::Requires { given: "discard".into(), missing: "saved".into() });
             }
             (Some(file), false) => RestoreSource::File(file),
             (None, true) => RestoreSource::Saved { discard },

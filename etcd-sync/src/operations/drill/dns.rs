@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::Instant;
 
 use anyhow::Result;
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use etcd_sync_operations::dns::{Verdict, list};
 use etcd_sync_operations::drill::{Part, PartName};
 use etcd_sync_operations::preflight::Level;
@@ -37,12 +37,12 @@ pub async fn dns(context: &Context<'_>, name: Option<&str>) -> Result<Vec<Part>>
         parts[0] = part(PartName::DnsSwitch, began, vec![trial(name, Level::Fail, why)]);
         return Ok(parts);
     }
-    let mut stop = Stop::on_signals()?;
+    let mut stop = Shutdown::on_signals()?;
     // Until somebody else turns out to be faster: after a signal or an answer that got lost nobody knows.
     let ours = Cell::new(true);
     let mut parts = tokio::select! {
         parts = rehearse(context, &scratch, began, &ours) => parts,
-        () = stop.wanted() => {
+        () = stop.requested() => {
             let ended = trial(name, Level::Fail, "a signal ended the rehearsal here");
             vec![part(PartName::DnsSwitch, began, vec![ended])]
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use common_runtime::{Stop, Switch};
+use common_runtime::{Shutdown, ShutdownGuard};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::state::Phase;
@@ -33,13 +33,13 @@ const BETWEEN_PROOFS: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct Synchronizer {
     task: JoinHandle<Result<()>>,
-    switch: Switch,
+    switch: ShutdownGuard,
     holder: String,
 }
 
 impl Synchronizer {
     /// Starts it.
-    pub fn start(rejoin: &Rejoin, stop: &Stop) -> Result<Synchronizer> {
+    pub fn start(rejoin: &Rejoin, stop: &Shutdown) -> Result<Synchronizer> {
         let holder = rejoin.options.holder.clone();
         let run = RunConfig {
             state_format: format::NEWEST,
@@ -59,7 +59,7 @@ impl Synchronizer {
             standby_quota_reserve: 0,
             allow_unproved_encryption: rejoin.options.allow_unproved_encryption,
         };
-        let (switch, stop) = stop.part();
+        let (switch, stop) = stop.child();
         let health = Arc::new(Health::new(run.ready_lag));
         let task = tokio::spawn(daemon::inside(rejoin.config, run, health, stop)?);
         Ok(Synchronizer { task, switch, holder })

@@ -1,7 +1,7 @@
 //! The steps of a rejoin, as the executor takes them. What one step finds, the next ones work with.
 
 use anyhow::{Context, Result, bail};
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_operations::procedure::{Outcome as Ended, Step};
@@ -32,7 +32,7 @@ pub enum From<'a> {
 pub struct RejoinSteps<'a> {
     rejoin: &'a Rejoin<'a>,
     known: &'a Known,
-    stop: &'a Stop,
+    stop: &'a Shutdown,
     from: From<'a>,
     /// The file of the values that are lost.
     place: SaveTo,
@@ -46,7 +46,7 @@ pub struct RejoinSteps<'a> {
 
 impl<'a> RejoinSteps<'a> {
     /// Before the first step.
-    pub fn new(rejoin: &'a Rejoin<'a>, known: &'a Known, stop: &'a Stop, from: From<'a>, place: SaveTo) -> Self {
+    pub fn new(rejoin: &'a Rejoin<'a>, known: &'a Known, stop: &'a Shutdown, from: From<'a>, place: SaveTo) -> Self {
         let rejoining = match &from {
             From::Role(rejoining) => Some((*rejoining).clone()),
             From::Plan { .. } | From::End(_) => None,
@@ -194,10 +194,10 @@ impl Steps for RejoinSteps<'_> {
 }
 
 /// The work, unless somebody wants the command to stop: the work is dropped then.
-async fn unless<T>(stop: &Stop, work: impl Future<Output = Result<T>>) -> Result<T> {
+async fn unless<T>(stop: &Shutdown, work: impl Future<Output = Result<T>>) -> Result<T> {
     let mut stop = stop.clone();
     tokio::select! {
-        () = stop.wanted() => bail!("stopped in the middle: run it again to go on"),
+        () = stop.requested() => bail!("stopped in the middle: run it again to go on"),
         done = work => done,
     }
 }

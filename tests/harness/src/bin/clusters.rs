@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use common_runtime::Stop;
+use common_runtime::Shutdown;
 use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::kube::objects::{APPS, config_map};
@@ -41,10 +41,10 @@ async fn main() -> Result<()> {
     let folder = std::env::args().nth(1).context("usage: clusters FOLDER, which is made")?;
     fs::create_dir(&folder).with_context(|| format!("make {folder}"))?;
     let folder = fs::canonicalize(folder)?;
-    let mut stop = Stop::on_signals()?;
+    let mut stop = Shutdown::on_signals()?;
     let outcome = tokio::select! {
         ended = play(&folder) => ended,
-        () = stop.wanted() => Ok(()),
+        () = stop.requested() => Ok(()),
     };
     outcome.and(fs::remove_dir_all(&folder).context("remove the folder"))
 }

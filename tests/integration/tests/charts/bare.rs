@@ -5,12 +5,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
+use common_runtime::config::parse_settings;
 use etcd_sync_harness::daemon::{Output, run_command_with};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::kube::Api;
 use etcd_sync_harness::sites::{NAMESPACE, Sites};
 use etcd_sync_operations::pod_files::{Files, sources};
-use etcd_sync_program::args::settings;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -29,7 +29,7 @@ fn a_node_gets_what_the_pods_have_with_any_values() -> Result<()> {
         let config = |name: &str| {
             let text =
                 object(&objects, "ConfigMap", name)?["data"]["config.yaml"].as_str().context("no config.yaml")?;
-            settings(text).map_err(anyhow::Error::msg)
+            parse_settings(text).map_err(anyhow::Error::msg)
         };
         let console = template(object(&objects, "Deployment", "etcd-sync-console")?);
         let sources = sources(console);

@@ -4,23 +4,24 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
-use etcd_sync_operations::pod_files::Settings;
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 
-use super::ArgsError;
+use super::Settings;
+use super::error::ConfigError;
+use crate::input::{CONFIG_BYTES_MAX, read_text};
 
 /// Reads the file; whether its keys are flags is not asked yet.
-pub fn read(file: &Path) -> Result<Settings, ArgsError> {
-    let unreadable = |source| ArgsError::FileUnreadable { file: file.to_owned(), source };
-    let text = std::fs::read_to_string(file).map_err(unreadable)?;
-    settings(&text).map_err(|problem| ArgsError::FileMalformed { file: file.to_owned(), problem })
+pub fn read(file: &Path) -> Result<Settings, ConfigError> {
+    let unreadable = |source| ConfigError::FileUnreadable { file: file.to_owned(), source };
+    let text = read_text(file, CONFIG_BYTES_MAX).map_err(unreadable)?;
+    parse_settings(&text).map_err(|problem| ConfigError::FileMalformed { file: file.to_owned(), problem })
 }
 
-/// What the text of such a file says.
+/// Parses the text of a configuration file.
 ///
 /// # Errors
 /// It is not a mapping of flags; what is wrong, and where.
-pub fn settings(text: &str) -> Result<Settings, String> {
+pub fn parse_settings(text: &str) -> Result<Settings, String> {
     let settings: Option<BTreeMap<String, Values>> = serde_saphyr::from_str(text).map_err(|error| problem(&error))?;
     Ok(settings.unwrap_or_default().into_iter().map(|(key, Values(values))| (key, values)).collect())
 }

@@ -4,16 +4,14 @@ use std::fmt;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use etcd_sync_core::scope::ScopeError;
-
 /// Why there is nothing to run. Help and version come this way too.
 #[derive(Debug)]
-pub enum ArgsError {
+pub enum ConfigError {
     /// The command line itself: clap's own message, help and version included.
     CommandLine(clap::Error),
-    /// A value from the environment or the file that the flag does not take.
+    /// A value that its flag does not accept.
     Value {
-        /// Where it came from: `ETCD_SYNC_LINK`, or the file and its key.
+        /// Where it came from: a flag, a variable, or a file and its key.
         origin: String,
         /// What was given for which flag, and what is expected.
         problem: String,
@@ -45,50 +43,38 @@ pub enum ArgsError {
     Missing {
         /// The flag without its dashes.
         flag: String,
+        /// Its environment variable.
+        variable: String,
         /// What it is.
         what: &'static str,
     },
     /// One of two flags that only make sense together.
-    Alone {
+    Unpaired {
         /// The flag that is given, without its dashes.
         given: String,
         /// The flag that is not.
         missing: String,
     },
     /// A flag that does nothing without another one.
-    Useless {
+    Requires {
         /// The flag that is given, without its dashes.
         given: String,
         /// The flag that is not.
         missing: String,
     },
     /// Two flags of which only one is allowed.
-    Both {
+    Conflict {
         /// One flag, without its dashes.
         one: &'static str,
         /// The other.
         other: &'static str,
     },
-    /// The file of rules cannot be read, or has a mistake.
-    Rules {
-        /// Which.
-        file: PathBuf,
-        /// What is wrong.
-        problem: String,
-    },
-    /// The scope flags contradict each other or cannot be understood.
-    Scope {
-        /// The flags that are wrong.
-        flags: &'static str,
-        /// What is wrong.
-        source: ScopeError,
-    },
 }
 
-impl ArgsError {
+impl ConfigError {
     /// Prints the error to stderr (help and version to stdout) and gives the exit code of the program.
     pub fn report(&self) -> ExitCode {
-        let ArgsError::CommandLine(error) = self else {
+        let ConfigError::CommandLine(error) = self else {
             eprintln!("error: {self}\n\nFor more information, try '--help'.");
             return ExitCode::from(2);
         };
@@ -98,45 +84,40 @@ impl ArgsError {
     }
 }
 
-impl fmt::Display for ArgsError {
+impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ArgsError::CommandLine(error) => error.fmt(f),
-            ArgsError::Value { origin, problem } => write!(f, "{origin}: {problem}"),
-            ArgsError::FileUnreadable { file, source } => {
+            ConfigError::CommandLine(error) => error.fmt(f),
+            ConfigError::Value { origin, problem } => write!(f, "{origin}: {problem}"),
+            ConfigError::FileUnreadable { file, source } => {
                 write!(f, "cannot read {} (--config): {source}", file.display())
             }
-            ArgsError::FileMalformed { file, problem } => write!(f, "{} (--config): {problem}", file.display()),
-            ArgsError::FileUnknownKey { file, key, near } => {
+            ConfigError::FileMalformed { file, problem } => write!(f, "{} (--config): {problem}", file.display()),
+            ConfigError::FileUnknownKey { file, key, near } => {
                 write!(f, "{} (--config): unknown key '{key}'", file.display())?;
                 match near {
                     Some(near) => write!(f, "; did you mean '{near}'?"),
                     None => write!(f, "; keys are the flags without the dashes in front, see --help"),
                 }
             }
-            ArgsError::Missing { flag, what } => {
-                let variable = super::sources::variable(flag);
+            ConfigError::Missing { flag, variable, what } => {
                 write!(f, "--{flag} is missing ({variable}, or the key '{flag}' of --config): {what}")
             }
-            ArgsError::Alone { given, missing } => {
+            ConfigError::Unpaired { given, missing } => {
                 write!(f, "--{given} is given without --{missing}: give both or neither")
             }
-            ArgsError::Useless { given, missing } => {
+            ConfigError::Requires { given, missing } => {
                 write!(f, "--{given} does nothing without --{missing}: give both, or omit it")
             }
-            ArgsError::Both { one, other } => write!(f, "--{one} and --{other} are both given: omit one of them"),
-            ArgsError::Rules { file, problem } => {
-                write!(f, "--rules-file {} (in the chart, the ConfigMap etcd-sync-rules): {problem}", file.display())
-            }
-            ArgsError::Scope { flags, source } => write!(f, "{flags}: {source}"),
+            ConfigError::Conflict { one, other } => write!(f, "--{one} and --{other} are both given: omit one of them"),
         }
     }
 }
 
-impl std::error::Error for ArgsError {}
+impl std::error::Error for ConfigError {}
 
-impl From<clap::Error> for ArgsError {
+impl From<clap::Error> for ConfigError {
     fn from(error: clap::Error) -> Self {
-        ArgsError::CommandLine(error)
+        ConfigError::CommandLine(error)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal;
 
-use common_runtime::traces::SPANS;
+use clap::ValueEnum;
 use opentelemetry_sdk::trace::SdkTracer;
 use tracing::Subscriber;
 use tracing::level_filters::LevelFilter;
@@ -13,17 +13,68 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::args::{LogFormat, LogLevel};
-use crate::config::LogConfig;
+use crate::traces::SPANS;
 
 /// The tracing target of lines about single keys.
 pub const DETAIL: &str = "detail";
 
-/// The tracing target of endpoints that fail.
-const ENDPOINTS: &str = common_etcd::ENDPOINTS;
+/// The flags of the log.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct LogArgs {
+    /// Form of the log lines on stderr
+    #[arg(long, global = true, value_name = "FORMAT", default_value = "text", help_heading = "Logging")]
+    pub log_format: LogFormat,
+
+    /// Minimum log level
+    #[arg(long, global = true, value_name = "LEVEL", default_value = "info", help_heading = "Logging")]
+    pub log_level: LogLevel,
+}
+
+/// Form of the log lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum LogFormat {
+    /// For people.
+    Text,
+    /// One JSON object a line.
+    Json,
+}
+
+/// Minimum log level.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum LogLevel {
+    /// What failed.
+    Error,
+    /// What needs attention.
+    Warn,
+    /// What happened.
+    Info,
+    /// How it happened.
+    Debug,
+    /// Everything.
+    Trace,
+}
+
+/// Settings of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogConfig {
+    /// Format of the lines.
+    pub format: LogFormat,
+    /// Minimum level.
+    pub level: LogLevel,
+    /// Whether lines with the target [`DETAIL`] are logged.
+    pub detail: bool,
+    /// Targets that are logged only when the level is debug or trace.
+    pub debug_only: &'static [&'static str],
+}
+
+impl From<LogArgs> for LogConfig {
+    fn from(args: LogArgs) -> Self {
+        LogConfig { format: args.log_format, level: args.log_level, detail: false, debug_only: &[] }
+    }
+}
 
 /// Starts logging; the first call decides for the process. Lines about single keys come at any level up to debug, whatever the level is.
-pub fn init(config: LogConfig, tracer: Option<SdkTracer>) {
+pub(crate) fn init(config: LogConfig, tracer: Option<SdkTracer>) {
     let own = Targets::new().with_target(SPANS, LevelFilter::INFO);
     let spans = tracer.map(|tracer| tracing_opentelemetry::layer().with_tracer(tracer).with_filter(own));
     let subscriber = subscriber(config, std::io::stderr().is_terminal(), std::io::stderr);
@@ -35,7 +86,7 @@ fn subscriber<W>(config: LogConfig, terminal: bool, writer: W) -> impl Subscribe
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let LogConfig { format, level, detail, endpoints } = config;
+    let LogConfig { format, level, detail, debug_only } = config;
     let level = match level {
         LogLevel::Error => LevelFilter::ERROR,
         LogLevel::Warn => LevelFilter::WARN,
@@ -46,12 +97,13 @@ where
     let keys = if detail { LevelFilter::DEBUG.max(level) } else { LevelFilter::OFF };
     // Below info, libraries log every frame they send.
     let libraries = if level == LevelFilter::TRACE { level } else { level.min(LevelFilter::INFO) };
+    let when_debugging = if level >= LevelFilter::DEBUG { level } else { LevelFilter::OFF };
     let filter = Targets::new()
         .with_default(level)
         .with_targets(["h2", "hyper", "hyper_util", "rustls", "tower", "tonic"].map(|name| (name, libraries)))
         // The HTTP client logs every failure as an error; our own error has it with the remedy.
-        .with_target("kube_client::client::builder", if level >= LevelFilter::DEBUG { level } else { LevelFilter::OFF })
-        .with_target(ENDPOINTS, if endpoints || level >= LevelFilter::DEBUG { level } else { LevelFilter::OFF })
+        .with_target("kube_client::client::builder", when_debugging)
+        .with_targets(debug_only.iter().map(|target| (*target, when_debugging)))
         .with_target(SPANS, LevelFilter::OFF)
         .with_target(DETAIL, keys);
     let lines = tracing_subscriber::fmt::layer().with_writer(writer);
@@ -87,7 +139,7 @@ mod tests {
     fn lines(format: LogFormat, level: LogLevel, detail: bool, emit: impl FnOnce()) -> String {
         let buffer = Buffer::default();
         let writer = buffer.clone();
-        let config = LogConfig { format, level, detail, endpoints: false };
+        let config = LogConfig { format, level, detail, debug_only: &["endpoints"] };
         tracing::subscriber::with_default(subscriber(config, false, move || writer.clone()), emit);
         let bytes = buffer.0.lock().unwrap().clone();
         String::from_utf8(bytes).unwrap()
@@ -129,8 +181,8 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_silent_about_endpoints() {
-        let emit = || tracing::warn!(target: ENDPOINTS, "endpoint failed");
+    fn debug_only_targets_are_hidden_at_other_levels() {
+        let emit = || tracing::warn!(target: "endpoints", "endpoint failed");
         assert_eq!(lines(LogFormat::Text, LogLevel::Info, false, emit), "");
         assert!(lines(LogFormat::Text, LogLevel::Debug, false, emit).contains("endpoint failed"));
     }

@@ -1,0 +1,19 @@
+//! Configuration in layers. Every flag is also an environment variable and a key in the YAML file of `--config`. A flag wins over the
+//! environment, the environment over the file, and the file over the default.
+
+mod error;
+mod file;
+mod sources;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+
+pub use error::ConfigError;
+pub use file::parse_settings;
+pub use sources::{Sources, file_keys};
+
+/// Environment variables by name.
+pub type Environment = BTreeMap<String, OsString>;
+
+/// The content of a configuration file: the values of each flag.
+pub type Settings = BTreeMap<String, Vec<String>>;

@@ -1,0 +1,268 @@
+//! Merges the command line, the environment and the file. Values from the last two are appended to the command line, so that one set of
+//! value parsers validates all three.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgAction, ArgMatches, Command, Parser};
+
+use super::error::ConfigError;
+use super::{Environment, Settings, file};
+
+/// The flag that names the file. A program that wants a file declares it as a global `Option<PathBuf>`.
+const CONFIG: &str = "config";
+
+/// Where a program's flags may come from.
+#[derive(Clone, Copy, Debug)]
+pub struct Sources {
+    /// Prefix of the environment variables, such as `APP_`.
+    pub env_prefix: &'static str,
+    /// Flags that confirm a plan. They count only on the command line, because a shared file would confirm every plan.
+    pub confirmations: &'static [&'static str],
+    /// Keys of other programs that share the file. They are ignored, while an unknown key is an error.
+    pub shared_keys: &'static [&'static str],
+    /// A subcommand that creates the file. It does not read the file that the environment names.
+    pub file_creator: Option<&'static str>,
+}
+
+impl Sources {
+    /// The sources of a program that shares its file with no other.
+    pub const fn new(env_prefix: &'static str) -> Sources {
+        Sources { env_prefix, confirmations: &[], shared_keys: &[], file_creator: None }
+    }
+
+    /// Reads this process's variables that have the prefix or are named in `others`.
+    pub fn environment(&self, others: &[&str]) -> Environment {
+        std::env::vars_os()
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value)))
+            .filter(|(name, _)| name.starts_with(self.env_prefix) || others.contains(&name.as_str()))
+            .collect()
+    }
+
+    /// Parses all layers. The first argument is the program's name.
+    ///
+    /// # Errors
+    /// Invalid input, or a request for help or the version. [`ConfigError::report`] prints either.
+    pub fn parse<C: Parser>(
+        &self,
+        args: impl IntoIterator<Item = impl Into<OsString>>,
+        environment: &Environment,
+    ) -> Result<C, ConfigError> {
+        let mut args: Vec<OsString> = args.into_iter().map(Into::into).collect();
+        let command = self.document(C::command());
+        let matches = command.clone().try_get_matches_from(&args)?;
+        // Flags are appended below. A file whose name begins with a dash is given as ./-name.
+        args.retain(|arg| arg != "--");
+        let file = self.file(&matches, environment);
+        let settings = file.as_deref().map(|file| self.read_file(file, &command)).transpose()?.unwrap_or_default();
+        let (commands, all_matches) = selected_commands(&command, &matches);
+        let subcommands: Vec<&str> = commands.iter().skip(1).map(|command| command.get_name()).collect();
+        let is_unset = |arg: &&Arg| {
+            let id = arg.get_id().as_str();
+            let mut sources = all_matches.iter().filter(|matches| matches.try_contains_id(id).is_ok());
+            !sources.any(|matches| matches.value_source(id) == Some(ValueSource::CommandLine))
+        };
+        let mut added = Vec::new();
+        for arg in commands.iter().flat_map(|command| command.get_arguments()).filter(is_unset) {
+            let Some(flag) = flag(arg) else { continue };
+            let from_file = || from_file(arg, flag, &settings, file.as_deref()?);
+            let Some((origin, values)) = self.lookup_variable(arg, flag, environment).or_else(from_file) else {
+                continue;
+            };
+            if self.confirmations.contains(&flag) {
+                eprintln!("{origin} does not count: what confirms a plan is given on the command line, as --{flag}");
+                continue;
+            }
+            let values: Vec<OsString> = values.iter().map(|value| with_value(flag, value)).collect();
+            validate_flag(&command, &args[0], &subcommands, &values, origin)?;
+            added.extend(values);
+        }
+        args.extend(added);
+        Ok(C::from_arg_matches(&command.try_get_matches_from(args)?)?)
+    }
+
+    /// The environment variable of a flag, which is given without its dashes.
+    pub fn variable(&self, flag: &str) -> String {
+        format!("{}{}", self.env_prefix, flag.to_ascii_uppercase().replace('-', "_"))
+    }
+
+    /// The error for a required flag that no layer has. `what` describes its value.
+    pub fn missing(&self, flag: &str, what: &'static str) -> ConfigError {
+        ConfigError::Missing { flag: flag.to_owned(), variable: self.variable(flag), what }
+    }
+
+    /// Adds the environment variables to a command's help.
+    pub fn document(&self, command: Command) -> Command {
+        let command = command.mut_args(|arg| {
+            let Some(flag) = flag(&arg).filter(|flag| !self.confirmations.contains(flag)) else { return arg };
+            let variable = self.variable(flag);
+            let with_variable = |text: String| format!("{text} [env: {variable}]");
+            let help = arg.get_help().map(|help| with_variable(help.to_string())).unwrap_or_default();
+            match arg.get_long_help().map(|help| with_variable(help.to_string())) {
+                Some(long) => arg.help(help).long_help(long),
+                None => arg.help(help),
+            }
+        });
+        command.mut_subcommands(|subcommand| self.document(subcommand))
+    }
+
+    fn file(&self, matches: &ArgMatches, environment: &Environment) -> Option<PathBuf> {
+        match matches.try_get_one::<PathBuf>(CONFIG).ok()? {
+            Some(file) => Some(file.clone()),
+            None if self.file_creator.is_some() && matches.subcommand_name() == self.file_creator => None,
+            None => environment.get(&self.variable(CONFIG)).filter(|value| !value.is_empty()).map(Into::into),
+        }
+    }
+
+    /// Refuses a key that belongs to no command of this program or of another that shares the file.
+    fn read_file(&self, file: &Path, command: &Command) -> Result<Settings, ConfigError> {
+        let settings = file::read(file)?;
+        let mut keys = file_keys(command);
+        keys.extend(self.shared_keys);
+        let Some(key) = settings.keys().find(|key| !keys.contains(key.as_str())) else { return Ok(settings) };
+        Err(ConfigError::FileUnknownKey { file: file.to_owned(), key: key.clone(), near: most_similar(key, &keys) })
+    }
+
+    /// The variable of a flag and its values.
+    fn lookup_variable(&self, arg: &Arg, flag: &str, environment: &Environment) -> Option<(String, Vec<OsString>)> {
+        let variable = self.variable(flag);
+        // Charts leave variables empty that they do not mean to set.
+        let value = environment.get(&variable).filter(|value| !value.is_empty())?;
+        let values = match value.to_str() {
+            Some(text) if is_list(arg) => text.lines().filter(|line| !line.is_empty()).map(OsString::from).collect(),
+            _ => vec![value.clone()],
+        };
+        Some((variable, values))
+    }
+}
+
+/// The keys that a file may have for a command and its subcommands.
+pub fn file_keys(command: &Command) -> BTreeSet<&str> {
+    let own = command.get_arguments().filter_map(flag).filter(|flag| *flag != CONFIG);
+    own.chain(command.get_subcommands().flat_map(file_keys)).collect()
+}
+
+/// The program's command and the subcommands on the command line, and the matches of each.
+fn selected_commands<'a>(command: &'a Command, matches: &'a ArgMatches) -> (Vec<&'a Command>, Vec<&'a ArgMatches>) {
+    let (mut commands, mut all_matches) = (vec![command], vec![matches]);
+    let (mut command, mut matches) = (command, matches);
+    while let Some((name, submatches)) = matches.subcommand() {
+        let Some(subcommand) = command.find_subcommand(name) else { break };
+        (command, matches) = (subcommand, submatches);
+        commands.push(command);
+        all_matches.push(matches);
+    }
+    (commands, all_matches)
+}
+
+fn flag(arg: &Arg) -> Option<&str> {
+    arg.get_long().filter(|long| !matches!(*long, "help" | "version"))
+}
+
+fn is_list(arg: &Arg) -> bool {
+    matches!(arg.get_action(), ArgAction::Append)
+}
+
+/// The place of a flag in the file, and its values.
+fn from_file(arg: &Arg, flag: &str, settings: &Settings, file: &Path) -> Option<(String, Vec<OsString>)> {
+    let values = match settings.get(flag)?.as_slice() {
+        // Only a list with a default needs a word for being empty.
+        [] if is_list(arg) && arg.get_default_values().is_empty() => return None,
+        [] if is_list(arg) => vec!["none".into()],
+        [] => vec![OsString::new()],
+        values => values.iter().map(OsString::from).collect(),
+    };
+    Some((format!("{}, key '{flag}'", file.display()), values))
+}
+
+/// `--flag=value`, the only form in which a value may begin with a dash.
+fn with_value(flag: &str, value: &OsString) -> OsString {
+    let mut whole = OsString::from(format!("--{flag}="));
+    whole.push(value);
+    whole
+}
+
+/// Parses the values of one flag alone, so that an error can say where they come from.
+fn validate_flag(
+    command: &Command,
+    program: &OsString,
+    subcommands: &[&str],
+    values: &[OsString],
+    origin: String,
+) -> Result<(), ConfigError> {
+    let names = subcommands.iter().map(OsString::from);
+    let line = std::iter::once(program.clone()).chain(names).chain(values.iter().cloned());
+    match command.clone().try_get_matches_from(line) {
+        Ok(_) => Ok(()),
+        // Required arguments are on the real command line.
+        Err(error) if error.kind() == ErrorKind::MissingRequiredArgument => Ok(()),
+        Err(error) if error.kind() == ErrorKind::ArgumentConflict => {
+            Err(ConfigError::Value { origin, problem: "expected one value, a list is given".to_owned() })
+        }
+        Err(error) => {
+            let text = error.render().to_string();
+            let text = text.strip_prefix("error: ").unwrap_or(&text);
+            let problem = text.split("\n\n").next().unwrap_or(text).to_owned();
+            Err(ConfigError::Value { origin, problem })
+        }
+    }
+}
+
+/// The key that the user probably meant. It may be written in camelCase or snake_case, as in Helm values and variables.
+fn most_similar(unknown: &str, keys: &BTreeSet<&str>) -> Option<String> {
+    let letters = unknown.chars().flat_map(|letter| {
+        let dash = (letter.is_ascii_uppercase() || letter == '_').then_some('-');
+        dash.into_iter().chain((letter != '_').then_some(letter.to_ascii_lowercase()))
+    });
+    let dashed = letters.collect::<String>().trim_matches('-').to_owned();
+    let scored = keys.iter().map(|key| (strsim::jaro_winkler(&dashed, key), *key));
+    scored.max_by(|a, b| a.0.total_cmp(&b.0)).filter(|(score, _)| *score > 0.75).map(|(_, key)| key.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, Parser)]
+    struct Cli {
+        #[arg(long)]
+        config: Option<PathBuf>,
+        #[arg(long, default_value = "default")]
+        name: String,
+    }
+
+    const SOURCES: Sources = Sources { shared_keys: &["other-port"], ..Sources::new("APP_") };
+
+    fn name(flags: &[&str], variable: &str, text: &str) -> Result<String, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), text).unwrap();
+        let environment = [("APP_NAME".to_owned(), variable.into()), ("APP_CONFIG".to_owned(), file.path().into())];
+        let cli = SOURCES.parse::<Cli>(["app"].iter().chain(flags), &environment.into());
+        cli.map(|cli| cli.name).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn each_layer_wins_over_the_next() {
+        assert_eq!(name(&["--name=flag"], "variable", "name: file").unwrap(), "flag");
+        assert_eq!(name(&[], "variable", "name: file").unwrap(), "variable");
+        assert_eq!(name(&[], "", "name: file").unwrap(), "file");
+        assert_eq!(name(&[], "", "").unwrap(), "default");
+    }
+
+    #[test]
+    fn shared_keys_are_ignored_and_suggested() {
+        assert_eq!(name(&[], "", "other-port: 1").unwrap(), "default");
+        let error = name(&[], "", "otherPort: 1").unwrap_err();
+        assert!(error.ends_with("unknown key 'otherPort'; did you mean 'other-port'?"), "{error}");
+    }
+
+    #[test]
+    fn a_program_without_the_config_flag_reads_no_file() {
+        #[derive(Debug, Parser)]
+        struct Bare {}
+        assert!(SOURCES.parse::<Bare>(["app"], &[("APP_CONFIG".to_owned(), "/none".into())].into()).is_ok());
+    }
+}
