@@ -10,7 +10,9 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 // A browser is told what is a module; Node wants it in a package.json, which the assets do not need otherwise.
 const folder = mkdtempSync(join(tmpdir(), "etcd-sync-assets-"));
 after(() => rmSync(folder, { recursive: true }));
-cpSync(fileURLToPath(new URL("../../monitor/assets", import.meta.url)), folder, { recursive: true });
+for (const assets of ["../../common/http/assets", "../../monitor/assets"]) {
+  cpSync(fileURLToPath(new URL(assets, import.meta.url)), folder, { recursive: true });
+}
 writeFileSync(join(folder, "package.json"), '{"type":"module"}');
 const load = (name) => import(pathToFileURL(join(folder, name)));
 const text = await load("text.js");

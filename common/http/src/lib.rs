@@ -1,10 +1,29 @@
-//! An HTTP server.
+//! An HTTP/1 server for untrusted clients, and the parts that every web page of ours needs: [login](auth), a [host check](host),
+//! [security headers](response::security_headers) and [shared assets](assets).
+//!
+//! ```no_run
+//! use axum::Router;
+//! use axum::middleware::from_fn;
+//! use axum::routing::get;
+//! use common_http::response::security_headers;
+//!
+//! # async fn run() -> std::io::Result<()> {
+//! let router = Router::new().route("/healthz", get(async || "ok\n")).layer(from_fn(security_headers));
+//! let listener = common_http::bind(([127, 0, 0, 1], 8080).into()).await?;
+//! common_http::serve(listener, router, None, std::future::pending()).await
+//! # }
+//! ```
 
+pub mod assets;
+pub mod auth;
+pub mod host;
 mod limiter;
 mod listen;
+pub mod query;
+pub mod response;
 mod server;
 mod tls;
 
 pub use listen::bind;
-pub use server::{Caller, answer};
-pub use tls::Identity;
+pub use server::{Peer, serve};
+pub use tls::{ServerCertificate, TlsError};

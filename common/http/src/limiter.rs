@@ -1,112 +1,111 @@
-//! Who stays connected when more come than there is room for. Pure.
+//! Decides which connections stay open when there are too many. No I/O.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 
-/// How far a connection has come. Each kind has its own room, so a crowd of one kind takes nothing from the others.
+/// The state of a connection. Each state has its own limit, so a flood in one state evicts nothing from the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Standing {
-    /// It has not sent a whole request yet.
-    Arriving,
-    /// Its request is whole, and is being answered.
-    Asking,
-    /// Its last request had the token.
-    Known,
+pub enum State {
+    /// No complete request has arrived yet.
+    Connecting,
+    /// A request is being answered.
+    Anonymous,
+    /// The last request was authenticated.
+    Authenticated,
 }
 
-impl Standing {
-    /// Connections of this kind at once. All together leave room for the program's own files below the usual 1,024.
-    pub const fn room(self) -> usize {
+impl State {
+    /// The sum of the limits leaves room for the program's own files below the usual limit of 1,024.
+    pub const fn limit(self) -> usize {
         match self {
-            Standing::Arriving | Standing::Known => 200,
-            Standing::Asking => 400,
+            State::Connecting | State::Authenticated => 200,
+            State::Anonymous => 400,
         }
     }
 }
 
-/// The open connections. Newcomers always get in: where the room is full, the address that has most of it loses its oldest connection.
+/// The open connections. A new one is always accepted: when a state is full, the address with the most connections in it loses its oldest.
 #[derive(Debug)]
-pub struct Guests<T> {
-    steps: u64,
-    present: HashMap<u64, Guest<T>>,
-    rooms: HashMap<Standing, Room>,
+pub struct ConnectionLimiter<T> {
+    sequence: u64,
+    connections: HashMap<u64, Connection<T>>,
+    groups: HashMap<State, Group>,
 }
 
 #[derive(Debug)]
-struct Guest<T> {
-    from: IpAddr,
-    standing: Standing,
-    /// Which step it has this standing since.
+struct Connection<T> {
+    address: IpAddr,
+    state: State,
+    /// Sequence number at which it entered this state.
     since: u64,
-    /// Dropped with the guest: this is how the connection is told.
-    _ticket: T,
+    /// Dropped on eviction, which tells the connection to close.
+    _handle: T,
 }
 
-/// Who has a standing: by address, and there by the step that it is from.
+/// The connections in one state.
 #[derive(Debug, Default)]
-struct Room {
-    taken: usize,
+struct Group {
+    count: usize,
+    /// Connection IDs by address and [`Connection::since`].
     by_address: HashMap<IpAddr, BTreeMap<u64, u64>>,
 }
 
-impl<T> Default for Guests<T> {
+impl<T> Default for ConnectionLimiter<T> {
     fn default() -> Self {
-        Guests { steps: 0, present: HashMap::new(), rooms: HashMap::new() }
+        ConnectionLimiter { sequence: 0, connections: HashMap::new(), groups: HashMap::new() }
     }
 }
 
-impl<T> Guests<T> {
-    /// A connection was accepted: its number.
-    pub fn enter(&mut self, from: IpAddr, ticket: T) -> u64 {
-        self.steps += 1;
-        let id = self.steps;
-        self.present.insert(id, Guest { from, standing: Standing::Arriving, since: id, _ticket: ticket });
-        self.take_place(id);
+impl<T> ConnectionLimiter<T> {
+    /// Adds a new connection and returns its ID.
+    pub fn insert(&mut self, address: IpAddr, handle: T) -> u64 {
+        self.sequence += 1;
+        let id = self.sequence;
+        self.connections.insert(id, Connection { address, state: State::Connecting, since: id, _handle: handle });
+        self.join_group(id);
         id
     }
 
-    /// It has come further, or has to begin again.
-    pub fn stands(&mut self, id: u64, standing: Standing) {
-        self.steps += 1;
-        self.free_place(id);
-        // Absent: its place was given to another, and it ends in a moment.
-        let Some(guest) = self.present.get_mut(&id) else { return };
-        (guest.standing, guest.since) = (standing, self.steps);
-        self.take_place(id);
+    /// Changes the state of a connection, unless it was evicted.
+    pub fn set_state(&mut self, id: u64, state: State) {
+        self.sequence += 1;
+        self.leave_group(id);
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        (connection.state, connection.since) = (state, self.sequence);
+        self.join_group(id);
     }
 
-    /// Whether its last request had the token.
-    pub fn is_known(&self, id: u64) -> bool {
-        self.present.get(&id).is_some_and(|guest| guest.standing == Standing::Known)
+    /// Whether the connection's last request was authenticated.
+    pub fn is_authenticated(&self, id: u64) -> bool {
+        self.connections.get(&id).is_some_and(|connection| connection.state == State::Authenticated)
     }
 
-    /// It was closed.
-    pub fn leave(&mut self, id: u64) {
-        self.free_place(id);
-        self.present.remove(&id);
+    /// Removes a connection and drops its handle.
+    pub fn remove(&mut self, id: u64) {
+        self.leave_group(id);
+        self.connections.remove(&id);
     }
 
-    fn free_place(&mut self, id: u64) {
-        let Some(guest) = self.present.get(&id) else { return };
-        let room = self.rooms.entry(guest.standing).or_default();
-        let Some(alike) = room.by_address.get_mut(&guest.from) else { return };
-        room.taken -= usize::from(alike.remove(&guest.since).is_some());
-        if alike.is_empty() {
-            room.by_address.remove(&guest.from);
+    fn leave_group(&mut self, id: u64) {
+        let Some(connection) = self.connections.get(&id) else { return };
+        let group = self.groups.entry(connection.state).or_default();
+        let Some(ids) = group.by_address.get_mut(&connection.address) else { return };
+        group.count -= usize::from(ids.remove(&connection.since).is_some());
+        if ids.is_empty() {
+            group.by_address.remove(&connection.address);
         }
     }
 
-    fn take_place(&mut self, id: u64) {
-        let Some(guest) = self.present.get(&id) else { return };
-        let room = self.rooms.entry(guest.standing).or_default();
-        room.by_address.entry(guest.from).or_default().insert(guest.since, id);
-        room.taken += 1;
-        if room.taken > guest.standing.room() {
-            let crowd =
-                room.by_address.values().max_by_key(|alike| (alike.len(), Reverse(alike.keys().next().copied())));
-            if let Some(oldest) = crowd.and_then(|alike| alike.values().next().copied()) {
-                self.leave(oldest);
+    fn join_group(&mut self, id: u64) {
+        let Some(connection) = self.connections.get(&id) else { return };
+        let group = self.groups.entry(connection.state).or_default();
+        group.by_address.entry(connection.address).or_default().insert(connection.since, id);
+        group.count += 1;
+        if group.count > connection.state.limit() {
+            let busiest = group.by_address.values().max_by_key(|ids| (ids.len(), Reverse(ids.keys().next().copied())));
+            if let Some(oldest) = busiest.and_then(|ids| ids.values().next().copied()) {
+                self.remove(oldest);
             }
         }
     }
@@ -116,42 +115,42 @@ impl<T> Guests<T> {
 mod tests {
     use super::*;
 
-    const CROWD: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
+    const FLOODER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
     const OTHER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));
 
     #[test]
-    fn a_crowd_from_one_address_crowds_out_only_itself() {
-        let mut guests = Guests::default();
-        let other = guests.enter(OTHER, ());
-        let crowd: Vec<u64> = (0..10_000).map(|_| guests.enter(CROWD, ())).collect();
-        assert!(guests.present.contains_key(&other));
-        assert_eq!(guests.present.len(), Standing::Arriving.room());
+    fn a_flood_from_one_address_evicts_only_its_own_connections() {
+        let mut limiter = ConnectionLimiter::default();
+        let other = limiter.insert(OTHER, ());
+        let flood: Vec<u64> = (0..10_000).map(|_| limiter.insert(FLOODER, ())).collect();
+        assert!(limiter.connections.contains_key(&other));
+        assert_eq!(limiter.connections.len(), State::Connecting.limit());
         // The newest are those that are left.
-        assert!(crowd[crowd.len() - 100..].iter().all(|id| guests.present.contains_key(id)));
+        assert!(flood[flood.len() - 100..].iter().all(|id| limiter.connections.contains_key(id)));
     }
 
     #[test]
-    fn who_has_the_token_stays_whatever_others_do_from_the_same_address() {
-        let mut guests = Guests::default();
-        let operator = guests.enter(CROWD, ());
-        guests.stands(operator, Standing::Asking);
-        guests.stands(operator, Standing::Known);
+    fn an_authenticated_connection_survives_a_flood_from_its_address() {
+        let mut limiter = ConnectionLimiter::default();
+        let operator = limiter.insert(FLOODER, ());
+        limiter.set_state(operator, State::Anonymous);
+        limiter.set_state(operator, State::Authenticated);
         for _ in 0..2_000 {
-            let id = guests.enter(CROWD, ());
-            guests.stands(id, Standing::Asking);
+            let id = limiter.insert(FLOODER, ());
+            limiter.set_state(id, State::Anonymous);
         }
         for _ in 0..2_000 {
-            guests.enter(CROWD, ());
+            limiter.insert(FLOODER, ());
         }
         // Its next request begins among the others, as their newest.
-        guests.stands(operator, Standing::Asking);
-        guests.stands(operator, Standing::Known);
-        assert!(guests.present.contains_key(&operator));
-        let most = [Standing::Arriving, Standing::Asking].map(Standing::room).iter().sum::<usize>() + 1;
-        assert!(guests.present.len() <= most, "{}", guests.present.len());
-        assert!(guests.is_known(operator));
-        guests.leave(operator);
-        guests.stands(operator, Standing::Known);
-        assert!(!guests.is_known(operator));
+        limiter.set_state(operator, State::Anonymous);
+        limiter.set_state(operator, State::Authenticated);
+        assert!(limiter.connections.contains_key(&operator));
+        let most = [State::Connecting, State::Anonymous].map(State::limit).iter().sum::<usize>() + 1;
+        assert!(limiter.connections.len() <= most, "{}", limiter.connections.len());
+        assert!(limiter.is_authenticated(operator));
+        limiter.remove(operator);
+        limiter.set_state(operator, State::Authenticated);
+        assert!(!limiter.is_authenticated(operator));
     }
 }

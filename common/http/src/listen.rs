@@ -1,4 +1,4 @@
-//! The listeners of both programs.
+//! TCP listeners.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -5,21 +5,44 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use common_text::causes;
 use rustls::ServerConfig;
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tracing::{info, warn};
 
 /// How long the files are taken to be as they were.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// A certificate with its private key. What is replaced by something unusable goes on as it was.
+/// A certificate and its private key, reloaded when their files change. If the new files are unusable, the old certificate stays.
 #[derive(Debug)]
-pub struct Identity {
+pub struct ServerCertificate {
     cert: PathBuf,
     key: PathBuf,
     loaded: Mutex<Loaded>,
+}
+
+/// Why a certificate cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    /// A file cannot be read.
+    #[error("cannot read {}", .0.display())]
+    Unreadable(PathBuf, #[source] std::io::Error),
+    /// The certificate file is malformed.
+    #[error("{} is not a PEM file", .0.display())]
+    NotPem(PathBuf, #[source] pem::Error),
+    /// The certificate file has no certificate.
+    #[error("{} has no certificate: expected -----BEGIN CERTIFICATE-----", .0.display())]
+    NoCertificate(PathBuf),
+    /// The key file has no usable key.
+    #[error("{} has no unencrypted PKCS#8, PKCS#1 or SEC1 key in PEM form", .0.display())]
+    NoKey(PathBuf, #[source] pem::Error),
+    /// The key does not belong to the certificate.
+    #[error("{} and {} do not fit together", .0.display(), .1.display())]
+    Mismatch(PathBuf, PathBuf, #[source] rustls::Error),
+    /// The TLS library refuses its own defaults.
+    #[error(transparent)]
+    Library(#[from] rustls::Error),
 }
 
 #[derive(Debug)]
@@ -30,16 +53,16 @@ struct Loaded {
     at: Instant,
 }
 
-impl Identity {
+impl ServerCertificate {
     /// Reads the files for the first time.
     ///
     /// # Errors
     /// Which file is unusable, and why.
-    pub fn load(cert: PathBuf, key: PathBuf) -> Result<Identity> {
+    pub fn load(cert: PathBuf, key: PathBuf) -> Result<ServerCertificate, TlsError> {
         let found = read(&cert, &key);
         let (fingerprint, config) = (fingerprint(&found), found.and_then(|pems| config(&pems, &cert, &key))?);
         let loaded = Mutex::new(Loaded { config, fingerprint, at: Instant::now() });
-        Ok(Identity { cert, key, loaded })
+        Ok(ServerCertificate { cert, key, loaded })
     }
 
     /// The settings for a new connection, from the files as they are now.
@@ -64,37 +87,37 @@ impl Identity {
                 loaded.config = config;
             }
             // The two files may be replaced one after the other.
-            Err(error) => warn!(error = format!("{error:#}"), "the server keeps its old certificate"),
+            Err(error) => warn!(error = causes(&error), "the server keeps its old certificate"),
         }
     }
 }
 
 /// Certificate and key, as they lie there.
-fn read(cert: &Path, key: &Path) -> Result<[Vec<u8>; 2]> {
-    let read = |file: &Path| std::fs::read(file).with_context(|| format!("cannot read {}", file.display()));
+fn read(cert: &Path, key: &Path) -> Result<[Vec<u8>; 2], TlsError> {
+    let read = |file: &Path| std::fs::read(file).map_err(|source| TlsError::Unreadable(file.to_owned(), source));
     Ok([read(cert)?, read(key)?])
 }
 
-fn fingerprint(found: &Result<[Vec<u8>; 2]>) -> u64 {
+fn fingerprint(found: &Result<[Vec<u8>; 2], TlsError>) -> u64 {
     let mut hasher = DefaultHasher::new();
     found.as_ref().map_err(ToString::to_string).hash(&mut hasher);
     hasher.finish()
 }
 
-fn config([chain, private]: &[Vec<u8>; 2], cert: &Path, key: &Path) -> Result<Arc<ServerConfig>> {
-    let (cert, key) = (cert.display(), key.display());
+fn config([chain, private]: &[Vec<u8>; 2], cert: &Path, key: &Path) -> Result<Arc<ServerConfig>, TlsError> {
     let chain: Vec<_> = CertificateDer::pem_slice_iter(chain)
         .collect::<Result<_, _>>()
-        .with_context(|| format!("{cert} is not a PEM file"))?;
-    ensure!(!chain.is_empty(), "{cert} has no certificate: expected -----BEGIN CERTIFICATE-----");
-    let private = PrivateKeyDer::from_pem_slice(private)
-        .with_context(|| format!("{key} has no unencrypted PKCS#8, PKCS#1 or SEC1 key in PEM form"))?;
+        .map_err(|source| TlsError::NotPem(cert.to_owned(), source))?;
+    if chain.is_empty() {
+        return Err(TlsError::NoCertificate(cert.to_owned()));
+    }
+    let private = PrivateKeyDer::from_pem_slice(private).map_err(|source| TlsError::NoKey(key.to_owned(), source))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(chain, private)
-        .with_context(|| format!("{key} and {cert} do not fit together"))?;
+        .map_err(|source| TlsError::Mismatch(key.to_owned(), cert.to_owned(), source))?;
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(config))
 }
@@ -112,14 +135,14 @@ mod tests {
             std::fs::write(&cert, made.cert.pem()).unwrap();
             std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
         };
-        let load = || Identity::load(cert.clone(), key.clone());
+        let load = || ServerCertificate::load(cert.clone(), key.clone());
         assert!(load().unwrap_err().to_string().contains("cannot read"));
         write(&make());
-        let identity = load().unwrap();
+        let certificate = load().unwrap();
         let renewed = || {
-            let mut loaded = identity.loaded.lock().unwrap();
+            let mut loaded = certificate.loaded.lock().unwrap();
             let before = Arc::clone(&loaded.config);
-            identity.renew(&mut loaded);
+            certificate.renew(&mut loaded);
             !Arc::ptr_eq(&before, &loaded.config)
         };
         assert!(!renewed());

@@ -34,7 +34,7 @@ pub async fn serve(listen: SocketAddr, health: Arc<Health>, certificates: Watche
         .route("/metrics", get(metrics))
         .with_state(server);
     tokio::spawn(async move {
-        if let Err(error) = common_http::answer(listener, router, None, std::future::pending()).await {
+        if let Err(error) = common_http::serve(listener, router, None, std::future::pending()).await {
             error!(%error, "the HTTP server failed: restart the program");
         }
     });

@@ -8,12 +8,13 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{self, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
+use common_http::query::{QueryParameters, QueryParser, bad_request};
+use common_http::response::{json, text};
 use common_runtime::clock::now_ms;
 use futures_util::stream::{self, StreamExt};
 use tokio::sync::broadcast::error::RecvError;
 
-use super::query::{Parameters, Taken, refused};
-use super::{Server, json, text};
+use super::Server;
 use crate::board::{self, Event};
 use crate::filter::{self, Filter};
 
@@ -57,10 +58,10 @@ pub async fn events(State(server): State<Arc<Server>>) -> Response {
 }
 
 /// `/api/differences`: the known differences that match a filter.
-pub async fn differences(State(server): State<Arc<Server>>, parameters: Parameters) -> Response {
+pub async fn differences(State(server): State<Arc<Server>>, parameters: QueryParameters) -> Response {
     let filter = match filter_of(parameters) {
         Ok(filter) => filter,
-        Err(problem) => return refused(&problem),
+        Err(problem) => return bad_request(&problem),
     };
     let (known, ids) = server.board.history(|history| {
         let ids = (history.latest().map(|(id, _)| *id), history.latest_deep().map(|(id, _)| *id));
@@ -72,36 +73,36 @@ pub async fn differences(State(server): State<Arc<Server>>, parameters: Paramete
 }
 
 /// `POST /api/check`: begins a comparison; the events tell the rest.
-pub async fn begin(State(server): State<Arc<Server>>, headers: HeaderMap, parameters: Parameters) -> Response {
+pub async fn begin(State(server): State<Arc<Server>>, headers: HeaderMap, parameters: QueryParameters) -> Response {
     // Browsers say whose page asks; programs do not.
     let value = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let own = |origin: &str| origin.split_once("://").map(|(_, host)| host) == value("host");
     if value("origin").is_some_and(|origin| !own(origin)) {
         return text(StatusCode::FORBIDDEN, "only the page of this monitor may start a comparison\n");
     }
-    let mut taken = Taken::new(parameters);
-    let deep = match taken.switch("deep").and_then(|deep| taken.done("deep=1").map(|()| deep)) {
+    let mut query = QueryParser::new(parameters);
+    let deep = match query.boolean("deep").and_then(|deep| query.finish("deep=1").map(|()| deep)) {
         Ok(deep) => deep,
-        Err(problem) => return refused(&problem),
+        Err(problem) => return bad_request(&problem),
     };
     server.checks.begin(deep);
     json(StatusCode::ACCEPTED, "{}\n")
 }
 
-fn filter_of(parameters: Parameters) -> Result<Filter, String> {
-    let mut taken = Taken::new(parameters);
+fn filter_of(parameters: QueryParameters) -> Result<Filter, String> {
+    let mut query = QueryParser::new(parameters);
     let ago = |seconds: usize| now_ms().saturating_sub(seconds as u64 * 1_000);
     let filter = Filter {
-        difference: taken.text("difference"),
-        namespace: taken.text("namespace"),
-        resource: taken.text("resource"),
-        reason: taken.text("reason"),
-        text: taken.text("q"),
-        seen_until_ms: taken.number("olderThan")?.map(ago),
-        seen_after_ms: taken.number("newerThan")?.map(ago),
-        offset: taken.number("offset")?.unwrap_or(0),
-        limit: taken.number("limit")?.unwrap_or(ROWS).min(ROWS_MAX),
+        difference: query.text("difference"),
+        namespace: query.text("namespace"),
+        resource: query.text("resource"),
+        reason: query.text("reason"),
+        text: query.text("q"),
+        seen_until_ms: query.number("olderThan")?.map(ago),
+        seen_after_ms: query.number("newerThan")?.map(ago),
+        offset: query.number("offset")?.unwrap_or(0),
+        limit: query.number("limit")?.unwrap_or(ROWS).min(ROWS_MAX),
     };
-    taken.done("difference, namespace, resource, reason, q, olderThan, newerThan, offset, limit")?;
+    query.finish("difference, namespace, resource, reason, q, olderThan, newerThan, offset, limit")?;
     Ok(filter)
 }

@@ -7,16 +7,17 @@ use axum::extract::State;
 use axum::http::header::{ACCEPT, HOST};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use common_http::Caller;
+use common_http::Peer;
+use common_http::auth::Authentication;
+use common_http::host::scheme;
+use common_http::query::{QueryParameters, QueryParser, bad_request};
+use common_http::response::{json, text};
 use common_text::moment;
 use etcd_sync_compare::check::Report;
 use etcd_sync_operations::verdict::Last;
 use serde_json::json;
 
-use super::host::scheme;
-use super::query::{Parameters, Taken, refused};
-use super::token::{self, Rights};
-use super::{Server, json, text};
+use super::Server;
 use crate::checks::{Checked, Way};
 
 /// Keys shown under each heading of a text, unless asked for otherwise.
@@ -44,18 +45,18 @@ struct Asked {
 /// Compares now, or looks up the last comparison, and answers: 200 with a report, 503 with the reason why there is none, 409 on differences if asked to.
 pub async fn check(
     State(server): State<Arc<Server>>,
-    Extension(rights): Extension<Rights>,
-    caller: Option<Extension<Caller>>,
+    Extension(authentication): Extension<Authentication>,
+    caller: Option<Extension<Peer>>,
     headers: HeaderMap,
-    parameters: Parameters,
+    parameters: QueryParameters,
 ) -> Response {
     let asked = match Asked::new(parameters, &headers) {
         Ok(asked) => asked,
-        Err(problem) => return refused(&problem),
+        Err(problem) => return bad_request(&problem),
     };
     // Values are many times as much to read.
-    if asked.deep && rights == Rights::KeysOnly {
-        return token::wanted(&headers);
+    if asked.deep && authentication == Authentication::Anonymous {
+        return server.auth.challenge(&headers);
     }
     let url = url(caller.as_deref(), &headers);
     let (id, ended_ms, report) = match asked.last {
@@ -84,7 +85,10 @@ pub async fn check(
     };
     // A text of what is past is dated, so it is another one.
     let told = format!("{more} {}", asked.last);
-    match server.rendered[usize::from(rights == Rights::Known)].get((id, asked.json, asked.limit, told), render).await {
+    match server.rendered[usize::from(authentication == Authentication::Authenticated)]
+        .get((id, asked.json, asked.limit, told), render)
+        .await
+    {
         Ok(document) if asked.json => json(status, document),
         Ok(document) => text(status, document),
         Err(error) => unknown(&asked, &error),
@@ -92,10 +96,10 @@ pub async fn check(
 }
 
 impl Asked {
-    fn new(parameters: Parameters, headers: &HeaderMap) -> Result<Asked, String> {
-        let mut taken = Taken::new(parameters);
+    fn new(parameters: QueryParameters, headers: &HeaderMap) -> Result<Asked, String> {
+        let mut query = QueryParser::new(parameters);
         let accepted = headers.get(ACCEPT).and_then(|accepted| accepted.to_str().ok());
-        let json = match taken.text("format").as_str() {
+        let json = match query.text("format").as_str() {
             "" => accepted.is_some_and(|accepted| accepted.contains("application/json")),
             "json" => true,
             "text" => false,
@@ -103,10 +107,10 @@ impl Asked {
         };
         // Programs get everything unless they ask for less.
         let unless_asked = if json { None } else { Some(TEXT_LIMIT) };
-        let limit = taken.number("limit")?.map_or(unless_asked, |limit| (limit != 0).then_some(limit));
-        let (deep, last, fail) = (taken.switch("deep")?, taken.switch("last")?, taken.switch("fail")?);
-        let full = taken.switch("full")?;
-        taken.done(KNOWN)?;
+        let limit = query.number("limit")?.map_or(unless_asked, |limit| (limit != 0).then_some(limit));
+        let (deep, last, fail) = (query.boolean("deep")?, query.boolean("last")?, query.boolean("fail")?);
+        let full = query.boolean("full")?;
+        query.finish(KNOWN)?;
         Ok(Asked { deep, full, last, json, fail, limit })
     }
 
@@ -161,7 +165,7 @@ fn untold(server: &Server, asked: &Asked, why: &str, url: &str) -> Response {
 }
 
 /// How the caller names the monitor.
-fn url(caller: Option<&Caller>, headers: &HeaderMap) -> String {
+fn url(caller: Option<&Peer>, headers: &HeaderMap) -> String {
     let host = headers.get(HOST).and_then(|host| host.to_str().ok());
     // It is the caller's word: only what a host can be is shown.
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte);

@@ -1,26 +1,24 @@
 //! The listener. Every answer that depends on the clusters wants the token, if there is one; only `/check` answers everybody.
 
+mod access;
 mod api;
 mod check;
-mod host;
 mod metrics;
 mod pages;
-mod query;
 mod rendered;
-mod token;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, Request, State};
-use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
-use axum::http::{HeaderValue, StatusCode};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
-use axum::response::{IntoResponse, Response};
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{get, post};
-use common_http::Identity;
+use common_http::ServerCertificate;
+use common_http::assets::asset;
+use common_http::auth::TokenAuth;
+use common_http::response::security_headers;
 use common_runtime::Shutdown;
 use etcd_sync_program::certificates::Watched;
 use etcd_sync_program::config::{Config, MonitorConfig};
@@ -29,20 +27,11 @@ use tracing::info;
 
 use self::metrics::Metrics;
 use self::rendered::Rendered;
-use self::token::Token;
 use crate::board::Board;
 use crate::checks::Checks;
 
 /// Pages that may be open at once.
 const PAGES_MAX: usize = 100;
-
-/// Largest body of a request, and how long it may take: the login page sends a token.
-const BODY_BYTES: usize = 16 << 10;
-const BODY: Duration = Duration::from_secs(15);
-
-/// Nothing but this server's own files and answers; no inline script or style.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
-                      form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// What the answers need.
 struct Server {
@@ -51,7 +40,7 @@ struct Server {
     checks: Checks,
     metrics: Metrics,
     certificates: Watched,
-    token: Token,
+    auth: Arc<TokenAuth>,
     pages: Arc<Semaphore>,
     /// For those who have the token, and for the others: neither waits for what the others ask.
     rendered: [Rendered; 2],
@@ -70,10 +59,8 @@ pub async fn serve(
         .await
         .with_context(|| format!("cannot listen on {listen}: give a free address with --listen ADDR:PORT"))?;
     info!(address = %listener.local_addr()?, "serving /, /check, /metrics, /healthz and /readyz");
-    let token = Token::new(config.command.token_file.clone());
-    // A file that cannot be read shall be known at once, not when the first caller comes.
-    token.read().context("--token-file")?;
-    let identity = config.command.tls.clone().map(|(cert, key)| Identity::load(cert, key)).transpose();
+    let auth = Arc::new(TokenAuth::new(access::REALM, config.command.token_file.clone()).context("--token-file")?);
+    let identity = config.command.tls.clone().map(|(cert, key)| ServerCertificate::load(cert, key)).transpose();
     let identity = identity.context("--tls-cert, --tls-key")?;
     let metrics = Metrics::new();
     let certificates = Watched::new(&config);
@@ -84,14 +71,14 @@ pub async fn serve(
         checks,
         metrics,
         certificates,
-        token,
+        auth,
         pages,
         rendered: Default::default(),
         stop: stop.clone(),
     });
     let router = router(server);
     let mut ending = stop;
-    common_http::answer(listener, router, identity, async move { ending.requested().await })
+    common_http::serve(listener, router, identity, async move { ending.requested().await })
         .await
         .context("the HTTP server failed")
 }
@@ -105,13 +92,13 @@ fn router(server: Arc<Server>) -> Router {
         .route("/api/events", get(api::events))
         .route("/api/differences", get(api::differences))
         .route("/api/check", post(api::begin))
-        .layer(from_fn_with_state(Arc::clone(&server), token::guard));
+        .layer(from_fn_with_state(Arc::clone(&server), access::guard));
     let open = Router::new()
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(ready))
-        .route("/login", post(token::login).layer(from_fn(in_time)))
-        .route("/assets/{name}", get(pages::asset));
-    open.merge(guarded).layer(DefaultBodyLimit::max(BODY_BYTES)).layer(from_fn(headers)).with_state(server)
+        .merge(server.auth.login_route())
+        .route("/assets/{name}", get(asset::<pages::Assets>));
+    open.merge(guarded).layer(from_fn(security_headers)).with_state(server)
 }
 
 /// Ready to answer: both clusters were asked at least once, whatever they said. A monitor that cannot tell has to be asked
@@ -121,32 +108,4 @@ async fn ready(State(server): State<Arc<Server>>) -> (StatusCode, &'static str) 
         Some(_) => (StatusCode::OK, "answering\n"),
         None => (StatusCode::SERVICE_UNAVAILABLE, "asking both clusters for the first time\n"),
     }
-}
-
-async fn in_time(request: Request, next: Next) -> Response {
-    let answered = tokio::time::timeout(BODY, next.run(request)).await;
-    answered.unwrap_or_else(|_| text(StatusCode::REQUEST_TIMEOUT, "the request did not end in time\n"))
-}
-
-async fn headers(request: Request, next: Next) -> Response {
-    let mut response = next.run(request).await;
-    for (name, value) in [
-        (CONTENT_SECURITY_POLICY, POLICY),
-        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (REFERRER_POLICY, "no-referrer"),
-        (CACHE_CONTROL, "no-store"),
-    ] {
-        response.headers_mut().insert(name, HeaderValue::from_static(value));
-    }
-    response
-}
-
-/// A plain text answer.
-fn text(status: StatusCode, body: impl Into<axum::body::Body>) -> Response {
-    (status, [("content-type", "text/plain; charset=utf-8")], body.into()).into_response()
-}
-
-/// A JSON answer.
-fn json(status: StatusCode, body: impl Into<axum::body::Body>) -> Response {
-    (status, [("content-type", "application/json")], body.into()).into_response()
 }

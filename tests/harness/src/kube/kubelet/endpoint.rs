@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use common_http::Identity;
+use common_http::ServerCertificate;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
@@ -30,7 +30,7 @@ struct Answers {
 pub(super) async fn serve(folder: &Path, kwok: &Kwok) -> Result<(u16, JoinHandle<()>)> {
     let (cert, key) = (folder.join("node.crt"), folder.join("node.key"));
     self_signed("node", false, &cert, &key)?;
-    let tls = TlsAcceptor::from(Identity::load(cert, key)?.config());
+    let tls = TlsAcceptor::from(ServerCertificate::load(cert, key)?.config());
     let answers = Arc::new(Answers { folder: folder.to_owned(), programs: kwok.programs(), kwok: kwok.port() });
     let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
     let port = listener.local_addr()?.port();

@@ -1,4 +1,4 @@
-//! The words after the question mark. An unknown one is refused: a slip must not change what is asked without a word.
+//! Query parameters. An unknown one is refused, so that a typo cannot silently change a request.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +7,15 @@ use axum::http::StatusCode;
 use axum::response::Response;
 
 /// The parameters of a request.
-pub type Parameters = Query<BTreeMap<String, String>>;
+pub type QueryParameters = Query<BTreeMap<String, String>>;
 
-/// Parameters, taken one after the other.
-pub struct Taken(BTreeMap<String, String>);
+/// Takes the parameters of a request one by one.
+pub struct QueryParser(BTreeMap<String, String>);
 
-impl Taken {
+impl QueryParser {
     /// From a request.
-    pub fn new(Query(parameters): Parameters) -> Self {
-        Taken(parameters)
+    pub fn new(Query(parameters): QueryParameters) -> Self {
+        QueryParser(parameters)
     }
 
     /// A text; empty when it is not given.
@@ -23,11 +23,11 @@ impl Taken {
         self.0.remove(name).unwrap_or_default()
     }
 
-    /// A switch: `1`, `true` or nothing after the name are on.
+    /// A boolean: `1`, `true` or nothing after the name are on.
     ///
     /// # Errors
     /// What was expected.
-    pub fn switch(&mut self, name: &str) -> Result<bool, String> {
+    pub fn boolean(&mut self, name: &str) -> Result<bool, String> {
         match self.0.remove(name).as_deref() {
             None | Some("0" | "false") => Ok(false),
             Some("" | "1" | "true") => Ok(true),
@@ -44,11 +44,11 @@ impl Taken {
         text.parse().map(Some).map_err(|_| format!("{name}: expected a whole number"))
     }
 
-    /// Nothing may be left.
+    /// Refuses parameters that were not taken. `known` lists the valid ones for the error.
     ///
     /// # Errors
     /// Which name is not known.
-    pub fn done(self, known: &str) -> Result<(), String> {
+    pub fn finish(self, known: &str) -> Result<(), String> {
         match self.0.keys().next() {
             // The name is outside input.
             Some(name) => Err(format!("{name:?} is no parameter here; there are: {known}")),
@@ -57,7 +57,7 @@ impl Taken {
     }
 }
 
-/// The answer to a request that cannot be understood.
-pub fn refused(problem: &str) -> Response {
-    super::text(StatusCode::BAD_REQUEST, format!("{problem}\n"))
+/// The response to a malformed request.
+pub fn bad_request(problem: &str) -> Response {
+    crate::response::text(StatusCode::BAD_REQUEST, format!("{problem}\n"))
 }

@@ -1,5 +1,5 @@
-//! Under which name a request came. A hostile page can point its own name at this address (DNS rebinding) and have a browser inside the
-//! network read the answers: so a name that others may own needs the token, or has to be configured.
+//! Checks the host name of a request. A hostile page can point its own name at this address (DNS rebinding) and make a browser inside
+//! the network read the responses, so a name that others may own must be configured.
 
 use std::net::IpAddr;
 
@@ -7,17 +7,21 @@ use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::http::header::HOST;
 use axum::http::uri::Authority;
-use common_http::Caller;
-use etcd_sync_core::etcd::kv::printable;
+
+use crate::server::Peer;
 
 /// Endings that no public name has.
 const INTERNAL: [&str; 3] = [".localhost", ".svc", ".svc.cluster.local"];
 
-/// Whether the request came by an address, a name inside the cluster, or one of `configured`.
+/// A host name that is not allowed, safe to print.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnknownHost(pub String);
+
+/// Accepts an IP address, a name inside the cluster, and the names in `configured`.
 ///
 /// # Errors
-/// What to do, for the caller.
-pub fn allowed(request: &Request, configured: &[String]) -> Result<(), String> {
+/// The request has another name.
+pub fn check_host(request: &Request, configured: &[String]) -> Result<(), UnknownHost> {
     let header = request.headers().get(HOST).map(|host| host.as_bytes());
     // Old programs send none; browsers always do.
     let Some(given) = request.uri().authority().map(|authority| authority.as_str().as_bytes()).or(header) else {
@@ -27,13 +31,7 @@ pub fn allowed(request: &Request, configured: &[String]) -> Result<(), String> {
     let name = authority.as_ref().map(|authority| authority.host().trim_end_matches('.').to_ascii_lowercase());
     match name {
         Some(name) if is_ours(&name, configured) => Ok(()),
-        _ => {
-            let name = name.unwrap_or_else(|| printable(given));
-            Err(format!(
-                "this monitor does not know the name {name}: use its IP address or its Service's name, send the token, or start it with \
-                 --allowed-host={name} (chart: monitor.allowedHosts)\n"
-            ))
-        }
+        _ => Err(UnknownHost(name.unwrap_or_else(|| given.escape_ascii().to_string()))),
     }
 }
 
@@ -47,10 +45,10 @@ fn is_ours(name: &str, configured: &[String]) -> bool {
 }
 
 /// `https` if the caller's connection is encrypted, here or before a proxy that says so.
-pub fn scheme(caller: Option<&Caller>, headers: &HeaderMap) -> &'static str {
+pub fn scheme(peer: Option<&Peer>, headers: &HeaderMap) -> &'static str {
     let proxy = headers.get("x-forwarded-proto").and_then(|value| value.to_str().ok());
     let behind = proxy.is_some_and(|schemes| schemes.split(',').next().is_some_and(|first| first.trim() == "https"));
-    if behind || caller.is_some_and(|caller| caller.tls) { "https" } else { "http" }
+    if behind || peer.is_some_and(|peer| peer.tls) { "https" } else { "http" }
 }
 
 #[cfg(test)]
@@ -59,13 +57,13 @@ mod tests {
 
     use super::*;
 
-    fn allows(host: &str) -> Result<(), String> {
+    fn allows(host: &str) -> Result<(), UnknownHost> {
         let request = Request::get("/check").header(HOST, host).body(Body::empty()).unwrap();
-        allowed(&request, &["dr.example.com".into()])
+        check_host(&request, &["dr.example.com".into()])
     }
 
     #[test]
-    fn names_that_others_may_own_are_refused_with_the_flag_to_set() {
+    fn names_that_others_may_own_are_refused() {
         for host in [
             "10.96.0.7",
             "10.96.0.7:31080",
@@ -82,13 +80,12 @@ mod tests {
         for host in
             ["evil.example", "10.96.0.7.nip.io", "a.svc.evil.example", "localhost.evil.example", "x.dr.example.com"]
         {
-            let refusal = allows(host).unwrap_err();
-            assert!(refusal.contains(&format!("--allowed-host={host}")), "{refusal}");
+            assert_eq!(allows(host), Err(UnknownHost(host.to_owned())));
         }
         assert!(allows("a b").is_err() && allows("").is_err());
-        assert_eq!(allowed(&Request::new(Body::empty()), &[]), Ok(()));
+        assert_eq!(check_host(&Request::new(Body::empty()), &[]), Ok(()));
         let absolute = Request::get("http://evil.example/check").header(HOST, "localhost").body(Body::empty()).unwrap();
-        assert!(allowed(&absolute, &[]).is_err());
+        assert!(check_host(&absolute, &[]).is_err());
     }
 
     #[test]

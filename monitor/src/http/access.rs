@@ -1,0 +1,60 @@
+//! Who may request what from the monitor.
+
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::middleware::Next;
+use axum::response::Response;
+use common_http::auth::{Authentication, Realm};
+use common_http::host::{UnknownHost, check_host};
+use common_http::response::text;
+
+use super::Server;
+
+/// The monitor's names on the login page and in the cookie.
+pub const REALM: Realm = Realm { title: "etcd-sync monitor", name: "monitor", cookie: "etcd-sync-monitor" };
+
+/// The only path that answers with and without the token.
+const CHECK: &str = "/check";
+
+/// Has only numbers, and Prometheus may know this host by any name.
+const METRICS: &str = "/metrics";
+
+/// Refuses a request that needs the token and lacks it, and adds its [`Authentication`] to any other.
+pub async fn guard(State(server): State<Arc<Server>>, mut request: Request, next: Next) -> Response {
+    let authentication = match server.auth.authenticate(&request) {
+        Ok(authentication) => authentication,
+        Err(error) => return server.auth.unavailable(&error),
+    };
+    let path = request.uri().path();
+    if authentication == Authentication::Anonymous && path != CHECK {
+        return server.auth.challenge(request.headers());
+    }
+    // A foreign page that reaches this address under its own name never has the token, so a request with the token may use any name.
+    if authentication != Authentication::Authenticated
+        && path != METRICS
+        && let Err(host) = check_host(&request, &server.config.command.allowed_hosts)
+    {
+        return text(StatusCode::FORBIDDEN, host_refusal(&host));
+    }
+    request.extensions_mut().insert(authentication);
+    next.run(request).await
+}
+
+fn host_refusal(UnknownHost(name): &UnknownHost) -> String {
+    format!(
+        "this monitor does not know the name {name}: use its IP address or its Service's name, send the token, or start it with \
+         --allowed-host={name} (chart: monitor.allowedHosts)\n"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_host_gets_the_flag_to_set() {
+        assert!(host_refusal(&UnknownHost("dr.example".into())).contains("--allowed-host=dr.example"));
+    }
+}
