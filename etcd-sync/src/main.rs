@@ -9,7 +9,6 @@ mod output;
 use std::process::ExitCode;
 
 use common_runtime::config::ConfigError;
-use etcd_sync_cluster as cluster;
 use etcd_sync_program::config::{CommandConfig, Config};
 
 /// A key takes the standby longer than it takes us, so a second thread would only cost CPU time and memory.

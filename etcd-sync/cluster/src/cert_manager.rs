@@ -1,11 +1,10 @@
 //! cert-manager, where the cluster has it.
 
+use common_kube::{Cluster, Error};
 use kube::Api;
 use kube::api::{DeleteParams, DynamicObject, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::Value;
-
-use crate::{Cluster, Error};
 
 /// Its API.
 const GROUP: &str = "cert-manager.io";
@@ -17,7 +16,7 @@ const VERSION: &str = "v1";
 /// The API server does not answer.
 pub async fn is_served(cluster: &Cluster) -> Result<bool, Error> {
     let asked = cluster.client();
-    let groups = cluster.ask("list its API groups", asked.list_api_groups()).await?;
+    let groups = cluster.request("list its API groups", asked.list_api_groups()).await?;
     Ok(groups.groups.iter().any(|group| group.name == GROUP))
 }
 
@@ -27,7 +26,7 @@ pub async fn is_served(cluster: &Cluster) -> Result<bool, Error> {
 /// The API server refuses, or does not answer.
 pub async fn create(cluster: &Cluster, object: &Value) -> Result<bool, Error> {
     let (api, object, named) = found(cluster, object);
-    match cluster.ask(&format!("create the {named}"), api.create(&PostParams::default(), &object)).await {
+    match cluster.request(&format!("create the {named}"), api.create(&PostParams::default(), &object)).await {
         Err(error) if error.status() == Some(409) => Ok(false),
         created => created.map(|_| true),
     }
@@ -40,7 +39,7 @@ pub async fn create(cluster: &Cluster, object: &Value) -> Result<bool, Error> {
 pub async fn delete(cluster: &Cluster, object: &Value) -> Result<(), Error> {
     let (api, object, named) = found(cluster, object);
     let name = object.metadata.name.unwrap_or_default();
-    cluster.ask(&format!("delete the {named}"), api.delete(&name, &DeleteParams::default())).await.map(drop)
+    cluster.request(&format!("delete the {named}"), api.delete(&name, &DeleteParams::default())).await.map(drop)
 }
 
 /// Its place in the API, the object, and its name for people.

@@ -1,54 +1,51 @@
 //! What the chart has installed in the standby: a Deployment's pods, and the objects whose keys they have as files.
 
+use common_kube::{Cluster, Error};
 use etcd_sync_operations::pod_files::{Content, Object};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PodTemplateSpec, Secret};
 use kube::Api;
 use kube::api::ListParams;
 
-use crate::{Cluster, Error};
-
 /// Where etcd runs. The chart's pods ask for the same label when they take the member of their own node.
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
-impl Cluster {
-    /// What the pods of a Deployment are made of; `None`: there is no such Deployment.
-    pub async fn template(&self, namespace: &str, name: &str) -> Result<Option<PodTemplateSpec>, Error> {
-        let api: Api<Deployment> = Api::namespaced(self.client(), namespace);
-        let found = self.ask(&format!("read the Deployment {namespace}/{name}"), api.get_opt(name)).await?;
-        Ok(found.and_then(|deployment| deployment.spec).map(|spec| spec.template))
-    }
+/// What the pods of a Deployment are made of; `None`: there is no such Deployment.
+pub async fn template(cluster: &Cluster, namespace: &str, name: &str) -> Result<Option<PodTemplateSpec>, Error> {
+    let api: Api<Deployment> = Api::namespaced(cluster.client(), namespace);
+    let found = cluster.request(&format!("read the Deployment {namespace}/{name}"), api.get_opt(name)).await?;
+    Ok(found.and_then(|deployment| deployment.spec).map(|spec| spec.template))
+}
 
-    /// What an object holds; `None`: there is no such object.
-    pub async fn content(&self, namespace: &str, object: &Object) -> Result<Option<Content>, Error> {
-        let what = format!("read the {object} in {namespace}");
-        Ok(match object {
-            Object::ConfigMap(name) => {
-                let api: Api<ConfigMap> = Api::namespaced(self.client(), namespace);
-                let found = self.ask(&what, api.get_opt(name)).await?;
-                found.map(|map| {
-                    let texts = map.data.into_iter().flatten().map(|(key, text)| (key, text.into_bytes()));
-                    texts.chain(map.binary_data.into_iter().flatten().map(|(key, bytes)| (key, bytes.0))).collect()
-                })
-            }
-            Object::Secret(name) => {
-                let api: Api<Secret> = Api::namespaced(self.client(), namespace);
-                let found = self.ask(&what, api.get_opt(name)).await?;
-                found.map(|secret| secret.data.into_iter().flatten().map(|(key, bytes)| (key, bytes.0)).collect())
-            }
-        })
-    }
+/// What an object holds; `None`: there is no such object.
+pub async fn content(cluster: &Cluster, namespace: &str, object: &Object) -> Result<Option<Content>, Error> {
+    let what = format!("read the {object} in {namespace}");
+    Ok(match object {
+        Object::ConfigMap(name) => {
+            let api: Api<ConfigMap> = Api::namespaced(cluster.client(), namespace);
+            let found = cluster.request(&what, api.get_opt(name)).await?;
+            found.map(|map| {
+                let texts = map.data.into_iter().flatten().map(|(key, text)| (key, text.into_bytes()));
+                texts.chain(map.binary_data.into_iter().flatten().map(|(key, bytes)| (key, bytes.0))).collect()
+            })
+        }
+        Object::Secret(name) => {
+            let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
+            let found = cluster.request(&what, api.get_opt(name)).await?;
+            found.map(|secret| secret.data.into_iter().flatten().map(|(key, bytes)| (key, bytes.0)).collect())
+        }
+    })
+}
 
-    /// The address of each control-plane node, as its pods know it.
-    pub async fn control_plane(&self) -> Result<Vec<String>, Error> {
-        let api: Api<Node> = Api::all(self.client());
-        let nodes =
-            self.ask("list the control-plane nodes", api.list(&ListParams::default().labels(CONTROL_PLANE))).await?;
-        let address = |node: Node| {
-            let all = node.status?.addresses?;
-            let of = |kind: &str| all.iter().find(|address| address.type_ == kind);
-            of("InternalIP").or_else(|| of("ExternalIP")).map(|address| address.address.clone())
-        };
-        Ok(nodes.items.into_iter().filter_map(address).collect())
-    }
+/// The address of each control-plane node, as its pods know it.
+pub async fn control_plane(cluster: &Cluster) -> Result<Vec<String>, Error> {
+    let api: Api<Node> = Api::all(cluster.client());
+    let nodes =
+        cluster.request("list the control-plane nodes", api.list(&ListParams::default().labels(CONTROL_PLANE))).await?;
+    let address = |node: Node| {
+        let all = node.status?.addresses?;
+        let of = |kind: &str| all.iter().find(|address| address.type_ == kind);
+        of("InternalIP").or_else(|| of("ExternalIP")).map(|address| address.address.clone())
+    };
+    Ok(nodes.items.into_iter().filter_map(address).collect())
 }

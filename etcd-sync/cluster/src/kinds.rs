@@ -1,16 +1,16 @@
 //! Reads every object that an API server serves: what cannot be decoded or decrypted shows.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use common_kube::discovery::{Resource, discover, groups, listable_resources};
+use common_kube::paging::{continue_token, page_params};
+use common_kube::{Cluster, Error};
 use etcd_sync_core::link::paused;
 use etcd_sync_core::scope::directory::is_omitted;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIResource, ListMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use kube::core::Request;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
-
-use crate::{Cluster, Error, next, page};
 
 /// How often a list is started again that took longer than the API server keeps its beginning.
 const STARTS: usize = 3;
@@ -36,27 +36,6 @@ pub struct KindRead {
     pub unasked: bool,
 }
 
-/// A kind that can be listed, in the version the API server prefers.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kind {
-    /// Empty for the core.
-    pub group: String,
-    /// Such as `v1` or `apps/v1`.
-    pub api_version: String,
-    /// The plural, as in paths.
-    pub resource: String,
-}
-
-/// What an API server serves.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Served {
-    /// In the order of discovery, the core first.
-    pub kinds: Vec<Kind>,
-    /// Versions of groups (`metrics.k8s.io/v1beta1`) of which the served resources are not known, and why: mostly those whose
-    /// own API server is down.
-    pub silent: Vec<(String, String)>,
-}
-
 /// Lists every kind that `wanted` wants, given its group (empty for the core) and plural, each in the version the API server
 /// prefers. Only metadata is sent back, and yet the API server has to decrypt and decode every object for that; a page at a
 /// time is kept. A kind that fails is an entry with its error, not the end.
@@ -68,44 +47,18 @@ pub async fn read_every_kind(
     wanted: &(dyn Fn(&str, &str) -> bool + Sync),
     progress: &(dyn Fn(&KindRead) + Sync),
 ) -> Result<Vec<KindRead>, Error> {
-    let served = served(cluster).await?;
+    let served = discover(cluster).await?;
     let mut reads = Vec::new();
-    for (api_version, error) in served.silent {
+    for (api_version, error) in served.failed {
         let (resource, count, revision) = (String::new(), 0, None);
         reads.push(KindRead { api_version, resource, count, revision, error: Some(error), unasked: true });
     }
-    for kind in served.kinds.iter().filter(|kind| wanted(&kind.group, &kind.resource)) {
+    for kind in served.resources.iter().filter(|kind| wanted(&kind.group, &kind.resource)) {
         let read = read_kind(cluster, kind, 0).await;
         progress(&read);
         reads.push(read);
     }
     Ok(reads)
-}
-
-/// Reads what can be listed. A group that does not answer is not the end.
-///
-/// # Errors
-/// The API server does not report which groups there are.
-pub async fn served(cluster: &Cluster) -> Result<Served, Error> {
-    let mut all = Served::default();
-    for (group, versions) in groups(cluster).await? {
-        let mut seen = BTreeSet::new();
-        for api_version in versions {
-            match resources(cluster, &group, &api_version).await {
-                Ok(resources) => {
-                    let new = resources.into_iter().filter(|resource| seen.insert(resource.clone()));
-                    let (group, api_version) = (&group, &api_version);
-                    all.kinds.extend(new.map(|resource| Kind {
-                        group: group.clone(),
-                        api_version: api_version.clone(),
-                        resource,
-                    }));
-                }
-                Err(error) => all.silent.push((api_version, error.to_string())),
-            }
-        }
-    }
-    Ok(all)
 }
 
 /// In which versions it serves the resources of Kubernetes itself. No other API server behind it is asked.
@@ -116,15 +69,18 @@ pub async fn built_in(cluster: &Cluster) -> Result<paused::Served, Error> {
     let mut served = paused::Served::default();
     for (group, versions) in groups(cluster).await?.into_iter().filter(|(group, _)| is_omitted(group)) {
         for version in versions {
-            resources(cluster, &group, &version).await?.iter().for_each(|resource| served.add(resource, &version));
+            listable_resources(cluster, &group, &version)
+                .await?
+                .iter()
+                .for_each(|resource| served.add(resource, &version));
         }
     }
     Ok(served)
 }
 
 /// Lists all objects of one kind, as [`read_every_kind`] does. `pauses`: after a page it pauses so many times as long as that took.
-pub async fn read_kind(cluster: &Cluster, kind: &Kind, pauses: u32) -> KindRead {
-    let Kind { group, api_version, resource } = kind;
+pub async fn read_kind(cluster: &Cluster, kind: &Resource, pauses: u32) -> KindRead {
+    let Resource { group, api_version, resource } = kind;
     let root = if group.is_empty() { "/api" } else { "/apis" };
     let request = Request::new(format!("{root}/{api_version}/{resource}"));
     let what = format!("list {resource} ({api_version})");
@@ -134,16 +90,16 @@ pub async fn read_kind(cluster: &Cluster, kind: &Kind, pauses: u32) -> KindRead 
         sleep(took * pauses).await;
         let began = Instant::now();
         let page = async {
-            let request = request.list_metadata(&page(token.take())).map_err(kube::Error::BuildRequest)?;
+            let request = request.list_metadata(&page_params(token.take())).map_err(kube::Error::BuildRequest)?;
             cluster.client().request::<Page>(request).await
         };
-        let answer = cluster.ask(&what, page).await;
+        let answer = cluster.request(&what, page).await;
         took = began.elapsed();
         match answer {
             Ok(page) => {
                 count += page.items.map_or(0, |items| items.len() as u64);
                 revision = page.metadata.resource_version.and_then(|version| version.parse().ok());
-                token = next(page.metadata.continue_);
+                token = continue_token(page.metadata.continue_);
                 if token.is_none() {
                     break None;
                 }
@@ -154,43 +110,12 @@ pub async fn read_kind(cluster: &Cluster, kind: &Kind, pauses: u32) -> KindRead 
                 count = 0;
             }
             Err(error) => {
-                unasked = matches!(error, Error::Late { .. } | Error::Unreachable { .. } | Error::Forbidden { .. });
+                unasked = matches!(error, Error::Timeout { .. } | Error::Unreachable { .. } | Error::Forbidden { .. });
                 break Some(error.to_string());
             }
         }
     };
     KindRead { api_version: api_version.clone(), resource: resource.clone(), count, revision, error, unasked }
-}
-
-/// Every group with its versions as `apiVersion`s, the preferred one first; the core first.
-async fn groups(cluster: &Cluster) -> Result<Vec<(String, Vec<String>)>, Error> {
-    let client = cluster.client();
-    let what = "read what the API server serves";
-    let core = cluster.ask(what, client.list_core_api_versions()).await?.versions;
-    let mut all = vec![(String::new(), core)];
-    for group in cluster.ask(what, client.list_api_groups()).await?.groups {
-        let preferred = group.preferred_version.map(|version| version.group_version);
-        let mut versions: Vec<String> = preferred.iter().cloned().collect();
-        let others = group.versions.into_iter().map(|version| version.group_version);
-        versions.extend(others.filter(|version| Some(version) != preferred.as_ref()));
-        all.push((group.name, versions));
-    }
-    Ok(all)
-}
-
-/// The plurals of what can be listed, in this version of a group.
-async fn resources(cluster: &Cluster, group: &str, api_version: &str) -> Result<Vec<String>, Error> {
-    let (client, what) = (cluster.client(), format!("read what {api_version} serves"));
-    let found = match group {
-        "" => cluster.ask(&what, client.list_core_api_resources(api_version)).await?,
-        _ => cluster.ask(&what, client.list_api_group_resources(api_version)).await?,
-    };
-    // Component statuses are a view of other things, not objects.
-    let listable = |resource: &APIResource| {
-        let lists = resource.verbs.iter().any(|verb| verb == "list");
-        lists && !resource.name.contains('/') && !(group.is_empty() && resource.name == "componentstatuses")
-    };
-    Ok(found.resources.into_iter().filter(listable).map(|resource| resource.name).collect())
 }
 
 /// A page of any list: the objects are counted and not kept.

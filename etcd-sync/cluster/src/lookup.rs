@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use common_kube::Cluster;
 use etcd_sync_operations::nslookup::{self, Nslookup, PodKind, PodRef};
 use etcd_sync_operations::restart::Selection;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
@@ -13,8 +14,7 @@ use kube::core::Selector;
 use serde::Serialize;
 use tokio::io::AsyncReadExt;
 
-use crate::pods::is_ready;
-use crate::{Cluster, Error};
+use crate::pods::{api_pods, is_ready};
 
 /// Longest run of nslookup: it tries every server several times.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -24,6 +24,32 @@ const OUTPUT_MAX: u64 = 64 << 10;
 
 /// The container kubectl takes when none is named.
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
+
+/// Why a name could not be looked up.
+#[derive(Debug, thiserror::Error)]
+pub enum LookupError {
+    /// A request to the API server failed.
+    #[error(transparent)]
+    Api(#[from] common_kube::Error),
+    /// There is no ready pod to run a command in.
+    #[error("{cluster}: {pod} has no ready pod to run nslookup in; name another one with --lookup-pod")]
+    NoPod {
+        /// The cluster.
+        cluster: String,
+        /// What was asked for.
+        pod: String,
+    },
+    /// A command could not be run in a pod.
+    #[error("{cluster}: nslookup cannot be run in the pod {pod}: {why}; name a pod that has it with --lookup-pod")]
+    Exec {
+        /// The cluster.
+        cluster: String,
+        /// The pod.
+        pod: String,
+        /// Why.
+        why: String,
+    },
+}
 
 /// What nslookup answered in a pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -42,16 +68,16 @@ pub struct Lookup {
 ///
 /// # Errors
 /// No ready pod, no right to run a command in it, no such program there, no answer.
-pub async fn nslookup(cluster: &Cluster, pod: &PodRef, name: &str) -> Result<Lookup, Error> {
+pub async fn nslookup(cluster: &Cluster, pod: &PodRef, name: &str) -> Result<Lookup, LookupError> {
     let found = find(cluster, pod).await?;
     let (namespace, pod) = (pod.namespace.clone(), found.metadata.name.clone().unwrap_or_default());
     let place = format!("{namespace}/{pod}");
-    let failed = |why: String| Error::Exec { cluster: cluster.name().to_owned(), pod: place.clone(), why };
+    let failed = |why: String| LookupError::Exec { cluster: cluster.name().to_owned(), pod: place.clone(), why };
     let api: Api<Pod> = Api::namespaced(cluster.client(), &namespace);
     let mut params = AttachParams::default().stdin(false).stdout(true).stderr(true);
     params.container = container(&found);
     let run = async {
-        let mut process = cluster.ask("run nslookup in a pod", api.exec(&pod, ["nslookup", name], &params)).await?;
+        let mut process = cluster.request("run nslookup in a pod", api.exec(&pod, ["nslookup", name], &params)).await?;
         let status = process.take_status();
         let (stdout, stderr) = (process.stdout(), process.stderr());
         let (mut out, mut err) = (Vec::new(), Vec::new());
@@ -67,7 +93,7 @@ pub async fn nslookup(cluster: &Cluster, pod: &PodRef, name: &str) -> Result<Loo
             None => None,
         };
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-        Ok::<_, Error>((text(out) + &text(err), status))
+        Ok::<_, LookupError>((text(out) + &text(err), status))
     };
     let late = || Err(failed(format!("it did not end within {}s", TIMEOUT.as_secs())));
     let (output, status) = tokio::time::timeout(TIMEOUT, run).await.unwrap_or_else(|_| late())?;
@@ -80,31 +106,31 @@ pub async fn nslookup(cluster: &Cluster, pod: &PodRef, name: &str) -> Result<Loo
 }
 
 /// A ready pod.
-async fn find(cluster: &Cluster, wanted: &PodRef) -> Result<Pod, Error> {
+async fn find(cluster: &Cluster, wanted: &PodRef) -> Result<Pod, LookupError> {
     let PodRef { namespace, kind, name } = wanted;
-    let none = || Error::NoPod { cluster: cluster.name().to_owned(), pod: wanted.to_string() };
+    let none = || LookupError::NoPod { cluster: cluster.name().to_owned(), pod: wanted.to_string() };
     let (client, what) = (cluster.client(), format!("read {wanted}"));
     let selector: Option<LabelSelector> = match kind {
         PodKind::Pod => {
-            let pod = cluster.ask(&what, Api::<Pod>::namespaced(client, namespace).get_opt(name)).await?;
+            let pod = cluster.request(&what, Api::<Pod>::namespaced(client, namespace).get_opt(name)).await?;
             return pod.filter(is_ready).ok_or_else(none);
         }
         PodKind::Deployment => {
-            let found = cluster.ask(&what, Api::<Deployment>::namespaced(client, namespace).get_opt(name)).await?;
+            let found = cluster.request(&what, Api::<Deployment>::namespaced(client, namespace).get_opt(name)).await?;
             found.and_then(|found| Some(found.spec?.selector))
         }
         PodKind::StatefulSet => {
-            let found = cluster.ask(&what, Api::<StatefulSet>::namespaced(client, namespace).get_opt(name)).await?;
+            let found = cluster.request(&what, Api::<StatefulSet>::namespaced(client, namespace).get_opt(name)).await?;
             found.and_then(|found| Some(found.spec?.selector))
         }
         PodKind::DaemonSet => {
-            let found = cluster.ask(&what, Api::<DaemonSet>::namespaced(client, namespace).get_opt(name)).await?;
+            let found = cluster.request(&what, Api::<DaemonSet>::namespaced(client, namespace).get_opt(name)).await?;
             found.and_then(|found| Some(found.spec?.selector))
         }
     };
     let selector = selector.and_then(|selector| Selector::try_from(selector).ok()).ok_or_else(none)?;
     let selection = Selection { selector: selector.to_string(), namespace: Some(namespace.clone()) };
-    cluster.api_pods(&selection).await?.into_iter().find(is_ready).ok_or_else(none)
+    api_pods(cluster, &selection).await?.into_iter().find(is_ready).ok_or_else(none)
 }
 
 fn container(pod: &Pod) -> Option<String> {

@@ -1,11 +1,11 @@
 //! The platform's machines: one that is not running must be seen before a failover.
 
+use common_kube::paging::{continue_token, page_params};
+use common_kube::{Cluster, Error};
 use kube::Api;
 use kube::api::DynamicObject;
 use kube::discovery::ApiGroup;
 use kube::error::DiscoveryError;
-
-use crate::{Cluster, Error, next, page};
 
 /// Where the platform keeps them.
 const GROUP: &str = "platform.tkestack.io";
@@ -40,14 +40,14 @@ pub async fn machines(cluster: &Cluster) -> Result<Option<Vec<Machine>>, Error> 
     let api: Api<DynamicObject> = Api::all_with(cluster.client(), &resource);
     let (mut machines, mut token) = (Vec::new(), None);
     loop {
-        let params = page(token);
-        let mut list = match cluster.ask("list machines.platform.tkestack.io", api.list(&params)).await {
+        let params = page_params(token);
+        let mut list = match cluster.request("list machines.platform.tkestack.io", api.list(&params)).await {
             // Its definition went in between.
             Err(error) if error.status() == Some(404) => return Ok(None),
             list => list?,
         };
         machines.extend(list.items.into_iter().map(machine));
-        token = next(list.metadata.continue_.take());
+        token = continue_token(list.metadata.continue_.take());
         if token.is_none() {
             return Ok(Some(machines));
         }
@@ -64,7 +64,7 @@ async fn group(cluster: &Cluster) -> Result<Option<ApiGroup>, Error> {
             found => found.map(Some),
         }
     };
-    cluster.ask("read what the API server serves", found).await
+    cluster.request("read what the API server serves", found).await
 }
 
 fn machine(object: DynamicObject) -> Machine {

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use common_kube::{Cluster, Error};
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::Api;
 use kube::api::{DeleteParams, LogParams, PostParams};
 use serde_json::Value;
 
 use crate::pods::trouble;
-use crate::{Cluster, Error};
 
 /// Between two looks at it.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -40,10 +40,10 @@ pub async fn run_once(cluster: &Cluster, pod: &Value, patience: Duration) -> Res
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
         deleted => deleted.map(drop),
     };
-    cluster.ask(&what, delete()).await?;
-    cluster.ask(&format!("create the pod {namespace}/{name}"), api.create(&PostParams::default(), &pod)).await?;
+    cluster.request(&what, delete()).await?;
+    cluster.request(&format!("create the pod {namespace}/{name}"), api.create(&PostParams::default(), &pod)).await?;
     let ended = end_of(cluster, &api, namespace, name, patience).await;
-    cluster.ask(&what, delete()).await?;
+    cluster.request(&what, delete()).await?;
     ended
 }
 
@@ -56,12 +56,12 @@ async fn end_of(
 ) -> Result<Ended, Error> {
     let until = Instant::now() + patience;
     loop {
-        let pod = cluster.ask(&format!("read the pod {namespace}/{name}"), api.get(name)).await?;
+        let pod = cluster.request(&format!("read the pod {namespace}/{name}"), api.get(name)).await?;
         let status = pod.status.unwrap_or_default();
         let phase = status.phase.as_deref().unwrap_or_default();
         if matches!(phase, "Succeeded" | "Failed") {
             let what = format!("read the log of the pod {namespace}/{name}");
-            let log = cluster.ask(&what, api.logs(name, &LogParams::default())).await?;
+            let log = cluster.request(&what, api.logs(name, &LogParams::default())).await?;
             return Ok(if phase == "Succeeded" { Ended::Well(log) } else { Ended::Failed(log) });
         }
         let states = status.container_statuses.iter().flatten().filter_map(|container| container.state.as_ref());

@@ -2,104 +2,102 @@
 
 use std::collections::HashMap;
 
+use common_kube::paging::{continue_token, page_params};
+use common_kube::{Cluster, Error};
 use etcd_sync_operations::restart::{Owner, Pod, Selection, Wait, Wanted};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod as ApiPod, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::Api;
 
-use crate::{Cluster, Error, next, page};
-
 /// The annotation of a static pod's mirror.
 const MIRROR: &str = "kubernetes.io/config.mirror";
 
-impl Cluster {
-    /// Every pod of a selection. A ReplicaSet stands for its Deployment, which may roll out while it is waited for.
-    pub(crate) async fn pods(&self, selection: &Selection) -> Result<Vec<Pod>, Error> {
-        let pods: Vec<Pod> = self.api_pods(selection).await?.into_iter().map(seen).collect();
-        let of_set = |pod: &Pod| pod.owner.as_ref().is_some_and(|owner| owner.kind == "ReplicaSet" && in_apps(owner));
-        if !pods.iter().any(of_set) {
-            return Ok(pods);
-        }
-        let deployments = self.deployments(selection).await?;
-        let lifted = pods.into_iter().map(|mut pod| {
-            let deployment = pod.owner.as_ref().and_then(|owner| deployments.get(&owner.uid).cloned());
-            pod.owner = deployment.or(pod.owner);
-            pod
-        });
-        Ok(lifted.collect())
+/// Every pod of a selection. A ReplicaSet stands for its Deployment, which may roll out while it is waited for.
+pub(crate) async fn pods(cluster: &Cluster, selection: &Selection) -> Result<Vec<Pod>, Error> {
+    let pods: Vec<Pod> = api_pods(cluster, selection).await?.into_iter().map(seen).collect();
+    let of_set = |pod: &Pod| pod.owner.as_ref().is_some_and(|owner| owner.kind == "ReplicaSet" && in_apps(owner));
+    if !pods.iter().any(of_set) {
+        return Ok(pods);
     }
+    let deployments = deployments(cluster, selection).await?;
+    let lifted = pods.into_iter().map(|mut pod| {
+        let deployment = pod.owner.as_ref().and_then(|owner| deployments.get(&owner.uid).cloned());
+        pod.owner = deployment.or(pod.owner);
+        pod
+    });
+    Ok(lifted.collect())
+}
 
-    pub(crate) async fn api_pods(&self, selection: &Selection) -> Result<Vec<ApiPod>, Error> {
-        let api: Api<ApiPod> = match &selection.namespace {
-            Some(namespace) => Api::namespaced(self.client(), namespace),
-            None => Api::all(self.client()),
-        };
-        let (mut all, mut token) = (Vec::new(), None);
-        loop {
-            let params = page(token).labels(&selection.selector);
-            let mut list = self.ask(&format!("list pods with {}", selection.selector), api.list(&params)).await?;
-            all.append(&mut list.items);
-            token = next(list.metadata.continue_.take());
-            if token.is_none() {
-                return Ok(all);
-            }
+pub(crate) async fn api_pods(cluster: &Cluster, selection: &Selection) -> Result<Vec<ApiPod>, Error> {
+    let api: Api<ApiPod> = match &selection.namespace {
+        Some(namespace) => Api::namespaced(cluster.client(), namespace),
+        None => Api::all(cluster.client()),
+    };
+    let (mut all, mut token) = (Vec::new(), None);
+    loop {
+        let params = page_params(token).labels(&selection.selector);
+        let mut list = cluster.request(&format!("list pods with {}", selection.selector), api.list(&params)).await?;
+        all.append(&mut list.items);
+        token = continue_token(list.metadata.continue_.take());
+        if token.is_none() {
+            return Ok(all);
         }
     }
+}
 
-    /// The controllers of ReplicaSets by their UIDs. A Deployment gives its ReplicaSets the labels of its pods.
-    async fn deployments(&self, selection: &Selection) -> Result<HashMap<String, Owner>, Error> {
-        let api: Api<ReplicaSet> = match &selection.namespace {
-            Some(namespace) => Api::namespaced(self.client(), namespace),
-            None => Api::all(self.client()),
-        };
-        let (mut found, mut token) = (HashMap::new(), None);
-        loop {
-            let params = page(token).labels(&selection.selector);
-            let what = format!("list replicasets with {}", selection.selector);
-            let mut list = self.ask(&what, api.list_metadata(&params)).await?;
-            let owners =
-                list.items.into_iter().filter_map(|set| Some((set.metadata.uid.clone()?, controller(&set.metadata)?)));
-            found.extend(owners);
-            token = next(list.metadata.continue_.take());
-            if token.is_none() {
-                return Ok(found);
-            }
+/// The controllers of ReplicaSets by their UIDs. A Deployment gives its ReplicaSets the labels of its pods.
+async fn deployments(cluster: &Cluster, selection: &Selection) -> Result<HashMap<String, Owner>, Error> {
+    let api: Api<ReplicaSet> = match &selection.namespace {
+        Some(namespace) => Api::namespaced(cluster.client(), namespace),
+        None => Api::all(cluster.client()),
+    };
+    let (mut found, mut token) = (HashMap::new(), None);
+    loop {
+        let params = page_params(token).labels(&selection.selector);
+        let what = format!("list replicasets with {}", selection.selector);
+        let mut list = cluster.request(&what, api.list_metadata(&params)).await?;
+        let owners =
+            list.items.into_iter().filter_map(|set| Some((set.metadata.uid.clone()?, controller(&set.metadata)?)));
+        found.extend(owners);
+        token = continue_token(list.metadata.continue_.take());
+        if token.is_none() {
+            return Ok(found);
         }
     }
+}
 
-    /// How many pods an owner wants now.
-    pub(crate) async fn wanted(&self, wait: &Wait) -> Result<Wanted, Error> {
-        let (owner, client, namespace) = (&wait.owner, self.client(), &wait.namespace);
-        if !in_apps(owner) {
-            return Ok(Wanted::Unknown);
-        }
-        let (name, what) = (&owner.name, format!("read {} {namespace}/{}", owner.kind, owner.name));
-        let (meta, wanted) = match owner.kind.as_str() {
-            "Deployment" => {
-                let found = self.ask(&what, Api::<Deployment>::namespaced(client, namespace).get_opt(name)).await?;
-                found.map(|found| (found.metadata, found.spec.and_then(|spec| spec.replicas)))
-            }
-            "StatefulSet" => {
-                let found = self.ask(&what, Api::<StatefulSet>::namespaced(client, namespace).get_opt(name)).await?;
-                found.map(|found| (found.metadata, found.spec.and_then(|spec| spec.replicas)))
-            }
-            "ReplicaSet" => {
-                let found = self.ask(&what, Api::<ReplicaSet>::namespaced(client, namespace).get_opt(name)).await?;
-                found.map(|found| (found.metadata, found.spec.and_then(|spec| spec.replicas)))
-            }
-            "DaemonSet" => {
-                let found = self.ask(&what, Api::<DaemonSet>::namespaced(client, namespace).get_opt(name)).await?;
-                found.map(|found| (found.metadata, found.status.map(|status| status.desired_number_scheduled)))
-            }
-            _ => return Ok(Wanted::Unknown),
-        }
-        .unwrap_or_default();
-        if meta.uid.as_ref() != Some(&owner.uid) {
-            return Ok(Wanted::Gone);
-        }
-        Ok(wanted.and_then(|pods| u64::try_from(pods).ok()).map_or(Wanted::Unknown, Wanted::Pods))
+/// How many pods an owner wants now.
+pub(crate) async fn wanted(cluster: &Cluster, wait: &Wait) -> Result<Wanted, Error> {
+    let (owner, client, namespace) = (&wait.owner, cluster.client(), &wait.namespace);
+    if !in_apps(owner) {
+        return Ok(Wanted::Unknown);
     }
+    let (name, what) = (&owner.name, format!("read {} {namespace}/{}", owner.kind, owner.name));
+    let (meta, wanted) = match owner.kind.as_str() {
+        "Deployment" => {
+            let found = cluster.request(&what, Api::<Deployment>::namespaced(client, namespace).get_opt(name)).await?;
+            found.map(|found| (found.metadata, found.spec.and_then(|spec| spec.replicas)))
+        }
+        "StatefulSet" => {
+            let found = cluster.request(&what, Api::<StatefulSet>::namespaced(client, namespace).get_opt(name)).await?;
+            found.map(|found| (found.metadata, found.spec.and_then(|spec| spec.replicas)))
+        }
+        "ReplicaSet" => {
+            let found = cluster.request(&what, Api::<ReplicaSet>::namespaced(client, namespace).get_opt(name)).await?;
+            found.map(|found| (found.metadata, found.spec.and_then(|spec| spec.replicas)))
+        }
+        "DaemonSet" => {
+            let found = cluster.request(&what, Api::<DaemonSet>::namespaced(client, namespace).get_opt(name)).await?;
+            found.map(|found| (found.metadata, found.status.map(|status| status.desired_number_scheduled)))
+        }
+        _ => return Ok(Wanted::Unknown),
+    }
+    .unwrap_or_default();
+    if meta.uid.as_ref() != Some(&owner.uid) {
+        return Ok(Wanted::Gone);
+    }
+    Ok(wanted.and_then(|pods| u64::try_from(pods).ok()).map_or(Wanted::Unknown, Wanted::Pods))
 }
 
 /// Whether a pod serves: it is ready and stays.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use common_kube::{Cluster, Error};
 use etcd_sync_operations::restart::{
     ClusterPlan, ClusterReport, FailedPod, OwnerReport, PlannedPod, Pod, Progress, RestartPlan, RestartReport,
     Selection, Wait,
@@ -14,7 +15,8 @@ use kube::Api;
 use kube::api::{DeleteParams, Preconditions};
 use tokio::time::{Instant, sleep};
 
-use crate::{Cluster, Error};
+use crate::api_servers::workloads;
+use crate::pods::{pods, wanted};
 
 /// How often the readiness of pods is checked.
 const PACE: Duration = Duration::from_secs(1);
@@ -25,6 +27,11 @@ const TRIES: usize = 5;
 /// Where CoreDNS runs, under the label that every installer gives it.
 const DNS_NAMESPACE: &str = "kube-system";
 const DNS_SELECTOR: &str = "k8s-app=kube-dns";
+
+/// A plan names a cluster that is not given.
+#[derive(Debug, thiserror::Error)]
+#[error("the plan names the cluster {0}, which is not given now: give the same kubeconfigs as when it was made")]
+pub struct UnknownCluster(String);
 
 /// Which pods are looked for, and in which clusters.
 #[derive(Debug)]
@@ -49,7 +56,7 @@ impl Search {
 
     /// Looks for them in the clusters of these kubeconfigs. A file that cannot be used costs its own cluster only.
     pub async fn add_workloads(&mut self, kubeconfigs: &[PathBuf], labels: &[String]) {
-        for (name, cluster) in Cluster::workloads(kubeconfigs).await {
+        for (name, cluster) in workloads(kubeconfigs).await {
             match cluster {
                 Ok(cluster) => self.clusters.push((cluster, labels.to_vec())),
                 Err(error) => self.unusable.push((name, error.to_string())),
@@ -96,7 +103,7 @@ pub async fn execute(
     plan: &RestartPlan,
     limit: Duration,
     progress: &(dyn Fn(&str) + Sync),
-) -> Result<RestartReport, Error> {
+) -> Result<RestartReport, UnknownCluster> {
     let start = Instant::now();
     let mut waits: HashMap<usize, Vec<Wait>> = HashMap::new();
     for wait in plan.waits() {
@@ -109,7 +116,7 @@ pub async fn execute(
             continue;
         };
         let cluster = clusters.iter().find(|cluster| cluster.name() == part.cluster);
-        let cluster = cluster.ok_or_else(|| Error::UnknownCluster(part.cluster.clone()))?;
+        let cluster = cluster.ok_or_else(|| UnknownCluster(part.cluster.clone()))?;
         parts.push((Some(cluster), part, waits));
     }
     let done = parts.into_iter().map(|(cluster, part, waits)| async move {
@@ -130,7 +137,7 @@ pub async fn restart_coredns(
     cluster: &Cluster,
     limit: Duration,
     progress: &(dyn Fn(&str) + Sync),
-) -> Result<(RestartPlan, RestartReport), Error> {
+) -> Result<(RestartPlan, RestartReport), UnknownCluster> {
     let plan = plan_coredns(cluster).await;
     let report = execute(&[cluster], &plan, limit, progress).await?;
     Ok((plan, report))
@@ -139,7 +146,7 @@ pub async fn restart_coredns(
 async fn plan_cluster(cluster: &Cluster, selections: Vec<Selection>) -> ClusterPlan {
     let mut plan = ClusterPlan::new(cluster.name());
     for selection in selections {
-        match cluster.pods(&selection).await {
+        match pods(cluster, &selection).await {
             Ok(found) => plan.add(selection, found),
             Err(error) => return ClusterPlan::failed(cluster.name(), error.to_string()),
         }
@@ -194,14 +201,14 @@ async fn delete(cluster: &Cluster, pod: &PlannedPod) -> Result<bool, Error> {
     loop {
         let outcome = async {
             // The API server takes a second deletion of a pod that is being deleted for another success.
-            let found = cluster.ask(&what, api.get_opt(&pod.name)).await?;
+            let found = cluster.request(&what, api.get_opt(&pod.name)).await?;
             let stays = |found: &ApiPod| {
                 found.metadata.uid.as_ref() == Some(&pod.uid) && found.metadata.deletion_timestamp.is_none()
             };
             if !found.as_ref().is_some_and(stays) {
                 return Ok(false);
             }
-            cluster.ask(&what, api.delete(&pod.name, &params)).await.map(|_| true)
+            cluster.request(&what, api.delete(&pod.name, &params)).await.map(|_| true)
         };
         match outcome.await {
             // Gone in between; or another one of this name has come.
@@ -258,9 +265,9 @@ async fn look(cluster: &Cluster, waits: &[Wait], owners: &[OwnerReport]) -> Resu
             continue;
         }
         if !lists.contains_key(&wait.selection) {
-            lists.insert(&wait.selection, cluster.pods(&wait.selection).await?);
+            lists.insert(&wait.selection, pods(cluster, &wait.selection).await?);
         }
-        now.push(wait.judge(&lists[&wait.selection], cluster.wanted(wait).await?));
+        now.push(wait.judge(&lists[&wait.selection], wanted(cluster, wait).await?));
     }
     Ok(now)
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use common_kube::paging::{continue_token, page_params};
+use common_kube::{Cluster, Error};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use kube::api::{DeleteParams, ObjectMeta, PostParams};
 use zeroize::Zeroizing;
-
-use crate::{Cluster, Error, next, page};
 
 /// By whom a Secret was made: another one of that name is not touched.
 const MADE_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "etcd-sync-bootstrap");
@@ -32,11 +32,11 @@ pub async fn with_probe<T>(cluster: &Cluster, namespace: &str, look: impl Future
         deleted => deleted.map(drop),
     };
     // A process that was killed has left it.
-    cluster.ask(&what, delete()).await?;
+    cluster.request(&what, delete()).await?;
     let metadata = ObjectMeta { name: Some(PROBE.to_owned()), ..ObjectMeta::default() };
-    cluster.ask(&what, api.create(&PostParams::default(), &Secret { metadata, ..Secret::default() })).await?;
+    cluster.request(&what, api.create(&PostParams::default(), &Secret { metadata, ..Secret::default() })).await?;
     let seen = look.await;
-    cluster.ask(&what, delete()).await?;
+    cluster.request(&what, delete()).await?;
     Ok(seen)
 }
 
@@ -85,7 +85,7 @@ pub struct Found {
 /// The API server refuses, or does not answer.
 pub async fn read(cluster: &Cluster, namespace: &str, name: &str) -> Result<Option<Found>, Error> {
     let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
-    let found = cluster.ask(&format!("read the Secret {namespace}/{name}"), api.get_opt(name)).await?;
+    let found = cluster.request(&format!("read the Secret {namespace}/{name}"), api.get_opt(name)).await?;
     Ok(found.map(|secret| Found { is_ours: is_ours(&secret), content: secret.data.unwrap_or_default() }))
 }
 
@@ -96,13 +96,13 @@ pub async fn read(cluster: &Cluster, namespace: &str, name: &str) -> Result<Opti
 pub async fn complete(cluster: &Cluster, namespace: &str, name: &str, key: &str, value: Vec<u8>) -> Result<(), Error> {
     let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
     let what = format!("add {key} to the Secret {namespace}/{name}");
-    let mut secret = cluster.ask(&what, api.get(name)).await?;
+    let mut secret = cluster.request(&what, api.get(name)).await?;
     let data = secret.data.get_or_insert_default();
     if data.contains_key(key) {
         return Ok(());
     }
     data.insert(key.to_owned(), ByteString(value));
-    cluster.ask(&what, api.replace(name, &PostParams::default(), &secret)).await.map(drop)
+    cluster.request(&what, api.replace(name, &PostParams::default(), &secret)).await.map(drop)
 }
 
 /// A certificate with its key, both PEM. It has no `Debug`.
@@ -131,14 +131,14 @@ impl TlsPair {
 pub async fn etcd_authorities(cluster: &Cluster) -> Result<Vec<TlsPair>, Error> {
     let (api, mut named, mut token) = (Api::<Secret>::all(cluster.client()), Vec::new(), None);
     loop {
-        let params = page(token).labels(CLUSTER_NAME);
-        let mut list = cluster.ask("list the Secrets of Cluster API", api.list_metadata(&params)).await?;
+        let params = page_params(token).labels(CLUSTER_NAME);
+        let mut list = cluster.request("list the Secrets of Cluster API", api.list_metadata(&params)).await?;
         named.extend(list.items.drain(..).filter_map(|secret| {
             let (namespace, name) = (secret.metadata.namespace?, secret.metadata.name?);
             let of = secret.metadata.labels?.remove(CLUSTER_NAME)?;
             (name == format!("{of}-etcd")).then_some((namespace, name))
         }));
-        token = next(list.metadata.continue_.take());
+        token = continue_token(list.metadata.continue_.take());
         if token.is_none() {
             break;
         }
@@ -165,12 +165,12 @@ pub async fn write(
     let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
     let data: Content = files.into_iter().map(|(name, file)| (name, ByteString(file))).collect();
     let what = format!("write the Secret {namespace}/{name}");
-    match cluster.ask(&what, api.get_opt(name)).await? {
+    match cluster.request(&what, api.get_opt(name)).await? {
         None => {
             let labels = BTreeMap::from([(MADE_BY.0.to_owned(), MADE_BY.1.to_owned())]);
             let metadata = ObjectMeta { name: Some(name.to_owned()), labels: Some(labels), ..ObjectMeta::default() };
             let secret = Secret { metadata, data: Some(data), type_: Some(kind.to_owned()), ..Secret::default() };
-            cluster.ask(&what, api.create(&PostParams::default(), &secret)).await?;
+            cluster.request(&what, api.create(&PostParams::default(), &secret)).await?;
             Ok(Written::Created)
         }
         Some(found) if !is_ours(&found) => Ok(Written::Foreign),
@@ -178,7 +178,7 @@ pub async fn write(
         Some(found) if found.data.as_ref().is_some_and(&better) => Ok(Written::Kept),
         Some(found) => {
             let secret = Secret { data: Some(data), ..found };
-            cluster.ask(&what, api.replace(name, &PostParams::default(), &secret)).await?;
+            cluster.request(&what, api.replace(name, &PostParams::default(), &secret)).await?;
             Ok(Written::Updated)
         }
     }

@@ -3,7 +3,6 @@
 
 pub mod accept;
 pub mod activation;
-pub mod api_server;
 pub mod bootstrap;
 pub mod credentials;
 pub mod damage;

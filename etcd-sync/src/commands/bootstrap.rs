@@ -20,7 +20,6 @@ use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use zeroize::Zeroizing;
 
-use crate::cluster::Cluster;
 use crate::facts::{links, preflight};
 use crate::operations::credentials;
 use crate::output::{Outcome, print, refuse};
@@ -258,8 +257,7 @@ async fn put(
             "a Secret can only be made by a pod, in its own namespace: run this in the cluster, with POD_NAMESPACE set"
         );
     };
-    let cluster =
-        Cluster::standby(&config.api_servers).await?.context("the API server of this cluster is not known")?;
+    let cluster = config.api_servers.standby_cluster().await?.context("the API server of this cluster is not known")?;
     let written = write(&cluster, namespace, (secret, "Opaque"), content, better).await?;
     print(&format!("Secret {namespace}/{secret}: {written}\n"));
     Ok(written != Written::Foreign)

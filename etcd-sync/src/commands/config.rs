@@ -8,10 +8,11 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, absolute};
 
 use anyhow::{Context, Result, anyhow};
+use common_kube::{Access, Cluster};
 use common_runtime::clock::now_ms;
 use common_runtime::config::parse_settings;
 use common_text::moment;
-use etcd_sync_cluster::Access;
+use etcd_sync_cluster::installed;
 use etcd_sync_operations::pod_files::{
     Files, Object, Omitted, Refusal, Report, Settings, Written, environment, sources, yaml,
 };
@@ -20,7 +21,6 @@ use etcd_sync_program::certificates;
 use etcd_sync_program::config::{Config, InstalledConfig};
 use serde_json::Value;
 
-use crate::cluster::Cluster;
 use crate::operations::private_file::replace;
 use crate::output::{Outcome, print, print_json, refuse};
 
@@ -36,7 +36,7 @@ pub async fn run(config: Config, options: InstalledConfig) -> Result<Outcome> {
     if servers.standby.is_none() && servers.standby_kubeconfig.is_none() {
         servers.standby_kubeconfig = Some(options.kubeconfig);
     }
-    let cluster = Cluster::standby(&servers).await?.context("the API server of this cluster is not known")?;
+    let cluster = servers.standby_cluster().await?.context("the API server of this cluster is not known")?;
     let pod = Pod::read(&cluster, options.namespace).await?;
     let folder = absolute(&options.folder).context("--folder")?;
     let (settings, omitted) = pod.settings(&cluster, &folder).await?;
@@ -60,7 +60,7 @@ impl Pod {
     async fn read(cluster: &Cluster, namespace: String) -> Result<Pod> {
         let mut found = None;
         for deployment in [CONSOLE, SYNCHRONIZER] {
-            if let Some(template) = cluster.template(&namespace, deployment).await? {
+            if let Some(template) = installed::template(cluster, &namespace, deployment).await? {
                 found = Some((deployment, serde_json::to_value(template)?));
                 break;
             }
@@ -73,7 +73,7 @@ impl Pod {
                 source.object = Object::ConfigMap(CONSOLE.into());
             }
             if !contents.contains_key(&source.object)
-                && let Some(content) = cluster.content(&namespace, &source.object).await?
+                && let Some(content) = installed::content(cluster, &namespace, &source.object).await?
             {
                 contents.insert(source.object.clone(), content);
             }
@@ -131,7 +131,7 @@ impl Pod {
 /// Where the members of this cluster's etcd are, that of this machine first: the others may be behind a firewall.
 async fn members(cluster: &Cluster) -> Result<Vec<String>> {
     let is_here = |address: &str| address.parse::<IpAddr>().is_ok_and(|ip| UdpSocket::bind((ip, 0)).is_ok());
-    let mut nodes = cluster.control_plane().await?;
+    let mut nodes = installed::control_plane(cluster).await?;
     nodes.sort_by_key(|address| !is_here(address));
     Ok(nodes)
 }

@@ -1,14 +1,16 @@
 //! `etcd-sync restart-services`: restarts what holds old state after a switch.
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
+use etcd_sync_cluster::restart::{self, Search};
 use etcd_sync_operations::restart::{RestartPlan, RestartReport};
 use etcd_sync_program::args::TableOutput;
 use etcd_sync_program::config::{Config, RestartConfig, RestartServicesConfig};
 use serde_json::json;
 
-use crate::cluster::restart::{self, Search};
-use crate::cluster::{Cluster, Error};
 use crate::output::{Answer, Outcome, print, print_json, refused, typed};
+
+const NO_API_SERVER: &str = "the address of the standby's API server is not known: give --standby-kubeconfig FILE, or \
+                             --standby-api-server and --standby-api-token-file, or run this command in a pod of the standby";
 
 /// Plans, asks, deletes, waits. Exit code 1: refused, or something is not ready again; an error: a cluster could not be asked,
 /// and the others were restarted all the same.
@@ -16,7 +18,7 @@ pub async fn run(config: Config, options: RestartServicesConfig) -> Result<Outco
     let RestartConfig { labels, workload_labels, workload_kubeconfigs, timeout, namespace, .. } = &options.restart;
     let mut search = Search::new(namespace.as_deref());
     if !labels.is_empty() {
-        search.add(&Cluster::standby(&config.api_servers).await?.ok_or(Error::NoApiServer)?, labels);
+        search.add(&config.api_servers.standby_cluster().await?.context(NO_API_SERVER)?, labels);
     }
     search.add_workloads(workload_kubeconfigs, workload_labels).await;
     let plan = search.plan().await;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common_kube::lease::LeaderLease;
 use common_runtime::clock::now_ms;
-use etcd_sync_cluster::lease::LeaderLease;
 use etcd_sync_program::certificates::{Ends, Watched};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
@@ -37,7 +37,7 @@ pub(super) async fn publish(lease: LeaderLease, holder: String, health: Arc<Heal
         told.retain(|reason, at: &mut Instant| states.contains_key(reason) && at.elapsed() < AGAIN);
         states.retain(|reason, _| !told.contains_key(reason));
         for (reason, message) in states {
-            match lease.tell(&holder, !matches!(reason, "Resumed" | "Promoted"), reason, &message).await {
+            match lease.publish_event(&holder, !matches!(reason, "Resumed" | "Promoted"), reason, &message).await {
                 Ok(()) if reason == "Resumed" => was_paused = false,
                 Ok(()) => drop(told.insert(reason, Instant::now())),
                 Err(error) => debug!(%error, reason, "an Event was not published"),

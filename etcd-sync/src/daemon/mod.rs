@@ -34,7 +34,9 @@ use anyhow::{Context, Result};
 use common_etcd::election::{Leadership, campaign};
 use common_etcd::{Error, Etcd};
 use common_kms::{self, Encryption};
+use common_kube::lease::LeaderLease;
 use common_runtime::Shutdown;
+use etcd_sync_cluster::ApiServers;
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
@@ -45,7 +47,6 @@ use etcd_sync_core::session::{
     BACKLOG_LEAST, BUFFERED_BYTES_MAX, Carried, DeletionGuard, Ended, PART_KEYS_MAX, PIPELINE_FROM_MS, Refusal,
     SessionConfig,
 };
-use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_program::certificates::Watched;
 use etcd_sync_program::config::{Config, LeaseConfig, RunConfig};
 use etcd_sync_program::reload;
@@ -60,8 +61,6 @@ use self::pause::Words;
 use self::repair::Repair;
 use self::room::Room;
 use self::time::clocks;
-use crate::cluster::Cluster;
-use crate::cluster::lease::LeaderLease;
 use crate::facts::probe::Prober;
 
 /// Pauses between attempts after failures: doubled from the first to the second.
@@ -123,8 +122,8 @@ pub async fn run(config: Config, run: RunConfig) -> Result<()> {
     progress::show(Arc::clone(&health));
     let mut daemon = begin(&config, run, health, stop)?;
     if let Some(LeaseConfig { namespace, name }) = &daemon.run.lease {
-        let cluster = Cluster::standby(&daemon.api_servers).await?;
-        daemon.lease = cluster.map(|cluster| LeaderLease::new(cluster, namespace, name));
+        let cluster = daemon.api_servers.standby_cluster().await?;
+        daemon.lease = cluster.map(|cluster| LeaderLease::new(cluster, namespace, name, "etcd-sync"));
     }
     if let Some(lease) = &daemon.lease {
         tokio::spawn(events::publish(

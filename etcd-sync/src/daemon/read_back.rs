@@ -6,9 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::{Error, Etcd};
+use common_kube::Cluster;
+use common_kube::discovery::discover;
 use common_runtime::clock::now_ms;
-use etcd_sync_cluster::Cluster;
-use etcd_sync_cluster::kinds::{read_kind, served};
+use etcd_sync_cluster::ApiServers;
+use etcd_sync_cluster::kinds::read_kind;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
@@ -17,7 +19,6 @@ use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::directory::directory;
-use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::drill::resource_name;
 use etcd_sync_operations::read_back::REMEDY;
 use etcd_sync_store::link::sample;
@@ -91,7 +92,7 @@ impl Reader {
 
     /// Asks once, and tells what is new to everybody who wants to know. `keys`: what the values copied so far are encrypted with.
     async fn look(&self, known: Option<&ReadBack>, keys: BTreeSet<String>) -> ReadBack {
-        let asked = match Cluster::standby(&self.api_servers).await {
+        let asked = match self.api_servers.standby_cluster().await {
             Ok(Some(cluster)) => self.ask(&cluster, known.filter(|known| keys.is_subset(&known.keys))).await,
             Ok(None) => Err("no API server of the standby is known: give --standby-api-server".to_owned()),
             Err(error) => Err(error.to_string()),
@@ -123,7 +124,7 @@ impl Reader {
         let before = known.filter(|known| !known.unreadable.is_empty());
         let written = self.written().await.map_err(|error| error.to_string())?;
         let mut found = ReadBack { objects: before.map_or(0, |known| known.objects), ..ReadBack::default() };
-        for kind in served(cluster).await.map_err(|error| error.to_string())?.kinds {
+        for kind in discover(cluster).await.map_err(|error| error.to_string())?.resources {
             let resource = resource_name(&kind.group, &kind.resource);
             let is_asked = before.is_none_or(|known| known.unreadable.iter().any(|other| other.resource == resource));
             if !is_asked || !written.contains(&directory(&kind.group, &kind.resource)) {

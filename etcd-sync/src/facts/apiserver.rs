@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use axum::http::Request;
+use common_kube::{Access, ApiServer, Cluster, Error as ClusterError, client};
 use common_text::causes;
-use etcd_sync_cluster::{Access, Cluster, Error as ClusterError, client, kinds};
+use etcd_sync_cluster::{ApiServers, kinds};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::paused::Served;
-use etcd_sync_operations::api_server::{ApiServer, ApiServers};
 use etcd_sync_operations::preflight::{ApiFact, Signer};
 use kube::Client;
 use serde_json::Value;
@@ -42,7 +42,7 @@ pub async fn facts(cluster: Result<Option<Cluster>, ClusterError>) -> ApiFact {
 
 /// In which versions the standby serves the resources of Kubernetes; `None`: it does not tell.
 pub async fn built_in(servers: &ApiServers) -> Option<Served> {
-    let ask = async { kinds::built_in(&Cluster::standby(servers).await.ok()??).await.ok() };
+    let ask = async { kinds::built_in(&servers.standby_cluster().await.ok()??).await.ok() };
     tokio::time::timeout(TIMEOUT, ask).await.ok()?
 }
 
@@ -51,7 +51,7 @@ pub async fn signers(servers: &ApiServers) -> [Option<Signer>; 2] {
     let ask = async |cluster: Result<Option<Cluster>, ClusterError>| {
         tokio::time::timeout(TIMEOUT, signer(cluster.ok()??.client())).await.ok()?
     };
-    tokio::join!(ask(Cluster::primary(servers)), async { ask(Cluster::standby(servers).await).await }).into()
+    tokio::join!(ask(servers.primary_cluster()), async { ask(servers.standby_cluster().await).await }).into()
 }
 
 async fn signer(client: Client) -> Option<Signer> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, version_warning};
 use common_kms::Encryption;
-use etcd_sync_cluster::Cluster;
+use etcd_sync_cluster::ApiServers;
 use etcd_sync_compare::conflicts::cluster_ips;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::overlap::Overlap;
@@ -14,7 +14,6 @@ use etcd_sync_core::object::encryption::{EncryptedBy, EncryptionConfig, Keyring,
 use etcd_sync_core::object::header;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::preflight::{ApiFact, Decrypts, Facts, Member, PrefixFact, Probe, Sample};
 use etcd_sync_program::config::Config;
 use etcd_sync_store::link::waiting::waiting_bytes;
@@ -65,8 +64,8 @@ pub async fn facts(pair: Pair<'_>, allow_unproved_encryption: bool) -> Result<Fa
     let (etcds, signers, primary_api, standby_api, primary_members, standby_members) = tokio::join!(
         etcds,
         apiserver::signers(api_servers),
-        apiserver::facts(Cluster::primary(api_servers)),
-        async { apiserver::facts(Cluster::standby(api_servers).await).await },
+        apiserver::facts(api_servers.primary_cluster()),
+        async { apiserver::facts(api_servers.standby_cluster().await).await },
         members(primary),
         members(standby),
     );
@@ -118,7 +117,7 @@ pub async fn facts_of_standby(pair: Pair<'_>, allow_unproved_encryption: bool) -
         }
         Ok((copies, own))
     };
-    let asked = async { apiserver::facts(Cluster::standby(api_servers).await).await };
+    let asked = async { apiserver::facts(api_servers.standby_cluster().await).await };
     let (samples, standby_api, standby_members) = tokio::join!(samples, asked, members(standby));
     let (primary_samples, standby_samples) = samples?;
     let mut prefixes = Vec::new();

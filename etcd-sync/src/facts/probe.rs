@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_sync_cluster::{Cluster, secrets};
-use etcd_sync_operations::api_server::ApiServers;
+use etcd_sync_cluster::{ApiServers, secrets};
 use etcd_sync_operations::preflight::{Facts, Probe, Sample, lacks_proof};
 use tokio::time::{Instant, timeout};
 
@@ -56,7 +55,7 @@ fn namespace(servers: &ApiServers) -> String {
 }
 
 async fn probe(pair: Pair<'_>, namespace: &str) -> Result<Sample, String> {
-    let cluster = Cluster::standby(pair.api_servers).await.map_err(|error| error.to_string())?;
+    let cluster = pair.api_servers.standby_cluster().await.map_err(|error| error.to_string())?;
     let cluster = cluster.ok_or("its API server is not known")?;
     let stored = secrets::with_probe(&cluster, namespace, look(pair, namespace)).await;
     stored.map_err(|error| error.to_string())?

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::CommandFactory;
 use common_runtime::config::{ConfigError, Environment};
+use etcd_sync_cluster::ApiServers;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_core::session::BrakeLimits;
-use etcd_sync_operations::api_server::ApiServers;
 
 use super::*;
 use crate::SOURCES;

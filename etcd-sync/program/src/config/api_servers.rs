@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
+use common_kube::ApiServer;
 use common_runtime::config::{ConfigError, Environment};
-use etcd_sync_operations::api_server::{ApiServer, ApiServers};
+use etcd_sync_cluster::ApiServers;
 
 use super::environment::{SERVICE_ACCOUNT, service_host, variable};
 use crate::args::KubernetesArgs;

@@ -24,9 +24,9 @@ use common_kms::{Encryption, EncryptionError};
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::logging::LogConfig;
 use common_runtime::{Program, Restart};
+use etcd_sync_cluster::ApiServers;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Scope, ScopeConfig, ScopeError};
-use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_store::Side;
 use etcd_sync_store::link::pair::Pair;
 

@@ -5,10 +5,10 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
 use aws_lc_rs::digest::{SHA256, digest};
-use etcd_sync_cluster::Cluster;
+use common_kube::Cluster;
+use etcd_sync_cluster::ApiServers;
 use etcd_sync_cluster::once::{Ended, run_once};
 use etcd_sync_cluster::secrets::{self, TlsPair};
-use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::credentials::{SIGNER, SIGNER_NAMESPACE, signer};
 use etcd_sync_program::config::{BootstrapConfig, Config};
 use futures_util::future::join_all;
@@ -98,7 +98,7 @@ pub async fn trusted(found: &[u8], servers: &ApiServers, options: &BootstrapConf
         hash.join(":")
     ));
     let (Some(secret), Some(namespace)) = (&options.token_secret, &options.namespace) else { return Ok(()) };
-    let standby = Cluster::standby(servers).await?.context("the API server of this cluster is not known")?;
+    let standby = servers.standby_cluster().await?.context("the API server of this cluster is not known")?;
     secrets::complete(&standby, namespace, secret, "ca.crt", found.to_vec()).await?;
     print(&format!("Secret {namespace}/{secret}: ca.crt added\n"));
     Ok(())

@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use common_kube::Cluster;
+use etcd_sync_cluster::cert_manager;
 use etcd_sync_cluster::secrets::{self, TlsPair};
-use etcd_sync_cluster::{Cluster, cert_manager};
 use etcd_sync_operations::credentials::{Names, issued};
 use serde_json::Value;
 use zeroize::Zeroizing;

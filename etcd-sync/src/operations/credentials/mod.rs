@@ -9,13 +9,14 @@ use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Error, Result, bail};
+use common_kube::{Cluster, Error as ClusterError};
 use common_runtime::clock::now_ms;
 use common_text::causes;
+use etcd_sync_cluster::cert_manager;
 use etcd_sync_cluster::secrets::{self, Found, TlsPair, Written};
-use etcd_sync_cluster::{Cluster, Error as ClusterError, cert_manager};
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_operations::bootstrap::Link;
-use etcd_sync_operations::credentials::{Names, NotMade, is_due};
+use etcd_sync_operations::credentials::{Names, NotMade, SIGNER_NAMESPACE, is_due};
 use etcd_sync_program::certificates;
 use etcd_sync_program::config::{BootstrapConfig, Config, Connection, ConnectionFiles};
 use rcgen::KeyPair;
@@ -53,8 +54,7 @@ struct Made {
 pub async fn prepare(config: &mut Config, options: &BootstrapConfig, link: Option<&Link>) -> Result<()> {
     let Some(names) = &options.primary else { return Ok(()) };
     let Names { namespace, ca, client } = names;
-    let standby =
-        Cluster::standby(&config.api_servers).await?.context("the API server of this cluster is not known")?;
+    let standby = config.api_servers.standby_cluster().await?.context("the API server of this cluster is not known")?;
     let (there, own) =
         (secrets::read(&standby, namespace, ca).await?, secrets::read(&standby, namespace, client).await?);
     let now_s = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs())?;
@@ -146,11 +146,11 @@ async fn make(config: &mut Config, options: &BootstrapConfig, names: &Names, the
              --from-literal=token=TOKEN`"
         );
     }
-    if let Some(found) = etcd_sync_cluster::first_authorities(server).await? {
+    if let Some(found) = common_kube::fetch_ca_certificates("primary", server, SIGNER_NAMESPACE).await? {
         server.cacert = Some(file("api-server-ca.crt", &found)?);
         authority::trusted(&found, &config.api_servers, options).await?;
     }
-    let primary = Cluster::primary(&config.api_servers)?.context("the primary's API server is not known")?;
+    let primary = config.api_servers.primary_cluster()?.context("the primary's API server is not known")?;
     if let Some(made) = authority::of_secrets(config, &primary, &key).await? {
         return Ok(made);
     }

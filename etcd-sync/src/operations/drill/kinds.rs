@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use bytes::Bytes;
-use etcd_sync_cluster::Cluster;
-use etcd_sync_cluster::kinds::{Kind, read_kind, served};
+use common_kube::Cluster;
+use common_kube::discovery::{Resource, discover};
+use etcd_sync_cluster::kinds::read_kind;
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
@@ -26,14 +27,14 @@ pub async fn kinds(context: &Context<'_>, report: Option<&Report>) -> Part {
         return Part::skipped(PartName::Kinds, "nothing could be compared, so it is not known what is synchronized");
     };
     let began = Instant::now();
-    let served = match served(standby).await {
+    let served = match discover(standby).await {
         Ok(served) => served,
         Err(error) => return part(PartName::Kinds, began, vec![trial("discovery", Level::Fail, error.to_string())]),
     };
     let held = report.resources.iter().filter(|count| count.standby > 0 && is_resource(&count.resource));
     let mut synchronized: BTreeMap<&str, bool> = held.map(|count| (count.resource.as_str(), false)).collect();
     let mut trials = Vec::new();
-    for kind in &served.kinds {
+    for kind in &served.resources {
         let resource = resource_name(&kind.group, &kind.resource);
         let Some(seen) = synchronized.get_mut(resource.as_str()) else { continue };
         *seen = true;
@@ -47,7 +48,7 @@ pub async fn kinds(context: &Context<'_>, report: Option<&Report>) -> Part {
     });
     trials.extend(unserved.map(|kind| (&kind).into()));
     // What is synchronized of it was just found not to be served; the rest belongs to an API server of its own.
-    let silent = served.silent.iter().map(|(api_version, why)| {
+    let silent = served.failed.iter().map(|(api_version, why)| {
         let what = format!("{why}. Namespaces cannot be deleted until it answers; see `kubectl get apiservices`");
         trial(api_version, Level::Warn, what)
     });
@@ -56,7 +57,7 @@ pub async fn kinds(context: &Context<'_>, report: Option<&Report>) -> Part {
 }
 
 /// One kind. Counted at once: the API server compacts what is older than five minutes.
-async fn read(context: &Context<'_>, standby: &Cluster, kind: &Kind) -> KindFinding {
+async fn read(context: &Context<'_>, standby: &Cluster, kind: &Resource) -> KindFinding {
     let read = read_kind(standby, kind, 0).await;
     info!(resource = read.resource, objects = read.count, "read");
     let revision = match (read.error, read.revision) {

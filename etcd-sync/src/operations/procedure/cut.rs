@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use axum::http::Request;
-use etcd_sync_cluster::Cluster;
+use common_kube::Cluster;
 use etcd_sync_operations::procedure::Workloads;
 use futures_util::future::join_all;
 use tokio::time::timeout;
@@ -17,7 +17,7 @@ use super::PRIMARY_PATIENCE;
 pub async fn workloads(kubeconfigs: &[PathBuf]) -> Workloads {
     let mut seen = Workloads::default();
     let mut clusters = Vec::new();
-    for (name, cluster) in Cluster::workloads(kubeconfigs).await {
+    for (name, cluster) in etcd_sync_cluster::workloads(kubeconfigs).await {
         match cluster {
             Ok(cluster) => clusters.push(cluster),
             Err(error) => {

@@ -4,8 +4,7 @@ use std::time::{Duration, Instant};
 
 use axum::http::Request;
 use common_etcd::{Error, Etcd, Options};
-use etcd_sync_cluster::Cluster;
-use etcd_sync_operations::api_server::ApiServers;
+use etcd_sync_cluster::ApiServers;
 use etcd_sync_operations::procedure::life::{Life, Server};
 use etcd_sync_program::config::{Config, Connection};
 use etcd_sync_store::link::pair::Pair;
@@ -55,7 +54,7 @@ pub async fn primary_life(config: &Config, pair: &Pair) -> Life {
 
 /// One that is not ready may serve all the same: a single check of many fails.
 async fn api_server_life(servers: &ApiServers) -> Life {
-    let Ok(Some(cluster)) = Cluster::primary(servers) else { return Life::Silent };
+    let Ok(Some(cluster)) = servers.primary_cluster() else { return Life::Silent };
     let url = cluster.access().url();
     let ask = async |path: &str| {
         let request = Request::get(path).body(Vec::new()).expect("the path is one");

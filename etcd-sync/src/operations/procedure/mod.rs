@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 use common_kms::Encryption;
+use common_kube::Cluster;
 use common_runtime::clock::now_ms;
-use etcd_sync_cluster::Cluster;
+use etcd_sync_cluster::ApiServers;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::procedure::{Command, DnsHow, Domain, Intent, WritersHow};
 use etcd_sync_operations::restart::ELASTICSEARCH;
 use etcd_sync_program::config::{Config, DnsChange, ProcedureConfig};
@@ -77,7 +77,7 @@ impl Equipment {
     /// A file or a flag that cannot be used.
     pub async fn new(config: &Config, procedure: &ProcedureConfig) -> Result<Equipment> {
         let called_ms = now_ms();
-        let standby = Cluster::standby(&config.api_servers).await?.ok_or_else(|| NO_CLUSTER.to_owned());
+        let standby = config.api_servers.standby_cluster().await?.ok_or_else(|| NO_CLUSTER.to_owned());
         let dns = Dns::new(&procedure.dns)?.ok_or_else(|| NO_DOMAIN.to_owned());
         Ok(Equipment { pair: config.pair()?, encryption: config.encryption()?, dns, standby, called_ms })
     }
@@ -88,7 +88,7 @@ impl Equipment {
     /// A file or a flag for one of the etcds that cannot be used.
     pub async fn for_emergency(config: &Config, procedure: &ProcedureConfig) -> Result<Equipment> {
         let called_ms = now_ms();
-        let standby = usable(Cluster::standby(&config.api_servers).await, NO_CLUSTER);
+        let standby = usable(config.api_servers.standby_cluster().await, NO_CLUSTER);
         let dns = usable(Dns::new(&procedure.dns), NO_DOMAIN);
         let encryption = config.encryption().or_else(|error| {
             warn!(%error, "encrypted values cannot be decrypted: what hangs on them is not known");

@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::Result;
 use bytes::Bytes;
 use common_etcd::{Etcd, WatchMessage};
+use common_kube::ApiServer;
 use common_text::span;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
-use etcd_sync_operations::api_server::ApiServer;
 use tokio::time::{Instant, timeout_at};
 
 use crate::facts::apiserver;

@@ -2,8 +2,7 @@
 
 use std::path::Path;
 
-use etcd_sync_cluster::{Access, Cluster, KubeconfigFile, authorities};
-use etcd_sync_operations::api_server::ApiServer;
+use common_kube::{Access, ApiServer, Cluster, KubeconfigFile, ca_file};
 use etcd_sync_operations::preflight::switch::{Certificate, CertificateFact, CertificateUse};
 use etcd_sync_program::certificates::{of_pem, parse, read};
 use etcd_sync_program::config::Config;
@@ -40,7 +39,7 @@ fn of_server(server: &ApiServer, now_ms: u64) -> Vec<CertificateFact> {
         Some(_) => "--standby-api-cacert",
         None => "the service account's",
     };
-    authorities(server).map(|file| of_authorities(flag, &file, now_ms)).unwrap_or_default()
+    ca_file(server).map(|file| of_authorities(flag, &file, now_ms)).unwrap_or_default()
 }
 
 fn of_kubeconfig(held: &KubeconfigFile, now_ms: u64) -> Vec<CertificateFact> {

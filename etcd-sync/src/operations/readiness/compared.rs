@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use axum::http::{Request, StatusCode};
 use common_kms::Encryption;
+use common_kube::ApiServer;
 use etcd_sync_compare::check::Report;
-use etcd_sync_operations::api_server::ApiServer;
 use etcd_sync_operations::preflight::switch::{Compared, Comparison, Last};
 use etcd_sync_program::config::Monitor;
 use etcd_sync_store::link::compare::CompareOptions;
@@ -85,7 +85,7 @@ pub async fn monitor_knows(monitor: &Monitor) -> Result<Comparison, String> {
 async fn last(monitor: &Monitor) -> Result<Comparison> {
     // The client of API servers does for it, too: an address, perhaps a token.
     let (url, token_file) = (monitor.url.clone(), monitor.token_file.clone());
-    let client = etcd_sync_cluster::client(&ApiServer { url, token_file, cacert: None, flag: Some("monitor") })?;
+    let client = common_kube::client(&ApiServer { url, token_file, cacert: None, flag: Some("monitor") })?;
     let request = Request::get("/check?last=1&format=json").body(Body::empty())?;
     let response = client.send(request).await.with_context(|| format!("ask {}", monitor.url))?;
     let status = response.status();

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use common_etcd::{Error, Etcd};
+use etcd_sync_cluster::ApiServers;
 use etcd_sync_cluster::machines::machines as list;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_operations::api_server::ApiServers;
 use etcd_sync_operations::preflight::switch::{Machine, MachinesFact, Sides};
 use etcd_sync_program::config::Config;
 use etcd_sync_store::link::pair::Pair;

@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use common_kms::Encryption;
+use common_kube::{Cluster, Error as ClusterError};
 use common_runtime::clock::now_ms;
 use common_text::causes;
-use etcd_sync_cluster::{Cluster, Error as ClusterError};
 use etcd_sync_compare::check::Report;
 use etcd_sync_operations::preflight::switch::{self, Compared, Comparison, Facts, Last, Sides};
 use etcd_sync_operations::preflight::{Finding, Level, brief, text, worst};
@@ -70,10 +70,8 @@ pub struct Readiness {
 pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
     let Context { config, encryption, readiness, dns } = context;
     let pair = config.pair()?;
-    let clusters = Clusters {
-        primary: Cluster::primary(&config.api_servers),
-        standby: Cluster::standby(&config.api_servers).await,
-    };
+    let clusters =
+        Clusters { primary: config.api_servers.primary_cluster(), standby: config.api_servers.standby_cluster().await };
     let (etcds, servers, api_servers, machines, dns) = tokio::join!(
         async {
             let etcds = Etcds::ask(&pair, purpose).await;

@@ -6,19 +6,17 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use axum::http::Uri;
-use etcd_sync_cluster::Cluster;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_operations::preflight::switch::{CertificateFact, CertificateUse, ClockFact, PortFact};
 use etcd_sync_program::certificates::parse;
 use etcd_sync_program::config::Config;
 use etcd_sync_store::link::pair::Pair;
 use futures_util::future::join_all;
-use rustls::ClientConfig;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{DigitallySignedStruct, SignatureScheme};
+use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -72,7 +70,7 @@ pub async fn look_at_all(config: &Config, clusters: &Clusters, pair: &Pair) -> S
 /// Who answers at the primary's addresses, be it with an error. A connection that is accepted is no answer: a load balancer accepts it for
 /// the dead.
 pub async fn answering(config: &Config, pair: &Pair) -> Option<String> {
-    let clusters = Clusters { primary: Cluster::primary(&config.api_servers), standby: Ok(None) };
+    let clusters = Clusters { primary: config.api_servers.primary_cluster(), standby: Ok(None) };
     let mut servers = servers(config, &clusters, pair);
     servers.retain(|server| server.side == Side::Primary);
     servers.extend(page(&servers));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use etcd_sync_cluster::Cluster;
+use common_kube::Cluster;
 use etcd_sync_cluster::kinds::read_every_kind;
 use etcd_sync_cluster::lookup::nslookup;
 use etcd_sync_cluster::machines::{Machine, machines};

@@ -3,8 +3,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use common_kube::{Cluster, Error};
+use etcd_sync_cluster::lookup;
+use etcd_sync_cluster::lookup::LookupError;
 use etcd_sync_cluster::restart::restart_coredns;
-use etcd_sync_cluster::{Cluster, Error, lookup};
 use etcd_sync_operations::nslookup::PodRef;
 use etcd_sync_operations::procedure::Outcome;
 use etcd_sync_operations::redact::redacted_command;
@@ -102,13 +104,13 @@ pub async fn inside(dns: &Dns, cluster: &Cluster, pod: &PodRef, restart: bool) -
                 }
                 etcd_sync_operations::dns::list(&addresses)
             }
-            Err(Error::NoPod { .. }) => {
+            Err(LookupError::NoPod { .. }) => {
                 return Ok(Outcome::Warned(format!(
                     "there is no ready pod {pod} to look it up in: give another --lookup-pod, or run nslookup in any pod by hand"
                 )));
             }
             // Waiting gives no rights.
-            Err(error @ Error::Forbidden { .. }) => return Ok(Outcome::Failed(error.to_string())),
+            Err(LookupError::Api(error @ Error::Forbidden { .. })) => return Ok(Outcome::Failed(error.to_string())),
             Err(error) => error.to_string(),
         };
         if began.elapsed() >= dns.patience() {

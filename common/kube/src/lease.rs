@@ -1,4 +1,4 @@
-//! The Lease that names the leader, for people and scripts. It prevents no writes: etcd does that.
+//! The Lease that names the leader, for people and scripts. It elects nobody and prevents no writes.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use crate::{Cluster, Error};
+use crate::cluster::Cluster;
+use crate::error::Error;
 
 /// How often it is renewed, and how long it may be believed behind that: what others in Kubernetes use
 /// (LeaderElectionConfiguration: renewDeadline 10 s, leaseDuration 15 s).
@@ -29,24 +30,25 @@ pub struct LeaderLease {
     cluster: Cluster,
     api: Api<Lease>,
     name: String,
+    component: &'static str,
 }
 
 /// Holds a Lease until it is dropped or released.
-pub struct Held {
+pub struct LeaseGuard {
     lease: LeaderLease,
     holder: String,
     task: JoinHandle<()>,
 }
 
 impl LeaderLease {
-    /// The Lease `name` of a namespace. Nothing is sent yet.
-    pub fn new(cluster: Cluster, namespace: &str, name: &str) -> LeaderLease {
+    /// The Lease `name` of a namespace. `component` is the program's name in Events. Nothing is sent yet.
+    pub fn new(cluster: Cluster, namespace: &str, name: &str, component: &'static str) -> LeaderLease {
         let api = Api::namespaced(cluster.client(), namespace);
-        LeaderLease { cluster, api, name: name.to_owned() }
+        LeaderLease { cluster, api, name: name.to_owned(), component }
     }
 
     /// Takes it from whoever has it, and renews it. What fails is logged once and tried again.
-    pub fn hold(&self, holder: &str) -> Held {
+    pub fn hold(&self, holder: &str) -> LeaseGuard {
         let (lease, by) = (self.clone(), holder.to_owned());
         let task = tokio::spawn(async move {
             let mut warned = None;
@@ -68,15 +70,21 @@ impl LeaderLease {
                 sleep(RENEW).await;
             }
         });
-        Held { lease: self.clone(), holder: holder.to_owned(), task }
+        LeaseGuard { lease: self.clone(), holder: holder.to_owned(), task }
     }
 
     /// Publishes an Event about the Lease, for `kubectl describe` and `kubectl events`. `reason` is one word in CamelCase.
     ///
     /// # Errors
     /// The Lease is not there yet, or the API server refuses.
-    pub async fn tell(&self, holder: &str, is_warning: bool, reason: &str, message: &str) -> Result<(), Error> {
-        let lease = self.cluster.ask("read the Lease of the leader", self.api.get(&self.name)).await?;
+    pub async fn publish_event(
+        &self,
+        holder: &str,
+        is_warning: bool,
+        reason: &str,
+        message: &str,
+    ) -> Result<(), Error> {
+        let lease = self.cluster.request("read the Lease of the leader", self.api.get(&self.name)).await?;
         let now = Some(Time(Timestamp::now()));
         let event = Event {
             metadata: ObjectMeta { generate_name: Some(format!("{}-", self.name)), ..ObjectMeta::default() },
@@ -84,7 +92,7 @@ impl LeaderLease {
             type_: Some(if is_warning { "Warning" } else { "Normal" }.to_owned()),
             reason: Some(reason.to_owned()),
             message: Some(message.to_owned()),
-            reporting_component: Some("etcd-sync".to_owned()),
+            reporting_component: Some(self.component.to_owned()),
             reporting_instance: Some(holder.to_owned()),
             first_timestamp: now.clone(),
             last_timestamp: now,
@@ -92,12 +100,12 @@ impl LeaderLease {
             ..Event::default()
         };
         let events = Api::namespaced(self.cluster.client(), lease.metadata.namespace.as_deref().unwrap_or_default());
-        self.cluster.ask("publish an Event", events.create(&PostParams::default(), &event)).await.map(drop)
+        self.cluster.request("publish an Event", events.create(&PostParams::default(), &event)).await.map(drop)
     }
 
     /// Writes the holder; `None`: no holder, if it is still `by`.
     async fn write(&self, holder: Option<&str>, by: &str) -> Result<(), Error> {
-        let found = self.cluster.ask("read the Lease of the leader", self.api.get_opt(&self.name)).await?;
+        let found = self.cluster.request("read the Lease of the leader", self.api.get_opt(&self.name)).await?;
         let old = found.as_ref().and_then(|lease| lease.spec.clone()).unwrap_or_default();
         let held_by = old.holder_identity.clone().filter(|holder| !holder.is_empty());
         if holder.is_none() && held_by.as_deref() != Some(by) {
@@ -117,18 +125,18 @@ impl LeaderLease {
         match found {
             Some(lease) => {
                 let lease = Lease { spec: Some(spec), ..lease };
-                self.cluster.ask(what, self.api.replace(&self.name, &PostParams::default(), &lease)).await.map(drop)
+                self.cluster.request(what, self.api.replace(&self.name, &PostParams::default(), &lease)).await.map(drop)
             }
             None => {
                 let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
                 let lease = Lease { metadata, spec: Some(spec) };
-                self.cluster.ask(what, self.api.create(&PostParams::default(), &lease)).await.map(drop)
+                self.cluster.request(what, self.api.create(&PostParams::default(), &lease)).await.map(drop)
             }
         }
     }
 }
 
-impl Held {
+impl LeaseGuard {
     /// Writes that there is no leader.
     pub async fn release(self) {
         self.task.abort();
@@ -141,7 +149,7 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for LeaseGuard {
     fn drop(&mut self) {
         self.task.abort();
     }

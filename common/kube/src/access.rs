@@ -1,23 +1,35 @@
-//! How an API server is reached: what its certificates and messages are about.
+//! The ways to reach an API server.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use etcd_sync_operations::api_server::ApiServer;
 use kube::Config;
 
 /// How an API server is reached.
 #[derive(Clone, Debug)]
 pub enum Access {
-    /// By flags; or it is the one of the cluster around.
+    /// By flags, or from inside the cluster.
     Server(ApiServer),
     /// By a kubeconfig.
     Kubeconfig(KubeconfigFile),
 }
 
-/// What the current context of a kubeconfig holds.
+/// The address and credentials of an API server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ApiServer {
+    /// `https://host:port`.
+    pub url: String,
+    /// File with a token; without one requests are anonymous.
+    pub token_file: Option<PathBuf>,
+    /// PEM file with the authorities; `None`: `ca.crt` beside the token if it exists, else the system's.
+    pub cacert: Option<PathBuf>,
+    /// The flag that names it, for messages; `None` for the cluster this program runs in.
+    pub flag: Option<&'static str>,
+}
+
+/// The current context of a kubeconfig.
 #[derive(Clone)]
 pub struct KubeconfigFile {
     /// The file.

@@ -3,21 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use common_runtime::input::{TOKEN_BYTES_MAX, read_text};
 use common_text::causes;
-use etcd_sync_operations::api_server::ApiServer;
-use etcd_sync_operations::credentials::SIGNER_NAMESPACE;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client, Config};
 
-use crate::Error;
-use crate::error::ask;
+use crate::access::ApiServer;
+use crate::error::{ClientError, Error, request};
 
-/// One that does not answer must not block a synchronization.
+/// A server that does not answer must not block the program's other work.
 const TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Its name in messages.
-const PRIMARY: &str = "primary";
 
 /// Kubernetes puts this ConfigMap into every namespace, with the authorities of its API server.
 const ROOTS: &str = "kube-root-ca.crt";
@@ -26,22 +21,23 @@ const ROOTS: &str = "kube-root-ca.crt";
 ///
 /// # Errors
 /// A file that cannot be read or used.
-pub fn client(server: &ApiServer) -> Result<Client> {
-    Ok(Client::try_from(config(server)?)?)
+pub fn client(server: &ApiServer) -> Result<Client, ClientError> {
+    Ok(Client::try_from(config(server)?).map_err(Box::new)?)
 }
 
-fn config(server: &ApiServer) -> Result<Config> {
-    let mut config = Config::new(server.url.parse().context("this is not the URL of an API server")?);
-    config.root_cert_file = authorities(server);
+fn config(server: &ApiServer) -> Result<Config, ClientError> {
+    let mut config = Config::new(server.url.parse()?);
+    config.root_cert_file = ca_file(server);
     // Else the system's authorities are looked for as well, and an image of this program alone has none.
     config.root_cert = config.root_cert_file.as_ref().map(|_| Vec::new());
     // A pod may run before its Secret with the token is there: asked without one, the server says what it lacks.
     let given = server.token_file.as_ref().filter(|file| server.flag.is_none() || file.exists());
     if let Some(file) = given {
-        let token = std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
-        anyhow::ensure!(!token.trim().is_empty(), "{} is empty, a token was expected", file.display());
+        let token =
+            read_text(file, TOKEN_BYTES_MAX).map_err(|source| ClientError::TokenUnreadable(file.clone(), source))?;
         // What was made by hand may end with a line feed, which no header takes; only others are renewed, so read again.
         match token.trim() {
+            "" => return Err(ClientError::TokenEmpty(file.clone())),
             whole if whole.len() == token.len() => config.auth_info.token_file = Some(file.display().to_string()),
             trimmed => config.auth_info.token = Some(trimmed.to_owned().into()),
         }
@@ -51,18 +47,18 @@ fn config(server: &ApiServer) -> Result<Config> {
     Ok(config)
 }
 
-/// The authorities of an API server that is asked for the first time and that nobody here knows: those that it names itself (PEM). `None`:
-/// its certificate is trusted already, or it was said whom to trust. Until then nobody can tell it from one that stands in between.
+/// Trust on first use: reads the CA certificates (PEM) that an unknown API server publishes in `namespace`, without verifying the
+/// server, so a man in the middle is not detected. `None` if the server is already trusted or a CA file is configured.
 ///
 /// # Errors
 /// It does not answer, or may not be asked.
-pub async fn first_authorities(server: &ApiServer) -> Result<Option<Vec<u8>>, Error> {
-    if authorities(server).is_some() {
+pub async fn fetch_ca_certificates(name: &str, server: &ApiServer, namespace: &str) -> Result<Option<Vec<u8>>, Error> {
+    if ca_file(server).is_some() {
         return Ok(None);
     }
-    let bad = |source: anyhow::Error| Error::Client { cluster: PRIMARY.to_owned(), source };
+    let bad = |source: ClientError| Error::Client { cluster: name.to_owned(), source };
     let known = client(server).map_err(bad)?;
-    match ask(PRIMARY, "read its version", known.apiserver_version()).await {
+    match request(name, "read its version", known.apiserver_version()).await {
         Err(Error::Unreachable { source, .. }) if causes(&source).to_lowercase().contains("certificate") => {}
         Err(error) if error.status().is_none() => return Err(error),
         _ => return Ok(None),
@@ -70,13 +66,13 @@ pub async fn first_authorities(server: &ApiServer) -> Result<Option<Vec<u8>>, Er
     let mut config = config(server).map_err(bad)?;
     config.accept_invalid_certs = true;
     let api: Api<ConfigMap> =
-        Api::namespaced(Client::try_from(config).map_err(|error| bad(error.into()))?, SIGNER_NAMESPACE);
-    let found = ask(PRIMARY, &format!("read the ConfigMap {SIGNER_NAMESPACE}/{ROOTS}"), api.get(ROOTS)).await?;
+        Api::namespaced(Client::try_from(config).map_err(|error| bad(Box::new(error).into()))?, namespace);
+    let found = request(name, &format!("read the ConfigMap {namespace}/{ROOTS}"), api.get(ROOTS)).await?;
     Ok(found.data.and_then(|mut data| data.remove("ca.crt")).map(String::into_bytes))
 }
 
 /// The file with the authorities of an API server; `None`: the system's are used.
-pub fn authorities(server: &ApiServer) -> Option<PathBuf> {
+pub fn ca_file(server: &ApiServer) -> Option<PathBuf> {
     server.cacert.clone().or_else(|| beside(server.token_file.as_deref()?))
 }
 
@@ -132,8 +128,8 @@ mod tests {
             cacert: None,
             flag,
         };
-        // Else a primary that serves would be taken for a silent one.
-        assert!(client(&server(Some("active-cluster-vip"))).is_ok());
+        // Else a server that answers would be taken for a silent one.
+        assert!(client(&server(Some("server"))).is_ok());
         let error = client(&server(None)).err().map(|error| error.to_string());
         assert_eq!(error.as_deref(), Some("cannot read /none/token"));
     }

@@ -9,15 +9,26 @@ use common_text::causes;
 /// Longest wait for one answer.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Why a client cannot be built.
+#[derive(Debug, thiserror::Error)]
+pub enum ClientError {
+    /// The URL is malformed.
+    #[error("this is not the URL of an API server")]
+    Url(#[from] http::uri::InvalidUri),
+    /// The token file cannot be read.
+    #[error("cannot read {}", .0.display())]
+    TokenUnreadable(PathBuf, #[source] std::io::Error),
+    /// The token file is empty.
+    #[error("{} is empty, a token was expected", .0.display())]
+    TokenEmpty(PathBuf),
+    /// The certificates cannot be used.
+    #[error(transparent)]
+    Kube(#[from] Box<kube::Error>),
+}
+
 /// Why a request to an API server failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The address of the standby's API server is not known.
-    #[error(
-        "the address of the standby's API server is not known: give --standby-kubeconfig FILE, or --standby-api-server and \
-         --standby-api-token-file, or run this command in a pod of the standby"
-    )]
-    NoApiServer,
     /// A kubeconfig that cannot be used.
     #[error("the kubeconfig {} cannot be used: {}", file.display(), chain(&**source))]
     Kubeconfig {
@@ -27,16 +38,16 @@ pub enum Error {
         source: Box<dyn StdError + Send + Sync>,
     },
     /// The files for an API server cannot be used.
-    #[error("the client of the {cluster}'s API server cannot be made: {}", chain(source.as_ref()))]
+    #[error("the client of the {cluster}'s API server cannot be made: {}", chain(source))]
     Client {
         /// The cluster.
         cluster: String,
         /// Why.
-        source: anyhow::Error,
+        source: ClientError,
     },
     /// No answer in time.
     #[error("{cluster}: cannot {what}: no answer within {}s; check that its API server runs and that this host can reach it", TIMEOUT.as_secs())]
-    Late {
+    Timeout {
         /// The cluster.
         cluster: String,
         /// What was to be done.
@@ -79,34 +90,13 @@ pub enum Error {
         /// Why.
         source: kube::Error,
     },
-    /// A plan names a cluster that is not given.
-    #[error("the plan names the cluster {0}, which is not given now: give the same kubeconfigs as when it was made")]
-    UnknownCluster(String),
-    /// There is no ready pod to run a command in.
-    #[error("{cluster}: {pod} has no ready pod to run nslookup in; name another one with --lookup-pod")]
-    NoPod {
-        /// The cluster.
-        cluster: String,
-        /// What was asked for.
-        pod: String,
-    },
-    /// A command could not be run in a pod.
-    #[error("{cluster}: nslookup cannot be run in the pod {pod}: {why}; name a pod that has it with --lookup-pod")]
-    Exec {
-        /// The cluster.
-        cluster: String,
-        /// The pod.
-        pod: String,
-        /// Why.
-        why: String,
-    },
 }
 
 impl Error {
     /// Whether the same may succeed a moment later.
     pub fn is_transient(&self) -> bool {
         match self {
-            Error::Late { .. } | Error::Unreachable { .. } => true,
+            Error::Timeout { .. } | Error::Unreachable { .. } => true,
             Error::Refused { code, .. } => *code == 429 || *code >= 500,
             _ => false,
         }
@@ -139,14 +129,14 @@ impl Error {
 }
 
 /// Waits for an answer, and describes an error.
-pub(crate) async fn ask<T>(
+pub(crate) async fn request<T>(
     cluster: &str,
     what: &str,
-    request: impl Future<Output = Result<T, kube::Error>>,
+    response: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, Error> {
-    match tokio::time::timeout(TIMEOUT, request).await {
+    match tokio::time::timeout(TIMEOUT, response).await {
         Ok(answer) => answer.map_err(|error| Error::new(cluster, what, error)),
-        Err(_) => Err(Error::Late { cluster: cluster.to_owned(), what: what.to_owned() }),
+        Err(_) => Err(Error::Timeout { cluster: cluster.to_owned(), what: what.to_owned() }),
     }
 }
 

@@ -1,0 +1,139 @@
+//! The client of one cluster.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use http::Uri;
+use hyper_util::client::proxy::matcher::Matcher;
+use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
+use kube::{Client, Config};
+use tokio::runtime::Handle;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use crate::access::{Access, ApiServer, KubeconfigFile};
+use crate::client::client;
+use crate::error::{Error, request};
+
+/// How long a connection may take.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A cluster's API server, with a name for people.
+#[derive(Clone)]
+pub struct Cluster {
+    name: String,
+    client: Client,
+    access: Access,
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Cluster").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+impl Cluster {
+    /// A server that is given by its address. Nothing is sent yet.
+    pub fn from_server(name: &str, server: &ApiServer) -> Result<Cluster, Error> {
+        let client = client(server).map_err(|source| Error::Client { cluster: name.into(), source })?;
+        Ok(Cluster { name: name.to_owned(), client, access: Access::Server(server.clone()) })
+    }
+
+    /// The current context of a kubeconfig. Nothing is sent yet.
+    pub async fn from_kubeconfig(name: impl Into<String>, file: &Path) -> Result<Cluster, Error> {
+        let bad =
+            |source: Box<dyn std::error::Error + Send + Sync>| Error::Kubeconfig { file: file.to_owned(), source };
+        let kubeconfig = Kubeconfig::read_from(file).map_err(|error| bad(without_content(error)))?;
+        let named_proxy = named_proxy(&kubeconfig);
+        let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
+        let mut config = config.map_err(|error| bad(error.into()))?;
+        config.connect_timeout = Some(CONNECT_TIMEOUT);
+        config.default_retry = false;
+        // kube holds NO_PROXY against the address of the proxy, not of the server.
+        config.proxy_url = named_proxy.or_else(|| shell_proxy(&config.cluster_url)).and_then(|url| url.parse().ok());
+        let access = Access::Kubeconfig(KubeconfigFile::new(file, &config));
+        Ok(Cluster { name: name.into(), client: Client::try_from(config).map_err(|error| bad(error.into()))?, access })
+    }
+
+    /// As [`Cluster::from_kubeconfig`], but one that hangs is given up: kube waits for the program that a kubeconfig may name for its
+    /// credentials without giving way to others.
+    pub async fn from_kubeconfig_with_timeout(name: String, file: &Path) -> Result<Cluster, Error> {
+        let (runtime, path) = (Handle::current(), file.to_owned());
+        let read = spawn_blocking(move || runtime.block_on(Cluster::from_kubeconfig(name, &path)));
+        timeout(CONNECT_TIMEOUT, read).await.ok().and_then(Result::ok).unwrap_or_else(|| {
+            let source = format!("nothing came of it within {CONNECT_TIMEOUT:?}").into();
+            Err(Error::Kubeconfig { file: file.to_owned(), source })
+        })
+    }
+
+    /// Its name, for people and in plans.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// How it is reached.
+    pub fn access(&self) -> &Access {
+        &self.access
+    }
+
+    /// Its client.
+    pub fn client(&self) -> Client {
+        self.client.clone()
+    }
+
+    /// Awaits one request, or a few that belong together, with a timeout. `what` completes "cannot …" in the error.
+    pub async fn request<T>(
+        &self,
+        what: &str,
+        response: impl Future<Output = Result<T, kube::Error>>,
+    ) -> Result<T, Error> {
+        request(&self.name, what, response).await
+    }
+}
+
+/// Of a file that cannot be parsed the place only: the parser quotes its lines, and they may hold a token.
+fn without_content(error: KubeconfigError) -> Box<dyn std::error::Error + Send + Sync> {
+    let KubeconfigError::Parse(error) = error else { return error.into() };
+    let place = error.location().map(|at| format!(" (line {}, column {})", at.line(), at.column()));
+    format!("it is no kubeconfig{}", place.unwrap_or_default()).into()
+}
+
+/// `HTTPS_PROXY` as kubectl takes it: not for this machine, nor for what `NO_PROXY` names.
+fn shell_proxy(server: &Uri) -> Option<String> {
+    let host = server.host()?.trim_matches(['[', ']']);
+    let is_here = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    Matcher::from_env().intercept(server).filter(|_| !is_here)?;
+    let url = ["HTTPS_PROXY", "https_proxy"]
+        .iter()
+        .find_map(|name| std::env::var(name).ok().filter(|url| !url.is_empty()))?;
+    Some(if url.contains("://") { url } else { format!("http://{url}") })
+}
+
+/// The `proxy-url` of the cluster of the current context.
+fn named_proxy(kubeconfig: &Kubeconfig) -> Option<String> {
+    let current = kubeconfig.current_context.as_ref();
+    let context = kubeconfig.contexts.iter().find(|context| Some(&context.name) == current);
+    let cluster = context.and_then(|context| Some(&context.context.as_ref()?.cluster));
+    let found = kubeconfig.clusters.iter().find(|found| Some(&found.name) == cluster);
+    found.and_then(|found| found.cluster.as_ref()?.proxy_url.clone()).filter(|url| !url.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_error_of_a_broken_kubeconfig_has_nothing_of_its_content() {
+        let file = std::env::temp_dir().join(format!("etcd-sync-kubeconfig-{}", std::process::id()));
+        let broken = "apiVersion: v1\nkind: Config\nusers:\n- name: x\n  user:";
+        for text in ["s3cr3t".to_owned(), format!("{broken} s3cr3t"), format!("{broken} {{token: [s3cr3t]}}")] {
+            std::fs::write(&file, &text).unwrap();
+            let error = Cluster::from_kubeconfig("x", &file).await.unwrap_err();
+            let told = format!("{error} {error:?}");
+            assert!(told.contains("it is no kubeconfig (line ") && !told.contains("s3cr3t"), "{told}");
+        }
+        std::fs::remove_file(&file).unwrap();
+    }
+}

@@ -1,0 +1,25 @@
+//! Clients of Kubernetes API servers, with timeouts and errors that say what to do; discovery, paging and Leases.
+//!
+//! ```no_run
+//! use common_kube::Cluster;
+//!
+//! # async fn version() -> Result<(), common_kube::Error> {
+//! let cluster = Cluster::from_kubeconfig("edge", "edge.kubeconfig".as_ref()).await?;
+//! let version = cluster.request("read its version", cluster.client().apiserver_version()).await?;
+//! println!("{} runs {}", cluster.name(), version.git_version);
+//! # Ok(())
+//! # }
+//! ```
+
+mod access;
+mod client;
+mod cluster;
+pub mod discovery;
+mod error;
+pub mod lease;
+pub mod paging;
+
+pub use access::{Access, ApiServer, KubeconfigFile};
+pub use client::{ca_file, client, fetch_ca_certificates};
+pub use cluster::Cluster;
+pub use error::{ClientError, Error};
