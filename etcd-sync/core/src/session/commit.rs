@@ -3,14 +3,13 @@
 use bytes::Bytes;
 
 use super::flight::{self, Behind, Flight, Purpose, Sent};
-use super::shared::{ReadFor, Shared};
-use super::{Effect, Note, RequestId};
+use super::shared::Shared;
+use super::{Effect, Note};
 use crate::etcd::kv::Revision;
-use crate::etcd::request::{Compare, Op, ReadRange, Txn};
+use crate::etcd::request::{Compare, Op, Txn};
 use crate::link::finished::Finished;
 use crate::link::history::Witness;
 use crate::link::ledger::UNKNOWN_ORIGIN;
-use crate::link::side::Side;
 use crate::link::state::{Checkpoint, Phase};
 use crate::object::foreign::Damage;
 use crate::session::batch::{Batch, Write};
@@ -34,7 +33,7 @@ pub(super) struct Changes {
 impl Shared {
     /// Sends a transaction.
     pub(super) fn send(&mut self, txn: Txn, flight: Flight) {
-        let id = self.next_id();
+        let id = self.out.next_id();
         if self.checkpoint.phase != Phase::Streaming {
             self.copy_writes.spend(flight.writes().len() as u64);
         }
@@ -44,8 +43,8 @@ impl Shared {
             }
             flight => drop(self.in_flight.insert(id, flight)),
         }
-        self.last_commit_ms = self.now_ms;
-        self.push(Effect::Commit { id, txn });
+        self.last_commit_ms = self.ctx.now.ms;
+        self.out.push(Effect::Commit { id, txn });
     }
 
     /// Sends a transaction that moves the checkpoint.
@@ -56,23 +55,18 @@ impl Shared {
             None => (&self.checkpoint, self.checkpoint_value.as_ref(), Sent::Once),
         };
         checkpoint.format = self.skew.format_needed();
-        checkpoint.epoch = self.fence.epoch;
+        checkpoint.epoch = self.ctx.fence.epoch;
         checkpoint.writes = ahead.writes + 1;
-        checkpoint.at_ms = self.unix_ms;
+        checkpoint.at_ms = self.ctx.now.unix_ms;
         checkpoint.own = self.own.to_record(checkpoint.seen);
         let value = checkpoint.encode();
         let Changes { writes, mut ops, compares, purpose } = changes;
-        ops.push(Op::Put { key: self.fence.keys.checkpoint.clone(), value: value.clone(), lease: 0 });
-        let mut txn = self.fence.txn(guard, ops);
+        ops.push(Op::Put { key: self.ctx.fence.keys.checkpoint.clone(), value: value.clone(), lease: 0 });
+        let mut txn = self.ctx.fence.txn(guard, ops);
         txn.compares.extend(compares);
-        let batch = flight::Batch { checkpoint, value, writes, purpose, txn: txn.clone(), sent, sent_ms: self.now_ms };
+        let batch =
+            flight::Batch { checkpoint, value, writes, purpose, txn: txn.clone(), sent, sent_ms: self.ctx.now.ms };
         self.send(txn, Flight::Batch(Box::new(batch)));
-    }
-
-    /// Reads the record: it shows whether the commit that moves it was applied.
-    pub(super) fn read_record(&mut self, id: RequestId) {
-        let request = ReadRange::single(self.fence.keys.checkpoint.clone(), false, 0);
-        self.read(Side::Standby, request, ReadFor::Record(id));
     }
 
     /// Whether a commit that moves the checkpoint is under way. Nothing else may be sent then.
@@ -97,7 +91,7 @@ impl Shared {
         if self.try_commit_paused() {
             return None;
         }
-        let ops_max = LEDGER_OPS_MAX.min(self.config.limits.ops);
+        let ops_max = LEDGER_OPS_MAX.min(self.ctx.config.limits.ops);
         let (patch, covered) = self.ledger.take(ops_max, known);
         let (edits, covered_edits) = self.edited.take(ops_max - patch.len(), known);
         let seen = covered.min(covered_edits).max(self.checkpoint.seen);
@@ -116,9 +110,9 @@ impl Shared {
 
     /// The next transaction's worth of the primary's changes.
     pub(super) fn next_batch(&mut self) -> Option<Batch> {
-        let Shared { batcher, config, ledger, edited, healing, waiting, .. } = self;
+        let Shared { batcher, ctx, ledger, edited, healing, waiting, .. } = self;
         let places = Places { ledger, edited, healing, waiting };
-        batcher.next(config.limits, |write| places.ops_most(write))
+        batcher.next(ctx.config.limits, |write| places.ops_most(write))
     }
 
     /// Sends changes of the primary, and the position that the checkpoint takes with them, if `compares` hold.
@@ -135,10 +129,11 @@ impl Shared {
                 && self.ledger.holds(key)
                 && !self.waiting.holds(key)
             {
-                self.stats.kept_local += 1;
+                self.out.stats.kept_local += 1;
                 // Both clusters make the Endpoints of every Service: that is no news.
-                if !self.scope.split(key).is_some_and(|(_, relative)| relative.starts_with(b"services/endpoints/")) {
-                    self.note(Note::KeptLocal { key: key.clone() });
+                if !self.ctx.scope.split(key).is_some_and(|(_, relative)| relative.starts_with(b"services/endpoints/"))
+                {
+                    self.out.note(Note::KeptLocal { key: key.clone() });
                 }
                 continue;
             }
@@ -157,7 +152,7 @@ impl Shared {
         let local = self.ledger.is_written(key).then(|| self.ledger_op(key, false));
         match write {
             Write::Put { .. } => {
-                let entry = || self.fence.keys.edited_entry(key);
+                let entry = || self.ctx.fence.keys.edited_entry(key);
                 let damage =
                     self.healing.is_on_record(key, &self.edited).then(|| match self.healing.stays_edited(key) {
                         true => Op::Put { key: entry(), value: Bytes::new(), lease: 0 },
@@ -173,13 +168,13 @@ impl Shared {
     /// The operation that puts a key on the written record of local keys, or takes it off.
     pub(super) fn ledger_op(&self, key: &Bytes, local: bool) -> Op {
         let value = if self.of_unknown_origin.contains(key) { UNKNOWN_ORIGIN } else { Bytes::new() };
-        let key = self.fence.keys.local_entry(key);
+        let key = self.ctx.fence.keys.local_entry(key);
         if local { Op::Put { key, value, lease: 0 } } else { Op::Delete { key } }
     }
 
     /// The operation that puts a mirrored key on the record of edited ones, or takes it off.
     fn edited_op(&self, key: &Bytes, edited: bool) -> Op {
-        let entry = self.fence.keys.edited_entry(key);
+        let entry = self.ctx.fence.keys.edited_entry(key);
         match edited {
             true => {
                 let damage = self.healing.damage(key).map(Damage::encode);
@@ -208,13 +203,13 @@ impl Shared {
             }
             self.count_waiting(write, written_at);
             if deleted {
-                self.stats.deletes += 1;
+                self.out.stats.deletes += 1;
             } else {
-                self.stats.puts += 1;
+                self.out.stats.puts += 1;
             }
-            self.stats.bytes += write.data_bytes() as u64;
-            if self.config.detail {
-                self.note(Note::Wrote { key: write.key().clone(), deleted, revision });
+            self.out.stats.bytes += write.data_bytes() as u64;
+            if self.ctx.config.detail {
+                self.out.note(Note::Wrote { key: write.key().clone(), deleted, revision });
             }
         }
     }

@@ -11,8 +11,9 @@ use super::brake::Counted;
 use super::clock::Now;
 use super::commit::Changes;
 use super::copy::Copying;
+use super::output::ReadFor;
 use super::planning::Planning;
-use super::shared::{ReadFor, Shared};
+use super::shared::Shared;
 use super::start::{Beginning, Carried, SessionConfig, Start, open};
 use super::stream::Streaming;
 use super::sweep::Sweeping;
@@ -80,7 +81,7 @@ impl Session {
         // What is edited while it is out of scope is nobody's matter, and nobody knows of it when it comes back.
         shared.edited.retain(|key| scope.in_scope(key));
         for (key, damage) in damaged.into_iter().filter(|(key, _)| scope.in_scope(key)) {
-            shared.healing.remember(&key, damage, audit, shared.now_ms);
+            shared.healing.remember(&key, damage, audit, shared.ctx.now.ms);
         }
         let stage = match beginning {
             Beginning::Resume(_) => {
@@ -91,20 +92,20 @@ impl Session {
                 }
                 for key in lost {
                     // Fewer than the limit were carried over.
-                    let _ = streaming.replay.add_lost(&key, shared.now_ms);
+                    let _ = streaming.replay.add_lost(&key, shared.ctx.now.ms);
                 }
                 Stage::Streaming(Box::new(streaming))
             }
             Beginning::Copy { begin, never_synchronized, backlog, .. } => {
                 if let Some(revisions) = backlog {
-                    shared.note(Note::LongBacklog { changes: catch_up.changes(revisions), keys });
+                    shared.out.note(Note::LongBacklog { changes: catch_up.changes(revisions), keys });
                 }
-                shared.note(Note::CopyBegan { first: begin.phase == Phase::FirstSync });
+                shared.out.note(Note::CopyBegan { first: begin.phase == Phase::FirstSync });
                 // From now on this is the primary's history, of which nothing was compared; the lists stay as they are until the copy is complete.
                 let mut ops = shared.history_ops(&begin);
-                ops.push(Op::Delete { key: shared.fence.keys.verdict.clone() });
+                ops.push(Op::Delete { key: shared.ctx.fence.keys.verdict.clone() });
                 // What an abandoned copy wrote after the record was read would be taken for somebody else's.
-                let copied = shared.fence.keys.copied.clone();
+                let copied = shared.ctx.fence.keys.copied.clone();
                 let compares = vec![Compare::ModRevision { key: copied, revision: copied_revision }];
                 shared.commit_checkpoint(begin, Changes { ops, compares, ..Changes::default() });
                 Stage::Opening { never_synchronized, unfinished: Box::new(Unfinished { lost, audit, brake: counted }) }
@@ -118,7 +119,7 @@ impl Session {
     /// Takes what happened, and when.
     pub fn handle(&mut self, now: impl Into<Now>, input: Input) -> Result<(), Ended> {
         let now: Now = now.into();
-        (self.shared.now_ms, self.shared.unix_ms) = (self.shared.now_ms.max(now.ms), now.unix_ms);
+        self.shared.ctx.now = Now { ms: self.shared.ctx.now.ms.max(now.ms), ..now };
         let mut next = self.shared.in_turn(input);
         while let Some(input) = next {
             self.on_input(input)?;
@@ -143,7 +144,7 @@ impl Session {
                 }
                 stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
             },
-            Input::Progress { side: Side::Primary, revision } => self.shared.update_received(revision),
+            Input::Progress { side: Side::Primary, revision } => self.shared.out.update_received(revision),
             Input::Progress { side: Side::Standby, revision } => match &mut self.stage {
                 Stage::Streaming(streaming) => streaming.on_standby_progress(revision),
                 stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
@@ -154,7 +155,7 @@ impl Session {
                 (Stage::Copying(copying), Side::Primary) => copying.on_watch_closed(&mut self.shared)?,
                 (Stage::Sweeping(sweeping), Side::Standby) => sweeping.watch_standby(&mut self.shared),
                 (Stage::Sweeping(_), Side::Primary) if self.shared.revision_complete => {
-                    self.shared.watch(Side::Primary, self.shared.stats.received_revision + 1);
+                    self.shared.out.watch(&self.shared.ctx, Side::Primary, self.shared.out.stats.received_revision + 1);
                 }
                 (Stage::Streaming(streaming), Side::Primary) => {
                     streaming.on_watch_broke(&self.shared);
@@ -172,7 +173,7 @@ impl Session {
 
     /// The next thing to do.
     pub fn poll(&mut self) -> Option<Effect> {
-        self.shared.next_effect()
+        self.shared.out.next_effect()
     }
 
     /// Whether changes of that side may be given now. While not, leave them in the stream.
@@ -231,7 +232,7 @@ impl Session {
 
     /// What is synchronized.
     pub fn scope(&self) -> &Scope {
-        &self.shared.scope
+        &self.shared.ctx.scope
     }
 
     /// Which kinds are paused.
@@ -241,7 +242,7 @@ impl Session {
 
     /// Counters and positions.
     pub fn stats(&self) -> &Stats {
-        &self.shared.stats
+        &self.shared.out.stats
     }
 
     /// Everything received is applied and nothing is under way.
@@ -252,11 +253,11 @@ impl Session {
 
     fn on_read(&mut self, id: RequestId, result: Result<Page, ReadFailure>) -> Result<(), Ended> {
         let shared = &mut self.shared;
-        let Some((purpose, asked_ms)) = shared.reads.remove(&id) else {
+        let Some((purpose, asked_ms)) = shared.out.reads.remove(&id) else {
             debug_assert!(false, "an answer comes once");
             return Ok(());
         };
-        let purpose = purpose.answered_after(shared.now_ms.saturating_sub(asked_ms));
+        let purpose = purpose.answered_after(shared.ctx.now.ms.saturating_sub(asked_ms));
         if let (ReadFor::Walk(Ask { side: Side::Primary, .. }), Ok(page)) = (&purpose, &result) {
             shared.copy_reads.spend(page.size_bytes() as u64);
         }
@@ -286,7 +287,7 @@ impl Session {
             }
             (Stage::Streaming(streaming), ReadFor::Damage(side, key)) => {
                 if shared.on_damage_read(side, &key, result)? {
-                    streaming.replay.add_lost(&key, shared.now_ms)?;
+                    streaming.replay.add_lost(&key, shared.ctx.now.ms)?;
                 }
                 Ok(())
             }
@@ -302,16 +303,16 @@ impl Session {
     fn on_tick(&mut self) {
         let shared = &mut self.shared;
         if let Stage::Streaming(streaming) = &self.stage {
-            shared.stats.vanishing = streaming.replay.vanishing(shared.now_ms);
+            shared.out.stats.vanishing = streaming.replay.vanishing(shared.ctx.now.ms);
             let (healing, lost) = (&shared.healing, streaming.replay.keys().map(|key| &key[..]));
             // What is missing is missing, however often it was put back.
             let harmed = healing.changed(false).chain(lost).take(HARMED_COUNTED);
             let contested = healing.changed(true).take(HARMED_COUNTED);
-            (shared.stats.harmed, shared.stats.contested) =
-                (Tally::of(&shared.scope, harmed), Tally::of(&shared.scope, contested));
+            (shared.out.stats.harmed, shared.out.stats.contested) =
+                (Tally::of(&shared.ctx.scope, harmed), Tally::of(&shared.ctx.scope, contested));
         }
-        if let Some(note) = shared.telling.due(shared.now_ms) {
-            shared.note(note);
+        if let Some(note) = shared.out.telling.due(shared.ctx.now.ms) {
+            shared.out.note(note);
         }
     }
 
@@ -376,11 +377,11 @@ impl Session {
 
     fn update_stats(&mut self) {
         let shared = &mut self.shared;
-        shared.stats.local_keys = shared.ledger.len() as u64;
+        shared.out.stats.local_keys = shared.ledger.len() as u64;
         if let Stage::Streaming(streaming) = &self.stage {
             // What waits is not missed while it is looked at.
             let looked_at = shared.belongings.iter().filter(|key| streaming.replay.holds(key)).count();
-            shared.stats.lost = (streaming.replay.len() - looked_at) as u64;
+            shared.out.stats.lost = (streaming.replay.len() - looked_at) as u64;
         }
     }
 }

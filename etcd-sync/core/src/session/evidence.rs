@@ -28,7 +28,7 @@ impl Shared {
     /// operator's answer without a copy, which is used up then. The brake has its own use for its answer.
     pub(super) fn try_commit_history(&mut self) -> bool {
         let answer = self.acceptance.take_if(|answer| answer.topic != Topic::Brake);
-        if !self.identity.is_due(self.now_ms) && answer.is_none() && !self.in_new_band {
+        if !self.identity.is_due(self.ctx.now.ms) && answer.is_none() && !self.in_new_band {
             return false;
         }
         let mut ops = self.history_ops(&self.checkpoint.clone());
@@ -45,17 +45,17 @@ impl Shared {
             Phase::FirstSync | Phase::Resync => self.trust.floor,
         };
         let (primary, revision) = (checkpoint.primary.clone(), checkpoint.revision);
-        let record = self.identity.write(primary, revision, consistent, self.now_ms, self.unix_ms);
-        let mut ops = vec![Op::Put { key: self.fence.keys.history.clone(), value: record.encode(), lease: 0 }];
+        let record = self.identity.write(primary, revision, consistent, self.ctx.now.ms, self.ctx.now.unix_ms);
+        let mut ops = vec![Op::Put { key: self.ctx.fence.keys.history.clone(), value: record.encode(), lease: 0 }];
         if std::mem::take(&mut self.in_new_band) {
-            ops.push(Op::Delete { key: self.fence.keys.band.clone() });
+            ops.push(Op::Delete { key: self.ctx.fence.keys.band.clone() });
         }
         ops
     }
 
     /// A live change of a key in scope.
     pub(super) fn update_recent(&mut self, event: &Event, standby_revision: Revision) {
-        let now_ms = self.now_ms;
+        let now_ms = self.ctx.now.ms;
         match event {
             Event::Put(kv) => self.identity.recent.update_put(kv, standby_revision, now_ms),
             Event::Delete { key, revision } => self.identity.recent.update_delete(key, *revision),
@@ -69,6 +69,6 @@ impl Shared {
     }
 
     fn drop_answer_op(&self) -> Op {
-        Op::Delete { key: self.fence.keys.acceptance.clone() }
+        Op::Delete { key: self.ctx.fence.keys.acceptance.clone() }
     }
 }

@@ -79,8 +79,8 @@ impl Shared {
             }
         };
         let Some(mut chunk) = chunk else { return Ok(None) };
-        chunk.lead.retain(|kv| self.scope.decide_kv(kv) == Decision::InScope);
-        chunk.follow.retain(|kv| self.scope.decide_kv(kv) == Decision::InScope);
+        chunk.lead.retain(|kv| self.ctx.scope.decide_kv(kv) == Decision::InScope);
+        chunk.follow.retain(|kv| self.ctx.scope.decide_kv(kv) == Decision::InScope);
         Ok(Some(chunk))
     }
 
@@ -108,7 +108,7 @@ impl Shared {
 
     /// Judges a value that the scope has not decided about yet.
     pub(super) fn examine(&mut self, kv: &KeyValue) -> Result<Verdict, Ended> {
-        let scope = Arc::clone(&self.scope);
+        let scope = Arc::clone(&self.ctx.scope);
         match scope.decide_kv(kv) {
             Decision::InScope => self.examine_content(kv),
             Decision::Out(reason) => Ok(self.filter(reason)),
@@ -117,12 +117,12 @@ impl Shared {
 
     /// Judges a value whose key and lease are in scope, and counts it when its content filters it.
     pub(super) fn examine_content(&mut self, kv: &KeyValue) -> Result<Verdict, Ended> {
-        let scope = Arc::clone(&self.scope);
+        let scope = Arc::clone(&self.ctx.scope);
         let Some((_, relative)) = scope.split(&kv.key) else { return Ok(Verdict::Write(None)) };
         let Some(name) = ObjectKey::parse(relative) else { return Ok(Verdict::Write(None)) };
-        let plain = match self.config.keyring.decrypt(&kv.key, &kv.value) {
+        let plain = match self.ctx.config.keyring.decrypt(&kv.key, &kv.value) {
             Ok(plain) => plain,
-            Err(why) if self.config.accept_undecryptable => {
+            Err(why) if self.ctx.config.accept_undecryptable => {
                 self.note_undecodable(kv, why.to_string());
                 return Ok(self.write_or_wait(kv, None));
             }
@@ -152,8 +152,8 @@ impl Shared {
 
     /// Remembers what a CRD defines.
     pub(super) fn learn_kind(&mut self, kv: &KeyValue) {
-        let is_crd = content::crd_name(&self.scope, &kv.key).is_some();
-        if let (true, Ok(plain)) = (is_crd, self.config.keyring.decrypt(&kv.key, &kv.value)) {
+        let is_crd = content::crd_name(&self.ctx.scope, &kv.key).is_some();
+        if let (true, Ok(plain)) = (is_crd, self.ctx.config.keyring.decrypt(&kv.key, &kv.value)) {
             self.kinds.learn(&plain);
         }
     }
@@ -161,7 +161,7 @@ impl Shared {
     /// The member of a family that a value is; `None` when it has nothing to do with ownership.
     pub(super) fn member(&self, kv: &KeyValue, header: &Header) -> Option<Member> {
         let owners = content::owners(header);
-        let related = !owners.is_empty() || content::may_own(&self.scope, &kv.key);
+        let related = !owners.is_empty() || content::may_own(&self.ctx.scope, &kv.key);
         related.then(|| member_of(kv, header, owners))
     }
 
@@ -169,21 +169,21 @@ impl Shared {
         let waits_here = |header: &Header| {
             // It has run here, and is gone: whatever the primary says of it now, it is not to be run again before the promotion.
             self.is_finished(&kv.key, &header.uid)
-                || belongs_to_deferred(&self.scope, &self.kinds, &kv.key, header)
+                || belongs_to_deferred(&self.ctx.scope, &self.kinds, &kv.key, header)
                 || self.waits_with_owners(&kv.key, header)
                 || self.is_volume_taken(&kv.key, header)
         };
-        let waits = waits(&self.scope, &kv.key, header.as_ref()) || header.as_ref().is_some_and(waits_here);
+        let waits = waits(&self.ctx.scope, &kv.key, header.as_ref()) || header.as_ref().is_some_and(waits_here);
         if waits { Verdict::Waits } else { Verdict::Write(header.map(Box::new)) }
     }
 
     fn note_undecodable(&mut self, kv: &KeyValue, why: String) {
-        self.stats.undecodable += 1;
-        self.note(Note::Undecodable { key: kv.key.clone(), why });
+        self.out.stats.undecodable += 1;
+        self.out.note(Note::Undecodable { key: kv.key.clone(), why });
     }
 
     fn filter(&mut self, reason: Reason<'_>) -> Verdict {
-        *self.stats.skipped.entry(reason.label()).or_default() += 1;
+        *self.out.stats.skipped.entry(reason.label()).or_default() += 1;
         match reason {
             Reason::LeaseBound | Reason::OwnerOutOfScope | Reason::ReferenceOutOfScope | Reason::ClaimOutOfScope => {
                 Verdict::LeavesScope

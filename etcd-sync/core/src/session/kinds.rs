@@ -1,7 +1,8 @@
 //! Learning what CRDs define, when a session resumes without having copied them.
 
 use super::ReadFailure;
-use super::shared::{ReadFor, Shared};
+use super::output::ReadFor;
+use super::shared::Shared;
 use crate::etcd::kv::KeyRange;
 use crate::etcd::request::{Page, ReadRange};
 use crate::link::side::Side;
@@ -14,7 +15,7 @@ impl Shared {
     /// Reads the primary's CRDs, unless a session before has done it.
     pub(super) fn read_kinds(&mut self) {
         if !self.kinds_known {
-            self.read_next_kinds(self.scope.ranges_below(content::CRDS));
+            self.read_next_kinds(self.ctx.scope.ranges_below(content::CRDS));
         }
     }
 
@@ -35,7 +36,7 @@ impl Shared {
         match ranges.last().cloned() {
             Some(range) => {
                 let request = ReadRange { range, limit: CRDS_AT_ONCE, keys_only: false, revision: 0 };
-                self.read(Side::Primary, request, ReadFor::Kinds(ranges));
+                self.out.read(&self.ctx, Side::Primary, request, ReadFor::Kinds(ranges));
             }
             None => self.kinds_known = true,
         }

@@ -24,7 +24,7 @@ impl Shared {
 
     /// The answer of the operator covers the loss of this key.
     pub(super) fn is_covered(&self, key: &[u8]) -> bool {
-        self.acceptance.as_ref().is_some_and(|answer| answer.covers(&self.scope, key))
+        self.acceptance.as_ref().is_some_and(|answer| answer.covers(&self.ctx.scope, key))
     }
 
     /// Whether a value of the primary that differs from the standby's is no newer than what was mirrored.
@@ -62,7 +62,7 @@ impl Shared {
     /// Counts an overwrite with older data, and refuses when it is too many.
     fn guard_overwrite(&mut self, standby: &KeyValue) -> Result<(), Ended> {
         if self.loses_when_overwritten(standby) {
-            self.losses.add_overwrite(&self.scope, &standby.key);
+            self.losses.add_overwrite(&self.ctx.scope, &standby.key);
             self.guard_losses()?;
         }
         Ok(())
@@ -71,7 +71,7 @@ impl Shared {
     /// Counts the deletion of a mirrored key, and refuses when it is too many.
     pub(super) fn guard_deletion(&mut self, key: &Bytes) -> Result<(), Ended> {
         if !self.is_covered(key) {
-            self.losses.add_deletion(&self.scope, key);
+            self.losses.add_deletion(&self.ctx.scope, key);
             self.guard_losses()?;
         }
         Ok(())
@@ -79,7 +79,7 @@ impl Shared {
 
     fn guard_losses(&self) -> Result<(), Ended> {
         // The keys of the sweep come after those of the copy: both know the scope's size.
-        let scope = self.stats.copied.0.max(self.mirrored);
+        let scope = self.out.stats.copied.0.max(self.mirrored);
         guard(self, &self.losses, scope)
     }
 
@@ -117,13 +117,13 @@ impl Shared {
         let bytes = value.len() as u64;
         self.guard_saving(1, bytes, &self.losses)?;
         self.saved = (self.saved.0 + 1, self.saved.1 + bytes);
-        self.stats.saved += 1;
+        self.out.stats.saved += 1;
         Ok(())
     }
 
     /// The operation that saves a value before it goes.
     pub(super) fn save_op(&self, key: &Bytes, value: Bytes) -> Op {
-        Op::Put { key: self.fence.keys.saved_entry(key), value, lease: 0 }
+        Op::Put { key: self.ctx.fence.keys.saved_entry(key), value, lease: 0 }
     }
 
     /// What saving adds to a transaction that writes the key: operations, and bytes.
@@ -135,7 +135,7 @@ impl Shared {
 fn guard(shared: &Shared, losses: &Losses, scope: u64) -> Result<(), Ended> {
     // What rejoin accepted for this copy is known; the limit is for what comes on top.
     let unknown = losses.count().saturating_sub(shared.checkpoint.accepted_deletions.unwrap_or(0));
-    if shared.config.deletion_guard.allows(unknown, scope) {
+    if shared.ctx.config.deletion_guard.allows(unknown, scope) {
         return Ok(());
     }
     Err(Ended::Refused(Refusal::Deletions { losses: Box::new(losses.clone()), scope }))

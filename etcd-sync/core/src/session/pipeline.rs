@@ -30,8 +30,8 @@ impl Shared {
         let is_recorded =
             self.ledger.unwritten() + self.edited.unwritten() == 0 && self.skew.recorded == self.skew.paused;
         is_recorded
-            && self.fastest_commit_ms >= self.config.pipeline_from_ms
-            && self.behind.len() < BEHIND_MAX.min(self.config.in_flight_max - 1)
+            && self.fastest_commit_ms >= self.ctx.config.pipeline_from_ms
+            && self.behind.len() < BEHIND_MAX.min(self.ctx.config.in_flight_max - 1)
             && self.last_sent().is_some_and(|last| last.purpose == Purpose::Changes && self.are_plain(&last.writes))
     }
 

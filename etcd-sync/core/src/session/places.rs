@@ -48,13 +48,13 @@ pub(super) fn wait(kv: KeyValue) -> Write {
 impl Shared {
     /// The write for an object that is not synchronized any more, if it may have waited.
     pub(super) fn forget(&self, key: Bytes) -> Option<Write> {
-        (kind_of(&self.scope, &key).is_some() || self.waiting.holds(&key)).then_some(Write::Forget { key })
+        (kind_of(&self.ctx.scope, &key).is_some() || self.waiting.holds(&key)).then_some(Write::Forget { key })
     }
 
     /// Whether the standby has a volume of its own under the name of the one that the claim is bound to. Live, the claim would be bound to that, and
     /// the standby's driver would destroy it when the primary deletes the claim.
     pub(super) fn is_volume_taken(&self, claim: &Bytes, header: &Header) -> bool {
-        let volume = volume_of(&self.scope, claim, header).filter(|_| !self.scope.has_live_volumes());
+        let volume = volume_of(&self.ctx.scope, claim, header).filter(|_| !self.ctx.scope.has_live_volumes());
         volume.is_some_and(|volume| self.ledger.holds(&volume) || self.own_volumes.contains(&volume))
     }
 
@@ -66,7 +66,7 @@ impl Shared {
             return false;
         }
         let waits = |owner: &Owner| {
-            let candidates = self.kinds.keys_of(&self.scope, owner, key);
+            let candidates = self.kinds.keys_of(&self.ctx.scope, owner, key);
             candidates.iter().any(|key| self.waiting.holds(key))
         };
         content::owners(header).iter().all(waits)
@@ -82,7 +82,7 @@ impl Shared {
     pub(super) fn ops(&self, write: &Write) -> impl Iterator<Item = Op> + use<> {
         let key = write.key();
         let put = |key: Bytes, value: &Bytes| Op::Put { key, value: value.clone(), lease: 0 };
-        let entry = || self.fence.keys.waiting_entry(key);
+        let entry = || self.ctx.fence.keys.waiting_entry(key);
         let live = self.changes_live(write).then(|| match write {
             Write::Put { value, .. } => put(key.clone(), value),
             _ => Op::Delete { key: key.clone() },
@@ -115,7 +115,7 @@ impl Shared {
         match write {
             Write::Wait { key, value, .. } => {
                 self.waiting.put(key, value, written_at);
-                if kind_of(&self.scope, key).is_none() {
+                if kind_of(&self.ctx.scope, key).is_none() {
                     self.belongings.insert(Bytes::copy_from_slice(key));
                     // Its owner may have been released since it was judged.
                     self.released.insert(Bytes::copy_from_slice(key));
@@ -126,7 +126,7 @@ impl Shared {
                 }
             }
             Write::Put { key, .. } | Write::Delete { key } | Write::Forget { key } => {
-                let may_own = self.waiting.holds(key) || kind_of(&self.scope, key).is_some();
+                let may_own = self.waiting.holds(key) || kind_of(&self.ctx.scope, key).is_some();
                 if matches!(write, Write::Put { .. }) && may_own {
                     let owned = self.belongings.iter().filter(|key| !self.finished.contains_key(*key));
                     self.released.extend(owned.cloned());
@@ -140,7 +140,7 @@ impl Shared {
 
     /// The write that deletes what is under a key itself: a live object, whatever waits for it, or an entry of the waiting.
     pub(super) fn deletion(&self, key: Bytes) -> Write {
-        match self.fence.keys.waiting_key(&key) {
+        match self.ctx.fence.keys.waiting_key(&key) {
             Some(key) => Write::Forget { key },
             None if self.waiting.holds(&key) => Write::Clear { key },
             None => Write::Delete { key },
@@ -149,7 +149,7 @@ impl Shared {
 
     /// The key that an entry of the waiting stands for; every other key stands for itself.
     pub(super) fn object_key(&self, key: &Bytes) -> Bytes {
-        self.fence.keys.waiting_key(key).unwrap_or_else(|| key.clone())
+        self.ctx.fence.keys.waiting_key(key).unwrap_or_else(|| key.clone())
     }
 
     /// What waits in a range for keys that the primary does not have: the key, and when its entry was created and changed. `primary`
@@ -167,7 +167,7 @@ impl Shared {
         if self.ledger.holds(key) {
             return false;
         }
-        let uid = |kv: &KeyValue| content::header(&self.config.keyring, kv).map(|header| header.uid);
+        let uid = |kv: &KeyValue| content::header(&self.ctx.config.keyring, kv).map(|header| header.uid);
         let is_same = |primary: &KeyValue| {
             primary.value == standby.value || uid(primary).is_some_and(|primary| uid(standby) == Some(primary))
         };

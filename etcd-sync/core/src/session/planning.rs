@@ -5,7 +5,8 @@ use bytes::Bytes;
 
 use super::copy;
 use super::losses::SAVED_KEYS_MAX;
-use super::shared::{ReadFor, Shared};
+use super::output::ReadFor;
+use super::shared::Shared;
 use super::trail::Next;
 use super::{Ended, Note, ReadFailure};
 use crate::etcd::kv::{KeyValue, Revision};
@@ -85,7 +86,7 @@ impl Planning {
         }
         shared.judge_older(primary, standby)?;
         if shared.loses_when_overwritten(standby) {
-            self.losses.add_overwrite(&shared.scope, &standby.key);
+            self.losses.add_overwrite(&shared.ctx.scope, &standby.key);
         }
         if shared.must_save(&standby.key, standby.mod_revision) {
             self.add_to_save(standby.value.len());
@@ -97,7 +98,7 @@ impl Planning {
     fn count_deletion(&mut self, shared: &Shared, key: &Bytes, changed: Revision, value_bytes: usize) {
         self.mirrored += 1;
         if !shared.is_covered(key) {
-            self.losses.add_deletion(&shared.scope, key);
+            self.losses.add_deletion(&shared.ctx.scope, key);
         }
         if shared.must_save(key, changed) {
             self.add_to_save(value_bytes);
@@ -114,7 +115,7 @@ impl Planning {
             // The copy begins at the present: the plan may have taken longer than the primary keeps its history.
             shared.primary_revision = shared.primary_revision.max(self.newest_page);
             let overwrites = self.deep.then_some(self.losses.overwrites);
-            shared.note(Note::Planned { deletions: self.losses.deletions, overwrites, scope: self.mirrored });
+            shared.out.note(Note::Planned { deletions: self.losses.deletions, overwrites, scope: self.mirrored });
             shared.guard_planned(&self.losses, self.mirrored)?;
             let (keys, bytes) = self.to_save;
             shared.guard_saving(keys.min(SAVED_KEYS_MAX + 1), bytes, &self.losses)?;
@@ -123,7 +124,7 @@ impl Planning {
         while shared.may_read_page()
             && let Some((ask, request)) = self.walk.next_read()
         {
-            shared.read(ask.side, request, ReadFor::Walk(ask));
+            shared.out.read(&shared.ctx, ask.side, request, ReadFor::Walk(ask));
         }
         Ok(Next::Stay)
     }
@@ -136,5 +137,5 @@ fn deep_walk(shared: &Shared) -> Walk {
 }
 
 fn is_filtered(shared: &Shared, primary: &KeyValue) -> bool {
-    content::is_filtered(&shared.scope, &shared.kinds, &shared.config.keyring, primary)
+    content::is_filtered(&shared.ctx.scope, &shared.kinds, &shared.ctx.config.keyring, primary)
 }

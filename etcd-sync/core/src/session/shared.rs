@@ -8,39 +8,31 @@ use bytes::Bytes;
 use foldhash::HashMap;
 
 use super::catch_up::CatchUp;
+use super::context::Context;
 use super::flight::{Behind, Flight};
 use super::foreign::Healing;
 use super::identity::Identity;
-use super::telling::Telling;
-use super::{
-    Effect, Ended, Note, QUEUED_BYTES_MAX, QUEUED_EVENTS_MAX, Refusal, RequestId, SessionConfig, Start, Stats, Trust,
-};
+use super::output::Output;
+use super::{Ended, QUEUED_BYTES_MAX, QUEUED_EVENTS_MAX, Refusal, RequestId, SessionConfig, Start, Trust};
 use crate::etcd::kv::{Event, KeyRange, Revision};
-use crate::etcd::request::ReadRange;
-use crate::link::fence::Fence;
 use crate::link::finished::Finished;
 use crate::link::ledger::Ledger;
 use crate::link::own_revisions::OwnRevisions;
 use crate::link::paused::Skew;
 use crate::link::provenance::{LOCAL_KEYS_MAX, Moments};
 use crate::link::question::{Acceptance, Losses};
-use crate::link::side::Side;
 use crate::link::state::Checkpoint;
 use crate::link::too_large::TooLarge;
 use crate::link::waiting::{WAITING_KEYS_MAX, Waiting, kind_of};
+use crate::scope::Scope;
 use crate::scope::content::Kinds;
-use crate::scope::{STATE_ROOT, Scope};
 use crate::session::batch::Batcher;
-use crate::session::brake::Query;
 use crate::session::throttle::{Throttle, Window};
-use crate::session::walk::{Ask, PageBudget};
+use crate::session::walk::PageBudget;
 
 /// State that outlives a stage. Stages borrow it; nothing in it depends on which stage that is.
 #[derive(Debug)]
 pub(super) struct Shared {
-    pub(super) config: SessionConfig,
-    pub(super) scope: Arc<Scope>,
-    pub(super) fence: Fence,
     /// The record as the standby holds it, and its value there.
     pub(super) checkpoint: Checkpoint,
     pub(super) checkpoint_value: Option<Bytes>,
@@ -94,20 +86,13 @@ pub(super) struct Shared {
     pub(super) saves: HashMap<Bytes, Bytes>,
     /// Changes of the primary on their way into transactions.
     pub(super) batcher: Batcher,
-    pub(super) now_ms: u64,
-    /// For people.
-    pub(super) unix_ms: u64,
     pub(super) last_commit_ms: u64,
     /// Of those that move the checkpoint.
     pub(super) fastest_commit_ms: u64,
     pub(super) last_commit_revision: Revision,
-    pub(super) stats: Stats,
-    pub(super) telling: Telling,
     pub(super) in_flight: HashMap<RequestId, Flight>,
     /// Sent behind the one that is in flight, in their order.
     pub(super) behind: VecDeque<Behind>,
-    /// What the answers under way are for, and since when.
-    pub(super) reads: HashMap<RequestId, (ReadFor, u64)>,
     /// What the copy's pages of the session before came to.
     pub(super) page_budget: PageBudget,
     /// How a backlog is followed.
@@ -117,48 +102,8 @@ pub(super) struct Shared {
     pub(super) copy_writes: Throttle,
     /// Transactions that a copy may have under way.
     pub(super) window: Window,
-    effects: VecDeque<Effect>,
-    next_id: RequestId,
-}
-
-/// What a read is for, so that its answer reaches whoever wanted it.
-#[derive(Clone, Debug)]
-pub(super) enum ReadFor {
-    /// A page for the walk of a plan, a copy or a sweep.
-    Walk(Ask),
-    /// Our marks at a past revision of the standby, for a sweep.
-    Marks(Revision),
-    /// An owner that a copy needs ahead of its page.
-    Owner(Side, Bytes),
-    /// CRDs, while streaming; the ranges that are left.
-    Kinds(Vec<KeyRange>),
-    /// A page of the audit.
-    Audit(Ask),
-    /// A lost key.
-    Replay(Side, Bytes),
-    /// What may be in the way of a key.
-    Namesake(Bytes),
-    /// What the standby's controllers made for a mirrored owner; with a side, all children of that owner there.
-    Child(Option<(Side, KeyRange)>),
-    /// A key that others have changed.
-    Damage(Side, Bytes),
-    /// A value to be saved before its key is deleted.
-    Save(Bytes),
-    /// What the brake must know of the standby.
-    Brake(Query),
-    /// The record, which this commit moves.
-    Record(RequestId),
-}
-
-impl ReadFor {
-    /// The answer has come after so long.
-    pub(super) fn answered_after(self, took_ms: u64) -> Self {
-        match self {
-            ReadFor::Walk(ask) => ReadFor::Walk(ask.took(took_ms)),
-            ReadFor::Audit(ask) => ReadFor::Audit(ask.took(took_ms)),
-            other => other,
-        }
-    }
+    pub(super) ctx: Context,
+    pub(super) out: Output,
 }
 
 impl Shared {
@@ -185,11 +130,11 @@ impl Shared {
         let saved = start.history.saved;
         let answer = start.history.answer(&checkpoint.primary, start.now.unix_ms).cloned();
         Shared {
+            out: Output::default(),
+
             copy_reads: Throttle::new(config.copy_bytes_per_second, start.now.ms),
             copy_writes: Throttle::new(config.copy_writes_per_second, start.now.ms),
             window: Window::new(config.in_flight_max),
-            config,
-            scope,
             edited: Ledger::new(start.edited_keys),
             healing: Healing::default(),
             too_large: BTreeMap::new(),
@@ -208,7 +153,6 @@ impl Shared {
             mirrored: 0,
             saved,
             saves: HashMap::default(),
-            fence: start.fence,
             batcher: Batcher::resume(checkpoint.revision, checkpoint.offset),
             checkpoint,
             checkpoint_value: start.checkpoint,
@@ -221,20 +165,14 @@ impl Shared {
             primary_revision: start.primary_revision,
             revision_complete: true,
             filtered_at: 0,
-            now_ms: start.now.ms,
-            unix_ms: start.now.unix_ms,
             last_commit_ms: 0,
             fastest_commit_ms: u64::MAX,
             last_commit_revision: start.standby_revision,
-            stats: Stats::default(),
-            telling: Telling::default(),
             in_flight: HashMap::default(),
             behind: VecDeque::new(),
-            reads: HashMap::default(),
             page_budget: start.carried.page_budget,
             catch_up: start.carried.catch_up,
-            effects: VecDeque::new(),
-            next_id: 0,
+            ctx: Context { config, scope, fence: start.fence, now: start.now },
         }
     }
 
@@ -245,68 +183,23 @@ impl Shared {
 
     /// What a walk has to read, sorted: not the bulk of what is out of scope, unless something of an earlier scope waits there.
     pub(super) fn ranges(&self) -> Vec<KeyRange> {
-        let mut bulk = self.scope.bulk_out_of_scope();
+        let mut bulk = self.ctx.scope.bulk_out_of_scope();
         bulk.retain(|range| self.waiting.within(range).next().is_none());
-        self.scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect()
-    }
-
-    pub(super) fn next_effect(&mut self) -> Option<Effect> {
-        self.effects.pop_front()
-    }
-
-    pub(super) fn next_id(&mut self) -> RequestId {
-        self.next_id += 1;
-        self.next_id
-    }
-
-    pub(super) fn push(&mut self, effect: Effect) {
-        self.effects.push_back(effect);
-    }
-
-    pub(super) fn note(&mut self, note: Note) {
-        self.push(Effect::Note(note));
-    }
-
-    pub(super) fn read(&mut self, side: Side, request: ReadRange, purpose: ReadFor) {
-        let id = self.next_id();
-        self.reads.insert(id, (purpose, self.now_ms));
-        self.push(Effect::Read { id, side, request });
+        self.ctx.scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect()
     }
 
     /// Whether the copy may read another page now, as far as the operator's limit goes.
     pub(super) fn may_read_page(&mut self) -> bool {
-        self.copy_reads.allows(self.now_ms)
-    }
-
-    /// Reads one key with its value, the newest, on both sides.
-    pub(super) fn read_both(&mut self, key: &Bytes, purpose: impl Fn(Side, Bytes) -> ReadFor) {
-        for side in Side::BOTH {
-            let request = ReadRange::single(key.clone(), false, 0);
-            self.read(side, request, purpose(side, key.clone()));
-        }
-    }
-
-    pub(super) fn watch(&mut self, side: Side, from: Revision) {
-        let range = match side {
-            Side::Primary => self.scope.covering_range(),
-            // Our own marks distinguish our revisions from others', and the role may change, so the state directory must be in it.
-            Side::Standby => self.scope.covering_range().span(KeyRange::prefix(STATE_ROOT)),
-        };
-        self.push(Effect::Watch { side, range, from });
-    }
-
-    /// The primary's watch is complete up to `revision`.
-    pub(super) fn update_received(&mut self, revision: Revision) {
-        self.stats.received_revision = self.stats.received_revision.max(revision);
+        self.copy_reads.allows(self.ctx.now.ms)
     }
 
     /// Changes of the primary have come: how far its watch is now.
     pub(super) fn update_received_from(&mut self, events: &[Event], complete: bool) {
-        self.stats.events += events.len() as u64;
+        self.out.stats.events += events.len() as u64;
         self.identity.on_events(events, complete);
         self.revision_complete = complete;
         if let Some(last) = events.last() {
-            self.update_received(if complete { last.revision() } else { last.revision() - 1 });
+            self.out.update_received(if complete { last.revision() } else { last.revision() - 1 });
         }
     }
 

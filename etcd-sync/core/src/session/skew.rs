@@ -23,14 +23,14 @@ impl Shared {
             None => pause,
         };
         if self.skew.paused.0.insert(resource.to_owned(), pause).is_none() {
-            self.note(Note::KindPaused { why });
+            self.out.note(Note::KindPaused { why });
         }
         Ok(())
     }
 
     /// Whether a value of the primary is passed over.
     pub(super) fn is_paused(&mut self, key: &Bytes, object: &ObjectKey<'_>, header: &Header) -> Result<bool, Ended> {
-        if !self.skew.paused.covers(&self.scope, key, header) {
+        if !self.skew.paused.covers(&self.ctx.scope, key, header) {
             if self.skew.served.as_ref().is_none_or(|served| served.reads(object.resource, &header.api_version)) {
                 return Ok(false);
             }
@@ -41,7 +41,7 @@ impl Shared {
         }
         // Its copy, if there is one, proves nothing about the primary from now on.
         self.edited.add_edited(Bytes::copy_from_slice(key), 0);
-        *self.stats.skipped.entry("paused_kind").or_default() += 1;
+        *self.out.stats.skipped.entry("paused_kind").or_default() += 1;
         Ok(true)
     }
 
@@ -51,7 +51,7 @@ impl Shared {
             return false;
         }
         self.skew.recorded = self.skew.paused.clone();
-        let key = self.fence.keys.paused_kinds.clone();
+        let key = self.ctx.fence.keys.paused_kinds.clone();
         let op = match self.skew.paused.is_empty() {
             true => Op::Delete { key },
             false => Op::Put { key, value: self.skew.paused.encode(), lease: 0 },

@@ -16,7 +16,8 @@ use self::live::LiveKeys;
 use super::commit::Changes;
 use super::examine::{Change, decide, is_key_in_scope};
 use super::flight::Purpose;
-use super::shared::{ReadFor, Shared};
+use super::output::ReadFor;
+use super::shared::Shared;
 use super::trail::Trail;
 use super::{Ended, ReadFailure};
 use crate::etcd::kv::{Event, KeyRange, KeyValue, Revision};
@@ -109,7 +110,7 @@ impl Sweeping {
     /// A key changed between its page and its deletion: everything is checked again.
     pub(super) fn begin_again(&mut self, shared: &mut Shared) -> Result<(), Ended> {
         let is_page = |(purpose, _): &(ReadFor, u64)| matches!(purpose, ReadFor::Walk(_) | ReadFor::Marks(_));
-        debug_assert!(!shared.reads.values().any(is_page), "no page is read while deletions are sent");
+        debug_assert!(!shared.out.reads.values().any(is_page), "no page is read while deletions are sent");
         let round = self.round + 1;
         if round == ROUNDS_MAX {
             return Err(Ended::Again { force_copy: true, why: "surplus keys kept changing while they were deleted" });
@@ -130,7 +131,7 @@ impl Sweeping {
     /// Opens the standby's watch, which is read later: a sweep may take longer than the standby keeps its history.
     pub(super) fn watch_standby(&self, shared: &mut Shared) {
         if let Some(seen) = self.seen {
-            shared.watch(Side::Standby, seen + 1);
+            shared.out.watch(&shared.ctx, Side::Standby, seen + 1);
         }
     }
 
@@ -152,7 +153,7 @@ impl Sweeping {
     /// Changes of the primary have come.
     pub(super) fn on_events(&mut self, shared: &mut Shared, events: Vec<Event>, complete: bool) -> Result<(), Ended> {
         shared.update_received_from(&events, complete);
-        let scope = Arc::clone(&shared.scope);
+        let scope = Arc::clone(&shared.ctx.scope);
         for event in events {
             let (revision, decision) = (event.revision(), decide(&scope, &event));
             if is_key_in_scope(decision) {
@@ -207,7 +208,7 @@ impl Sweeping {
     /// The primary's own change of the key decides, not what a page showed.
     fn leave_to_stream(&mut self, shared: &Shared, write: &Write) {
         let key = write.key();
-        let entry = shared.fence.keys.waiting_entry(key);
+        let entry = shared.ctx.fence.keys.waiting_entry(key);
         self.deletes.remove(&entry);
         self.unproved.remove(&entry);
         // What is live where a value waits is none of the primary's.
@@ -234,7 +235,7 @@ impl Sweeping {
     /// Whether only what was received by now must be applied before the next step: deletions, or the last record.
     fn is_ending(&self, shared: &Shared) -> bool {
         let read = self.walk.finished() || (self.walk.at_rest() && self.to_go() >= DELETES_QUEUED_MAX);
-        read && self.questions.is_empty() && shared.stats.received_revision >= self.newest_page
+        read && self.questions.is_empty() && shared.out.stats.received_revision >= self.newest_page
     }
 
     pub(super) fn on_page(
@@ -247,7 +248,7 @@ impl Sweeping {
             record_leased(shared, &page.kvs);
         }
         let alike = |range: &KeyRange, standby: &[KeyValue]| {
-            let in_scope = standby.iter().filter(|kv| shared.scope.decide_kv(kv) == Decision::InScope);
+            let in_scope = standby.iter().filter(|kv| shared.ctx.scope.decide_kv(kv) == Decision::InScope);
             Some(in_scope.cloned().collect::<Vec<_>>()).filter(|kvs| self.trail.key_sets.holds(range, kvs))
         };
         match shared.take_page(&mut self.walk, ask, result)?.or_else(|| self.walk.take_alike(alike)) {
@@ -266,7 +267,7 @@ impl Sweeping {
         let waiting = shared.batcher.keys();
         for (key, created, changed) in shared.surplus_waiting(&chunk.range, &chunk.follow) {
             if !waiting.contains(&key) {
-                self.doom(shared, shared.fence.keys.waiting_entry(&key), created, changed);
+                self.doom(shared, shared.ctx.fence.keys.waiting_entry(&key), created, changed);
             }
         }
         for joined in join(chunk) {
@@ -281,7 +282,7 @@ impl Sweeping {
                         shared.ledger.add(standby.key, 0, 0);
                         self.trail.audit_due = true;
                     } else if is_edited_meanwhile(shared, &standby) {
-                        shared.healing.suspect(&standby.key, standby.mod_revision, shared.now_ms);
+                        shared.healing.suspect(&standby.key, standby.mod_revision, shared.ctx.now.ms);
                         shared.edited.add_edited(standby.key, 0);
                     }
                 }
@@ -332,7 +333,7 @@ impl Sweeping {
             return Ok(());
         }
         if let Some(&revision) = self.questions.keys().next() {
-            if shared.reads.is_empty() {
+            if shared.out.reads.is_empty() {
                 read_marks(shared, revision);
             }
             return Ok(());
@@ -352,14 +353,14 @@ impl Sweeping {
             return Ok(());
         }
         // A page may be ahead of the watch: what it showed is acted on once everything before it is received and applied.
-        if !shared.is_idle() || shared.stats.received_revision < self.newest_page {
+        if !shared.is_idle() || shared.out.stats.received_revision < self.newest_page {
             return Ok(());
         }
         if self.judge_waiting(shared) {
             return self.advance(shared);
         }
         if !self.deletes.is_empty() {
-            return if shared.copy_writes.allows(shared.now_ms) { self.commit_deletes(shared) } else { Ok(()) };
+            return if shared.copy_writes.allows(shared.ctx.now.ms) { self.commit_deletes(shared) } else { Ok(()) };
         }
         if !self.unproved.is_empty() {
             return self.save_and_delete(shared);
@@ -369,7 +370,7 @@ impl Sweeping {
     }
 
     fn commit_deletes(&mut self, shared: &mut Shared) -> Result<(), Ended> {
-        let count = shared.copy_writes.step(DELETES_MAX.min(shared.config.limits.keys_compared()));
+        let count = shared.copy_writes.step(DELETES_MAX.min(shared.ctx.config.limits.keys_compared()));
         let mut changes = Changes { purpose: Purpose::Sweep, ..Changes::default() };
         for (key, revision) in std::iter::from_fn(|| self.deletes.pop_first()).take(count) {
             shared.guard_deletion(&shared.object_key(&key))?;
@@ -392,7 +393,7 @@ impl Sweeping {
                 self.walk.resume()
             }
             let Some((ask, request)) = self.walk.next_read() else { return };
-            shared.read(ask.side, request, ReadFor::Walk(ask));
+            shared.out.read(&shared.ctx, ask.side, request, ReadFor::Walk(ask));
         }
     }
 }
@@ -414,7 +415,7 @@ fn record_leased(shared: &mut Shared, standby: &[KeyValue]) {
     for kv in standby.iter().filter(|kv| kv.lease != 0) {
         let is_mirrored = shared.own.holds(kv.create_revision)
             || shared.moments.origin(false, kv.create_revision, kv.mod_revision) == Origin::Mirrored;
-        if !is_mirrored && shared.scope.in_scope(&kv.key) {
+        if !is_mirrored && shared.ctx.scope.in_scope(&kv.key) {
             shared.ledger.add(kv.key.clone(), 0, 0);
         }
     }

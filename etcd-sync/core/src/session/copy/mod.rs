@@ -13,6 +13,7 @@ mod release;
 mod send;
 mod settle;
 
+use super::output::ReadFor;
 use bytes::Bytes;
 
 use self::kept::KeptChanges;
@@ -21,7 +22,7 @@ use self::pages::Pages;
 use self::release::OwnerReads;
 use self::send::Outbox;
 use super::examine::Verdict;
-use super::shared::{ReadFor, Shared};
+use super::shared::Shared;
 use super::trail::{Next, Trail};
 use super::{Ended, ReadFailure};
 use crate::etcd::kv::{Event, KeyValue, Revision};
@@ -80,13 +81,13 @@ impl Copying {
         let from = shared.primary_revision + 1;
         shared.identity.recent = Recent::default();
         shared.batcher = Batcher::resume(from - 1, 0);
-        shared.stats.received_revision = from - 1;
-        shared.watch(Side::Primary, from);
+        shared.out.stats.received_revision = from - 1;
+        shared.out.watch(&shared.ctx, Side::Primary, from);
         let (ranges, alone) = ranges(shared);
         let options = WalkOptions {
             prefetch: true,
             lanes: LANES,
-            part_keys_max: shared.config.part_keys_max,
+            part_keys_max: shared.ctx.config.part_keys_max,
             alone,
             begin: shared.page_budget,
             page_bytes_max: shared.copy_reads.step(PAGE_BYTES),
@@ -98,7 +99,7 @@ impl Copying {
             is_watching: false,
             kept: KeptChanges::default(),
             pages: Pages::default(),
-            barriers: order::barriers(&shared.scope).into_iter().map(|range| range.end).collect(),
+            barriers: order::barriers(&shared.ctx.scope).into_iter().map(|range| range.end).collect(),
             newest_page: 0,
             settled: from - 1,
             settling: None,
@@ -124,7 +125,7 @@ impl Copying {
     /// Changes of the primary have come. They wait for the pages before them.
     pub(super) fn on_events(&mut self, shared: &mut Shared, events: Vec<Event>, complete: bool) {
         shared.update_received_from(&events, complete);
-        self.kept.keep(events, complete, shared.now_ms);
+        self.kept.keep(events, complete, shared.ctx.now.ms);
     }
 
     /// A copy is expensive to repeat, so its watch goes on where it broke, if it can.
@@ -132,7 +133,7 @@ impl Copying {
         if !self.kept.forget_partial_revision(shared.batcher.revision()) {
             return Err(Ended::WATCH_BROKE);
         }
-        shared.watch(Side::Primary, shared.stats.received_revision + 1);
+        shared.out.watch(&shared.ctx, Side::Primary, shared.out.stats.received_revision + 1);
         Ok(())
     }
 
@@ -148,7 +149,7 @@ impl Copying {
         result: Result<Page, ReadFailure>,
     ) -> Result<(), Ended> {
         if let (Side::Primary, Ok(page)) = (ask.side, &result) {
-            self.trail.key_sets.look_for_leases(&shared.scope, &page.kvs);
+            self.trail.key_sets.look_for_leases(&shared.ctx.scope, &page.kvs);
         }
         match shared.take_page(&mut self.walk, ask, result)? {
             Some(chunk) => self.on_chunk(shared, chunk),
@@ -163,7 +164,7 @@ impl Copying {
         shared.identity.recent.offer_page(chunk.lead.iter());
         self.newest_page = self.newest_page.max(chunk.lead_revision);
         self.pages.add(chunk.range.clone(), chunk.lead_revision);
-        self.trail.key_sets.add(&chunk.range, &chunk.lead, shared.config.part_keys_max);
+        self.trail.key_sets.add(&chunk.range, &chunk.lead, shared.ctx.config.part_keys_max);
         let done = self.pass_owners(&chunk);
         let is_barrier = self.barriers.contains(&chunk.range.end);
         for joined in join(chunk) {
@@ -172,14 +173,14 @@ impl Copying {
                 Joined::Lead(kv) => self.on_difference(shared, kv, None)?,
                 Joined::Both(primary, standby)
                     if primary.value != standby.value
-                        || kind_of(&shared.scope, &primary.key).is_some()
+                        || kind_of(&shared.ctx.scope, &primary.key).is_some()
                         // Its owner may be deferred since the last copy.
-                        || shared.scope.has_deferred() =>
+                        || shared.ctx.scope.has_deferred() =>
                 {
                     self.on_difference(shared, primary, Some(&standby))?;
                 }
                 Joined::Both(primary, _) => {
-                    shared.stats.equal += 1;
+                    shared.out.stats.equal += 1;
                     shared.learn_kind(&primary);
                 }
                 Joined::Follow(standby) => self.take_volume(shared, &standby),
@@ -202,7 +203,7 @@ impl Copying {
         }
         let header = match verdict {
             Verdict::Write(_) if standby.is_some_and(|standby| standby.value == kv.value) => {
-                shared.stats.equal += 1;
+                shared.out.stats.equal += 1;
                 return Ok(());
             }
             Verdict::Write(header) => header,
@@ -246,7 +247,7 @@ impl Copying {
             // The same value is nothing that could be lost.
             shared.on_older(kv, standby.filter(|standby| standby.value != kv.value))?;
         } else if shared.waiting.get(&kv.key).is_some_and(|entry| entry.is(&kv.value)) {
-            shared.stats.equal += 1;
+            shared.out.stats.equal += 1;
             return Ok(());
         }
         self.enqueue_waiting(kv, live);
@@ -256,7 +257,7 @@ impl Copying {
     /// A live volume that only the standby has, mirrored once: it waits until the sweep has decided about it. Were it live when its claim
     /// goes, the standby's driver would destroy what may be in use.
     fn take_volume(&mut self, shared: &Shared, standby: &KeyValue) {
-        let is_volume = kind_of(&shared.scope, &standby.key).is_some_and(|kind| kind.until == Until::Promotion);
+        let is_volume = kind_of(&shared.ctx.scope, &standby.key).is_some_and(|kind| kind.until == Until::Promotion);
         if is_volume && shared.is_mirrored(None, standby) {
             self.enqueue_waiting(standby, Live::Goes);
         }
@@ -269,9 +270,9 @@ impl Copying {
 
     /// Applies changes when it is time, reads on, sends what is queued.
     pub(super) fn advance(&mut self, shared: &mut Shared) -> Result<Next, Ended> {
-        let must_settle = self.kept.must_settle(shared.now_ms) || self.is_full(shared) || self.release_due;
+        let must_settle = self.kept.must_settle(shared.ctx.now.ms) || self.is_full(shared) || self.release_due;
         let walk = &mut self.walk;
-        shared.stats.copied = walk.progress();
+        shared.out.stats.copied = walk.progress();
         if must_settle {
             walk.pause();
         }
@@ -290,7 +291,7 @@ impl Copying {
 
     /// Whether as much is buffered as may be.
     fn is_full(&self, shared: &Shared) -> bool {
-        self.families.bytes() >= shared.config.buffered_bytes_max
+        self.families.bytes() >= shared.ctx.config.buffered_bytes_max
     }
 
     fn read_ahead(&mut self, shared: &mut Shared) {
@@ -298,7 +299,7 @@ impl Copying {
         while shared.may_read_page()
             && let Some((ask, request)) = next(&mut self.walk)
         {
-            shared.read(ask.side, request, ReadFor::Walk(ask));
+            shared.out.read(&shared.ctx, ask.side, request, ReadFor::Walk(ask));
         }
     }
 }

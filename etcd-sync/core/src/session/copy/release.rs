@@ -14,7 +14,8 @@ use crate::scope::content;
 use crate::session::batch::Write;
 use crate::session::examine::{Verdict, member_of};
 use crate::session::families::{Member, Step, UnbufferedOwner, steps};
-use crate::session::shared::{ReadFor, Shared};
+use crate::session::output::ReadFor;
+use crate::session::shared::Shared;
 use crate::session::walk::{Chunk, Walk};
 use crate::session::{Ended, ReadFailure};
 
@@ -89,8 +90,9 @@ impl Copying {
         }
         let is_read = |key: &Bytes| self.pages.read_at(key).is_some_and(|read_at| read_at <= self.settled);
         let is_settled = |member: &Member, unbuffered: &[&Owner]| {
-            let mut keys = unbuffered.iter().flat_map(|owner| shared.kinds.keys_of(&shared.scope, owner, &member.key));
-            member.revision <= self.settled && keys.all(|key| is_read(&key) || !shared.scope.in_scope(&key))
+            let mut keys =
+                unbuffered.iter().flat_map(|owner| shared.kinds.keys_of(&shared.ctx.scope, owner, &member.key));
+            member.revision <= self.settled && keys.all(|key| is_read(&key) || !shared.ctx.scope.in_scope(&key))
         };
         // None is passed over: a younger one is more likely to have dependents that are still to come.
         let mut families = Vec::new();
@@ -124,7 +126,7 @@ impl Copying {
         if families.iter().flatten().any(|member| !member.owners.is_empty()) {
             self.outbox.enqueue_wait();
         }
-        let (limits, ledger) = (shared.config.limits, &shared.ledger);
+        let (limits, ledger) = (shared.ctx.config.limits, &shared.ledger);
         let fits = |members: &[Member]| {
             let cost: usize = members.iter().map(|member| ledger.put_ops(&member.key)).sum();
             let bytes: usize = members.iter().map(|member| put(member).size_bytes()).sum();
@@ -152,7 +154,7 @@ impl Copying {
             keys.extend(self.owners.add_unread(shared, walk, self.families.unbuffered_owners_of_oldest(OWNERS_AHEAD)));
         }
         for key in &keys {
-            shared.read_both(key, ReadFor::Owner);
+            shared.out.read_both(&shared.ctx, key, ReadFor::Owner);
         }
         !keys.is_empty()
     }
@@ -198,8 +200,8 @@ impl Copying {
 
 /// Where an owner may be, in the pages that are still to come.
 fn keys_ahead(shared: &Shared, walk: &Walk, UnbufferedOwner { owner, dependent, .. }: &UnbufferedOwner) -> Vec<Bytes> {
-    let candidates = shared.kinds.keys_of(&shared.scope, owner, dependent);
-    candidates.into_iter().filter(|key| walk.is_ahead(key) && shared.scope.in_scope(key)).collect()
+    let candidates = shared.kinds.keys_of(&shared.ctx.scope, owner, dependent);
+    candidates.into_iter().filter(|key| walk.is_ahead(key) && shared.ctx.scope.in_scope(key)).collect()
 }
 
 fn put(member: &Member) -> Write {

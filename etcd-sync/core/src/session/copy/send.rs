@@ -100,9 +100,9 @@ impl Outbox {
 
     /// Takes what fits one transaction: its operations on data and on the ledger, and what they are for.
     fn take(&mut self, shared: &mut Shared) -> (Vec<Op>, Puts) {
-        let limits = shared.config.limits;
+        let limits = shared.ctx.config.limits;
         let ops_max = shared.copy_writes.step(limits.ops);
-        let mut puts = Puts { sent_ms: shared.now_ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
+        let mut puts = Puts { sent_ms: shared.ctx.now.ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
         let (mut ops, mut bytes) = (Vec::with_capacity(ops_max + 1), 0);
         while let Some(Queued::Together(next)) = self.queue.front_mut() {
             let cost = |write: &Write| shared.ops_most(write) + shared.save_cost(write.key()).0;
@@ -152,7 +152,7 @@ impl Copying {
     /// Before that the record is moved, so that the fence refuses the first one if it arrives late, when newer values of those
     /// keys may be written.
     pub(in crate::session) fn on_puts_failed(&mut self, shared: &mut Shared, puts: Puts, unknown: bool) {
-        shared.window.on_failure(puts.sent_ms, shared.now_ms);
+        shared.window.on_failure(puts.sent_ms, shared.ctx.now.ms);
         shared.saves.extend(puts.saves);
         self.outbox.put_back(puts.writes);
         self.late_puts |= unknown;
@@ -169,18 +169,18 @@ impl Copying {
             return shared.commit_checkpoint(shared.checkpoint.clone(), Changes::default());
         }
         while !self.outbox.must_wait(!shared.in_flight.is_empty()) {
-            let due = self.outbox.fills(shared.config.limits) || walk.at_rest() || self.complete || is_full;
+            let due = self.outbox.fills(shared.ctx.config.limits) || walk.at_rest() || self.complete || is_full;
             let under_way = || shared.in_flight.values().flat_map(Flight::writes).map(Write::size_bytes).sum::<usize>();
             let is_busy = || shared.in_flight.len() >= shared.window.now() || under_way() >= IN_FLIGHT_BYTES_MAX;
-            if self.outbox.is_empty() || !due || is_busy() || !shared.copy_writes.allows(shared.now_ms) {
+            if self.outbox.is_empty() || !due || is_busy() || !shared.copy_writes.allows(shared.ctx.now.ms) {
                 return;
             }
             // One operation of each transaction is the mark; a put of a local key takes one more for the ledger.
             let (mut ops, puts) = self.outbox.take(shared);
             let (done, total) = walk.progress();
-            let mark = format!("{{\"done\":{done},\"total\":{total},\"at_ms\":{}}}", shared.unix_ms);
-            ops.push(Op::Put { key: shared.fence.keys.copied.clone(), value: mark.into(), lease: 0 });
-            let txn = shared.fence.txn(shared.checkpoint_value.as_ref(), ops);
+            let mark = format!("{{\"done\":{done},\"total\":{total},\"at_ms\":{}}}", shared.ctx.now.unix_ms);
+            ops.push(Op::Put { key: shared.ctx.fence.keys.copied.clone(), value: mark.into(), lease: 0 });
+            let txn = shared.ctx.fence.txn(shared.checkpoint_value.as_ref(), ops);
             shared.send(txn, Flight::Puts(puts));
         }
     }

@@ -18,7 +18,7 @@ impl Copying {
     /// or when all pages are done; `None` when pages may be read again.
     pub(super) fn settle(&mut self, shared: &mut Shared) -> Result<Option<Next>, Ended> {
         if self.settling.is_none() {
-            self.settling = Some(shared.stats.received_revision);
+            self.settling = Some(shared.out.stats.received_revision);
             self.queue_kept(shared)?;
         }
         let finished = self.walk.finished();
@@ -26,8 +26,8 @@ impl Copying {
         if finished && caught_up && self.complete && self.is_watching {
             // What is queued goes on through the sweep, which judges no key that a waiting change writes.
             self.queue_kept(shared)?;
-            let (written, equal) = (self.outbox.written(), shared.stats.equal);
-            shared.note(Note::Copied { written, equal });
+            let (written, equal) = (self.outbox.written(), shared.out.stats.equal);
+            shared.out.note(Note::Copied { written, equal });
             return Ok(Some(Next::Sweep(std::mem::take(&mut self.trail))));
         }
         if shared.try_commit_batch() {
@@ -62,13 +62,13 @@ impl Copying {
                 self.outbox.enqueue_wait();
             }
         } else if self.is_full(shared) {
-            self.release_families(shared, shared.config.buffered_bytes_max / 2);
+            self.release_families(shared, shared.ctx.config.buffered_bytes_max / 2);
         }
     }
 
     /// Hands the changes kept so far to the batcher, without those that pages already hold or will hold.
     fn queue_kept(&mut self, shared: &mut Shared) -> Result<(), Ended> {
-        let scope = Arc::clone(&shared.scope);
+        let scope = Arc::clone(&shared.ctx.scope);
         let (kept, complete) = self.kept.take();
         let any = !kept.is_empty();
         for event in kept {

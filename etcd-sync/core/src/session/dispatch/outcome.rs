@@ -20,25 +20,25 @@ impl Session {
             return Ok(());
         };
         if !reply.succeeded {
-            let fenced = shared.fence.diagnose(reply);
+            let fenced = shared.ctx.fence.diagnose(reply);
             return self.on_refused_commit(id, fenced, flight, reply.revision);
         }
         shared.last_commit_revision = shared.last_commit_revision.max(reply.revision);
         shared.own.forget_until(shared.checkpoint.seen);
         shared.own.add(reply.revision);
-        shared.stats.transactions += 1;
+        shared.out.stats.transactions += 1;
         if let Stage::Sweeping(sweeping) = &mut self.stage {
             sweeping.on_committed(shared, flight.writes(), reply.revision);
         }
         match flight {
             Flight::Puts(puts) => {
-                shared.window.on_answer(puts.sent_ms, shared.now_ms);
+                shared.window.on_answer(puts.sent_ms, shared.ctx.now.ms);
                 shared.on_written_over(&puts.writes, reply.revision);
                 shared.count(&puts.writes, 0, reply.revision);
             }
             Flight::Batch(batch) => {
                 let Batch { checkpoint, value, writes, purpose, sent_ms, .. } = *batch;
-                shared.fastest_commit_ms = shared.fastest_commit_ms.min(shared.now_ms - sent_ms);
+                shared.fastest_commit_ms = shared.fastest_commit_ms.min(shared.ctx.now.ms - sent_ms);
                 shared.on_written_over(&writes, reply.revision);
                 shared.count(&writes, checkpoint.revision, reply.revision);
                 match (&mut self.stage, purpose) {
@@ -65,14 +65,14 @@ impl Session {
         let purpose = match flight {
             Flight::Batch(mut batch) if why == Fenced::Checkpoint && batch.sent == Sent::Early => {
                 batch.sent = Sent::Once;
-                self.shared.push(Effect::Commit { id, txn: batch.txn.clone() });
+                self.shared.out.push(Effect::Commit { id, txn: batch.txn.clone() });
                 self.shared.in_flight.insert(id, Flight::Batch(batch));
                 return Ok(());
             }
             Flight::Batch(mut batch) if why == Fenced::Checkpoint && batch.sent == Sent::Again => {
                 batch.sent = Sent::Refused;
                 self.shared.in_flight.insert(id, Flight::Batch(batch));
-                self.shared.read_record(id);
+                self.shared.out.read_record(&self.shared.ctx, id);
                 return Ok(());
             }
             Flight::Batch(batch) if why == Fenced::Checkpoint && batch.purpose == Purpose::Healing => {
@@ -113,7 +113,7 @@ impl Session {
             }
             (Some(flight @ Flight::Batch(_)), _) => {
                 self.shared.in_flight.insert(id, flight);
-                self.shared.read_record(id);
+                self.shared.out.read_record(&self.shared.ctx, id);
             }
             (flight, stage) => debug_assert!(false, "{flight:?} failed while {}", stage.name()),
         }
@@ -142,7 +142,7 @@ impl Session {
         }
         batch.sent = Sent::Again;
         let txn = batch.txn.clone();
-        self.shared.push(Effect::Commit { id, txn });
+        self.shared.out.push(Effect::Commit { id, txn });
         Ok(())
     }
 
@@ -180,8 +180,8 @@ impl Session {
         if shared.too_large.insert(key.clone(), too_large) != Some(too_large) {
             shared.edited.add_edited_again(key.clone(), 0);
         }
-        shared.stats.too_large += 1;
-        shared.note(Note::TooLarge { key, bytes });
+        shared.out.stats.too_large += 1;
+        shared.out.note(Note::TooLarge { key, bytes });
         if let Some(checkpoint) = moved {
             shared.commit_checkpoint(checkpoint, Changes::default());
         }

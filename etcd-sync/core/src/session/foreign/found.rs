@@ -35,15 +35,15 @@ impl Shared {
             }
             None => (previous.map(|kv| kv.value), is_touched),
         };
-        if let (Some(resource), Some(wanted)) = (content::crd_name(&self.scope, &key), &wanted)
-            && let Some(newer) = foreign::upgraded(&self.config.keyring, &key, wanted, &now.value)
+        if let (Some(resource), Some(wanted)) = (content::crd_name(&self.ctx.scope, &key), &wanted)
+            && let Some(newer) = foreign::upgraded(&self.ctx.config.keyring, &key, wanted, &now.value)
         {
             self.pause_kind(resource, Pause::NewerDefinition { kept: newer.versions.into() })?;
         }
         // A definition that stays is the operator's to change: that is how its reason is taken away.
-        let is_own = |touch| touch == Touch::Edited && self.skew.paused.keeps_definition(&self.scope, &key);
+        let is_own = |touch| touch == Touch::Edited && self.skew.paused.keeps_definition(&self.ctx.scope, &key);
         let touch = match &wanted {
-            Some(wanted) => match foreign::judge(&self.config.keyring, &key, wanted, Some(&now.value)) {
+            Some(wanted) => match foreign::judge(&self.ctx.config.keyring, &key, wanted, Some(&now.value)) {
                 Some(touch) if !is_own(touch) && self.is_synchronized(&key, wanted) => touch,
                 // Its status, or equal again.
                 _ => {
@@ -55,7 +55,7 @@ impl Shared {
             // It will be read.
             None => Touch::Edited,
         };
-        let (due_ms, contested) = self.healing.due(&key, touch, self.now_ms);
+        let (due_ms, contested) = self.healing.due(&key, touch, self.ctx.now.ms);
         if let Some(damaged) = self.healing.keys.get_mut(&key) {
             let is_worse = touch == Touch::Marked && damaged.damage.touch != touch && !damaged.damage.contested;
             damaged.damage.touch = touch;
@@ -67,11 +67,11 @@ impl Shared {
         if self.healing.keys.len() >= DAMAGED_MAX {
             return Err(Ended::Again { force_copy: true, why: "more keys were changed on the standby than are known" });
         }
-        let times = self.healing.rounds.times(&key, self.now_ms);
-        let manager = foreign::manager(&self.config.keyring, &key, &now.value);
-        let damage = Damage { touch, since_ms: self.unix_ms, times, contested, manager };
+        let times = self.healing.rounds.times(&key, self.ctx.now.ms);
+        let manager = foreign::manager(&self.ctx.config.keyring, &key, &now.value);
+        let damage = Damage { touch, since_ms: self.ctx.now.unix_ms, times, contested, manager };
         if contested {
-            self.note(Note::Contested { key: key.clone(), manager: damage.manager.clone() });
+            self.out.note(Note::Contested { key: key.clone(), manager: damage.manager.clone() });
         }
         let kept = self.healing.kept_bytes;
         let wanted = wanted.filter(|value| kept + value.len() <= KEPT_BYTES_MAX);
@@ -90,7 +90,7 @@ impl Shared {
         if !self.edited.has_room_for(key) {
             return;
         }
-        let since_ms = known.map_or(self.unix_ms, |damage| damage.since_ms);
+        let since_ms = known.map_or(self.ctx.now.unix_ms, |damage| damage.since_ms);
         let damage = Damage { touch: Touch::Deleted, since_ms, times, contested: false, manager: None };
         let damaged = Damaged::unread(damage, State::Lost);
         self.healing.insert(key, Damaged { was_edited, changed_at: revision, ..damaged });
@@ -99,8 +99,8 @@ impl Shared {
 
     /// Whether a value that the standby had is a mirrored one, as far as its content tells: some objects are each cluster's own.
     fn is_synchronized(&self, key: &Bytes, value: &Bytes) -> bool {
-        foreign::header(&self.config.keyring, key, value)
-            .is_none_or(|header| content::decide(&self.scope, &self.kinds, key, &header) == Decision::InScope)
+        foreign::header(&self.ctx.config.keyring, key, value)
+            .is_none_or(|header| content::decide(&self.ctx.scope, &self.kinds, key, &header) == Decision::InScope)
     }
 
     /// Nothing is left to put back.

@@ -11,7 +11,8 @@ use crate::session::batch::Write;
 use crate::session::commit::Changes;
 use crate::session::examine::Verdict;
 use crate::session::flight::Purpose;
-use crate::session::shared::{ReadFor, Shared};
+use crate::session::output::ReadFor;
+use crate::session::shared::Shared;
 use crate::session::{Ended, ReadFailure};
 
 /// Keys in one transaction: each has a compare of its own beside the fence, and perhaps an entry of the record.
@@ -33,12 +34,12 @@ impl Shared {
                 self.drop_damage(&key);
             }
         }
-        let limits = self.config.limits;
+        let limits = self.ctx.config.limits;
         // A key may take two operations.
         let keys_max = TXN_KEYS_MAX.min(limits.ops / 2).min(limits.keys_compared()).max(1);
         let (mut changes, mut bytes) = (Changes { purpose: Purpose::Healing, ..Changes::default() }, 0);
         while let Some((due_ms, key)) = self.healing.order.first().cloned()
-            && due_ms <= self.now_ms
+            && due_ms <= self.ctx.now.ms
             && changes.writes.len() < keys_max
         {
             let reading = self.healing.reading;
@@ -50,7 +51,7 @@ impl Shared {
                 damaged.state = State::Reading(Sides::default());
                 self.healing.reading += 1;
                 self.healing.order.pop_first();
-                self.read_both(&key, ReadFor::Damage);
+                self.out.read_both(&self.ctx, &key, ReadFor::Damage);
                 continue;
             };
             bytes += key.len() + value.len();
@@ -88,7 +89,7 @@ impl Shared {
                 self.edited.overwrite(key, written_at);
             }
             if changed_at > written_at {
-                let (due_ms, _) = self.healing.due(key, touch, self.now_ms);
+                let (due_ms, _) = self.healing.due(key, touch, self.ctx.now.ms);
                 self.healing.delay(key, due_ms, State::Waiting);
                 self.edited.add_edited_again(key.clone(), changed_at);
             } else {
@@ -100,10 +101,10 @@ impl Shared {
     /// Damaged keys were put back.
     pub(in crate::session) fn on_healed(&mut self, writes: &[Write]) {
         for write in writes {
-            self.healing.rounds.count(write.key(), self.now_ms);
+            self.healing.rounds.count(write.key(), self.ctx.now.ms);
         }
-        self.stats.healed += writes.len() as u64;
-        self.telling.add(&self.scope, writes.iter().map(Write::key), false);
+        self.out.stats.healed += writes.len() as u64;
+        self.out.telling.add(&self.ctx.scope, writes.iter().map(Write::key), false);
     }
 
     /// Nothing of it was applied, at that revision of the standby: one of the keys holds something newer.
@@ -122,7 +123,7 @@ impl Shared {
                 }
                 _ => State::Alone,
             };
-            self.healing.delay(key, self.now_ms, state);
+            self.healing.delay(key, self.ctx.now.ms, state);
         }
     }
 
@@ -146,7 +147,7 @@ impl Shared {
         let Sides { primary: Some(primary), standby: Some(standby) } = sides else { return Ok(false) };
         let (primary, standby) = (primary.take(), standby.take());
         self.healing.reading -= 1;
-        self.healing.delay(key, self.now_ms + READ_AGAIN_MS, State::Waiting);
+        self.healing.delay(key, self.ctx.now.ms + READ_AGAIN_MS, State::Waiting);
         let Some(standby) = standby else {
             self.drop_damage(key);
             return Ok(true);
@@ -169,20 +170,20 @@ impl Shared {
             // The stream brings it, or the answer is older than the change.
             return Ok(false);
         }
-        match foreign::judge(&self.config.keyring, key, &primary.value, Some(&standby.value)) {
+        match foreign::judge(&self.ctx.config.keyring, key, &primary.value, Some(&standby.value)) {
             None => self.healing.end_as_read(key, standby.mod_revision),
             Some(touch) => {
                 damaged.damage.touch = touch;
                 if std::mem::take(&mut damaged.is_suspicion) {
-                    damaged.damage.since_ms = self.unix_ms;
-                    damaged.damage.manager = foreign::manager(&self.config.keyring, key, &standby.value);
+                    damaged.damage.since_ms = self.ctx.now.unix_ms;
+                    damaged.damage.manager = foreign::manager(&self.ctx.config.keyring, key, &standby.value);
                     self.edited.add_edited_again(key.clone(), 0);
                 }
                 damaged.changed_at = standby.mod_revision;
                 damaged.was_edited = false;
                 damaged.wanted = Some(Bytes::copy_from_slice(&primary.value));
                 self.healing.kept_bytes += primary.value.len();
-                self.healing.delay(key, self.now_ms, State::Waiting);
+                self.healing.delay(key, self.ctx.now.ms, State::Waiting);
             }
         }
         Ok(false)

@@ -28,11 +28,11 @@ impl Replay {
         let (mut deletes, mut putting) = (Vec::new(), HashSet::new());
         for member in owners_first(members) {
             let Member { key, value, owners, .. } = member;
-            let owner_keys = owners.iter().flat_map(|owner| shared.kinds.keys_of(&shared.scope, owner, &key));
-            let is_new = |owner: &Bytes| putting.contains(owner) || self.is_fresh(owner, shared.now_ms);
+            let owner_keys = owners.iter().flat_map(|owner| shared.kinds.keys_of(&shared.ctx.scope, owner, &key));
+            let is_new = |owner: &Bytes| putting.contains(owner) || self.is_fresh(owner, shared.ctx.now.ms);
             let fresh = |owner: &Bytes| owned.contains(owner) && is_new(owner);
             if owner_keys.into_iter().any(|owner| waiting.contains(&owner) || fresh(&owner)) {
-                let due = shared.now_ms + GENERATION_MS;
+                let due = shared.ctx.now.ms + GENERATION_MS;
                 self.next_due_ms = self.next_due_ms.min(due);
                 self.lost.insert(key.clone(), due);
                 waiting.insert(key);
@@ -45,7 +45,7 @@ impl Replay {
             putting.insert(key.clone());
             puts.push(Step { write: Write::Put { key, value }, expected: 0 });
         }
-        transactions(&deletes, puts, shared.config.limits)
+        transactions(&deletes, puts, shared.ctx.config.limits)
     }
 
     /// Which keys of a round the standby really lacks: what is there is not lost any more.
@@ -70,7 +70,7 @@ impl Replay {
                 }
                 shared.drop_damage(&key);
                 if standby.value != primary.value {
-                    shared.healing.suspect(&key, standby.mod_revision, shared.now_ms);
+                    shared.healing.suspect(&key, standby.mod_revision, shared.ctx.now.ms);
                 }
                 self.lost.remove(&key);
                 continue;
@@ -99,7 +99,7 @@ impl Replay {
         let Missing { members, headers, made_again, .. } = missing;
         let is_deleting = |key: &Bytes| headers.get(key).is_some_and(|header| header.deleting);
         let is_let_go = |Member { key, .. }: &Member| {
-            is_deleting(key) && !made_again.contains_key(key) && self.times(key, shared.now_ms) > 0
+            is_deleting(key) && !made_again.contains_key(key) && self.times(key, shared.ctx.now.ms) > 0
         };
         let (mut left, mut kept): (Vec<Member>, Vec<Member>) = std::mem::take(members).into_iter().partition(is_let_go);
         loop {
@@ -111,7 +111,7 @@ impl Replay {
             if needed.is_empty() {
                 break;
             }
-            needed.iter().for_each(|Member { key, .. }| shared.note(Note::NeededHere { key: key.clone() }));
+            needed.iter().for_each(|Member { key, .. }| shared.out.note(Note::NeededHere { key: key.clone() }));
             kept.extend(needed);
         }
         for Member { key, .. } in left {
@@ -121,7 +121,7 @@ impl Replay {
     }
 
     fn note_if_vanishing(&self, shared: &mut Shared, key: &Bytes, header: Option<&Header>) {
-        let times = self.times(key, shared.now_ms);
+        let times = self.times(key, shared.ctx.now.ms);
         if times < VANISHING_TIMES {
             return;
         }
@@ -134,7 +134,7 @@ impl Replay {
                 "somebody or some controller on the standby deletes it: the API server's audit log shows who".to_owned()
             }
         };
-        shared.note(Note::KeepsVanishing { key: key.clone(), times, cause });
+        shared.out.note(Note::KeepsVanishing { key: key.clone(), times, cause });
     }
 }
 
@@ -178,6 +178,6 @@ fn may_wait_now(shared: &Shared, primary: &KeyValue, standby: Option<&KeyValue>)
 
 /// Whether the standby's key holds another object than the primary's: one that was made there after the loss.
 fn is_another(shared: &Shared, primary: Option<&Header>, standby: &KeyValue) -> bool {
-    let found = content::header(&shared.config.keyring, standby);
+    let found = content::header(&shared.ctx.config.keyring, standby);
     primary.zip(found).is_some_and(|(primary, found)| primary.uid != found.uid)
 }

@@ -138,7 +138,7 @@ impl Replay {
 
     /// Reads both sides of the keys that are due.
     pub(super) fn try_begin_round(&mut self, shared: &mut Shared) {
-        let now = shared.now_ms;
+        let now = shared.ctx.now.ms;
         if self.round.is_some() || self.lost.is_empty() || now < self.next_due_ms {
             return;
         }
@@ -218,7 +218,7 @@ impl Replay {
         for write in writes {
             match write {
                 Write::Delete { key } | Write::Clear { key } => {
-                    self.lost.entry(key.clone()).or_insert(shared.now_ms);
+                    self.lost.entry(key.clone()).or_insert(shared.ctx.now.ms);
                 }
                 Write::Wait { key, .. } => {
                     self.lost.remove(key);
@@ -230,10 +230,10 @@ impl Replay {
         let keys: Vec<Bytes> = puts.map(|write| write.key().clone()).collect();
         for key in &keys {
             self.lost.remove(key);
-            self.done.count(key, shared.now_ms);
+            self.done.count(key, shared.ctx.now.ms);
         }
-        shared.stats.replays += keys.len() as u64;
-        shared.telling.add(&shared.scope, &keys, true);
+        shared.out.stats.replays += keys.len() as u64;
+        shared.out.telling.add(&shared.ctx.scope, &keys, true);
     }
 
     /// The standby has changed since it was read: what is still lost comes up again.

@@ -12,7 +12,8 @@ use crate::scope::content;
 use crate::session::Ended;
 use crate::session::batch::Write;
 use crate::session::examine::Verdict;
-use crate::session::shared::{ReadFor, Shared};
+use crate::session::output::ReadFor;
+use crate::session::shared::Shared;
 
 /// Owners of owners are followed so far in one round.
 const ROUND_WITH_OWNERS_MAX: usize = 128;
@@ -71,7 +72,7 @@ impl Round {
         }
         self.keys.insert(key.clone(), Found::default());
         self.reads_due += 2;
-        shared.read_both(&key, ReadFor::Replay);
+        shared.out.read_both(&shared.ctx, &key, ReadFor::Replay);
         true
     }
 
@@ -101,7 +102,7 @@ impl Round {
     fn on_primary_value(&mut self, shared: &mut Shared, key: Bytes, kv: KeyValue) -> Result<(), Ended> {
         let header = match shared.examine(&kv)? {
             Verdict::Write(header) => Some(header),
-            Verdict::Waits if kind_of(&shared.scope, &key).is_none() => None,
+            Verdict::Waits if kind_of(&shared.ctx.scope, &key).is_none() => None,
             _ => return Ok(()),
         };
         let Some(header) = header else {
@@ -111,8 +112,8 @@ impl Round {
         let owners = header.as_deref().map(content::owners).unwrap_or_default();
         let mut all = true;
         for owner in owners {
-            for candidate in shared.kinds.keys_of(&shared.scope, &owner, &key) {
-                all &= !shared.scope.in_scope(&candidate) || self.try_add(shared, candidate);
+            for candidate in shared.kinds.keys_of(&shared.ctx.scope, &owner, &key) {
+                all &= !shared.ctx.scope.in_scope(&candidate) || self.try_add(shared, candidate);
             }
         }
         if !all {

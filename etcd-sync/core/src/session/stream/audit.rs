@@ -5,7 +5,8 @@ use super::Streaming;
 use crate::etcd::request::Page;
 use crate::link::side::Side;
 use crate::scope::{Decision, Scope};
-use crate::session::shared::{ReadFor, Shared};
+use crate::session::output::ReadFor;
+use crate::session::shared::Shared;
 use crate::session::walk::{Ask, Chunk, Joined, Walk, WalkOptions, join};
 use crate::session::{Ended, Note, ReadFailure};
 
@@ -60,7 +61,7 @@ impl Audit {
 impl Streaming {
     /// Begins the comparison.
     pub(in crate::session) fn begin_audit(&mut self, shared: &Shared) {
-        self.audits = Schedule { wanted: false, began_ms: Some(shared.now_ms) };
+        self.audits = Schedule { wanted: false, began_ms: Some(shared.ctx.now.ms) };
         self.audit = Some(Audit::new(shared));
     }
 
@@ -85,8 +86,8 @@ impl Streaming {
             debug_assert!(false, "an audit ends when all its pages have come");
             return Ok(());
         };
-        let Some(chunk) = audit.take_page(&shared.scope, ask, result) else { return Ok(()) };
-        chunk.follow.iter().for_each(|kv| self.brake.learn(&shared.scope, &kv.key));
+        let Some(chunk) = audit.take_page(&shared.ctx.scope, ask, result) else { return Ok(()) };
+        chunk.follow.iter().for_each(|kv| self.brake.learn(&shared.ctx.scope, &kv.key));
         for joined in join(chunk) {
             match joined {
                 Joined::Lead(kv) if shared.waiting.holds(&kv.key) => audit.compared += 1,
@@ -95,13 +96,13 @@ impl Streaming {
                 Joined::Lead(kv) if kv.mod_revision <= shared.checkpoint.revision => {
                     audit.compared += 1;
                     audit.missed += 1;
-                    self.replay.add_lost(&kv.key, shared.now_ms)?;
+                    self.replay.add_lost(&kv.key, shared.ctx.now.ms)?;
                 }
                 Joined::Both(kv, standby) => {
                     audit.compared += 1;
                     // Somebody else made it again, as it seems.
                     if kv.mod_revision <= shared.checkpoint.revision && shared.ledger.holds(&standby.key) {
-                        self.replay.add_lost(&standby.key, shared.now_ms)?;
+                        self.replay.add_lost(&standby.key, shared.ctx.now.ms)?;
                     }
                 }
                 Joined::Lead(_) => audit.compared += 1,
@@ -113,7 +114,7 @@ impl Streaming {
 
     /// Reads the next pages, or reports the result.
     pub(in crate::session) fn advance_audit(&mut self, shared: &mut Shared) {
-        let is_late = |began: u64| shared.now_ms >= began + AUDIT_INTERVAL_MS;
+        let is_late = |began: u64| shared.ctx.now.ms >= began + AUDIT_INTERVAL_MS;
         if self.audits.wanted && self.audit.is_none() && self.audits.began_ms.is_none_or(is_late) {
             self.begin_audit(shared);
         }
@@ -124,7 +125,7 @@ impl Streaming {
         while let Some(audit) = &mut self.audit {
             if audit.walk.finished() {
                 let Audit { compared, missed, .. } = *audit;
-                shared.note(Note::Audited { compared, missed });
+                shared.out.note(Note::Audited { compared, missed });
                 self.audit = None;
                 self.brake.on_audited();
                 return;
@@ -133,7 +134,7 @@ impl Streaming {
                 return;
             }
             let Some((ask, request)) = audit.walk.next_read() else { return };
-            shared.read(ask.side, request, ReadFor::Audit(ask));
+            shared.out.read(&shared.ctx, ask.side, request, ReadFor::Audit(ask));
         }
     }
 }

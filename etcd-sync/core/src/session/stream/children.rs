@@ -16,7 +16,8 @@ use crate::scope::{Decision, Scope};
 use crate::session::batch::Write;
 use crate::session::commit::Changes;
 use crate::session::flight::Purpose;
-use crate::session::shared::{ReadFor, Shared};
+use crate::session::output::ReadFor;
+use crate::session::shared::Shared;
 use crate::session::{Note, ReadFailure};
 
 /// What controllers make for an owner, and name after it and after a hash of what they believe it asks for.
@@ -76,7 +77,7 @@ fn is_child(scope: &Scope, key: &[u8]) -> bool {
 
 /// The managing controller of a value, if nothing holds the object.
 fn controller(shared: &Shared, kv: &KeyValue) -> Option<Owner> {
-    let header = header(&shared.config.keyring, &kv.key, &kv.value)?;
+    let header = header(&shared.ctx.config.keyring, &kv.key, &kv.value)?;
     let is_free = header.finalizers.is_empty() && !header.deleting;
     header.owners.into_iter().find(|owner| owner.controller && is_free)
 }
@@ -85,8 +86,8 @@ impl Children {
     /// Takes up what is on record as made here.
     pub(super) fn new(shared: &Shared) -> Self {
         let mut children = Children::default();
-        let known = shared.ledger.keys().filter(|key| is_child(&shared.scope, key));
-        known.for_each(|key| children.add(key, shared.now_ms));
+        let known = shared.ledger.keys().filter(|key| is_child(&shared.ctx.scope, key));
+        known.for_each(|key| children.add(key, shared.ctx.now.ms));
         children
     }
 
@@ -95,9 +96,9 @@ impl Children {
         for event in events {
             if let Event::Put(kv) = event
                 && kv.create_revision == kv.mod_revision
-                && is_child(&shared.scope, &kv.key)
+                && is_child(&shared.ctx.scope, &kv.key)
             {
-                self.add(&kv.key, shared.now_ms);
+                self.add(&kv.key, shared.ctx.now.ms);
             }
         }
     }
@@ -112,7 +113,7 @@ impl Children {
 
     /// Reads the next child that is due.
     pub(super) fn try_begin(&mut self, shared: &mut Shared) {
-        let now_ms = shared.now_ms;
+        let now_ms = shared.ctx.now.ms;
         if self.family.is_some() || self.suspects.is_empty() || now_ms < self.next_due_ms {
             return;
         }
@@ -124,7 +125,7 @@ impl Children {
             suspect.due_ms = now_ms + suspect.pause_ms;
             let (suspect, found) = (key.clone(), Sides::default());
             let request = ReadRange::single(suspect.clone(), false, 0);
-            shared.read(Side::Standby, request, ReadFor::Child(None));
+            shared.out.read(&shared.ctx, Side::Standby, request, ReadFor::Child(None));
             self.family = Some(Family { suspect, owner: String::new(), found, reads_due: 1 });
         }
         self.next_due_ms = self.suspects.values().map(|suspect| suspect.due_ms).min().unwrap_or(u64::MAX);
@@ -154,10 +155,10 @@ impl Children {
             read(shared, side, range.from(successor(&last.key)));
         }
         let is_of_family = |kv: &KeyValue| {
-            let uid = header(&shared.config.keyring, &kv.key, &kv.value)
+            let uid = header(&shared.ctx.config.keyring, &kv.key, &kv.value)
                 .and_then(|header| header.owners.into_iter().find(|owner| owner.controller))
                 .map(|owner| owner.uid);
-            shared.scope.decide_kv(kv) == Decision::InScope && uid.as_ref() == Some(&family.owner)
+            shared.ctx.scope.decide_kv(kv) == Decision::InScope && uid.as_ref() == Some(&family.owner)
         };
         let kvs: Vec<KeyValue> = kvs.into_iter().filter(is_of_family).collect();
         family.found.get_mut(side).extend(kvs);
@@ -172,13 +173,13 @@ impl Children {
             self.suspects.remove(&family.suspect);
             return;
         };
-        let owners = shared.kinds.keys_of(&shared.scope, &owner, &family.suspect);
-        let times = self.done.get(&family.suspect).filter(|done| shared.now_ms < done.last_ms + FORGET_AFTER_MS);
+        let owners = shared.kinds.keys_of(&shared.ctx.scope, &owner, &family.suspect);
+        let times = self.done.get(&family.suspect).filter(|done| shared.ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
         let is_contested = times.is_some_and(|done| done.times >= ROUNDS_MAX);
         // What was made here altogether is nobody's namesake.
         if is_contested || owners.iter().any(|key| shared.ledger.holds(key)) {
             if is_contested {
-                shared.note(Note::KeepsChild { key: family.suspect.clone() });
+                shared.out.note(Note::KeepsChild { key: family.suspect.clone() });
             }
             self.suspects.remove(&family.suspect);
             return;
@@ -198,10 +199,10 @@ impl Children {
         if changes.ops.is_empty() {
             return false;
         }
-        self.done.retain(|_, done| shared.now_ms < done.last_ms + FORGET_AFTER_MS);
+        self.done.retain(|_, done| shared.ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
         for write in changes.writes.iter().filter(|write| matches!(write, Write::Delete { .. })) {
             let done = self.done.entry(Bytes::copy_from_slice(write.key())).or_insert(Done { times: 0, last_ms: 0 });
-            *done = Done { times: done.times + 1, last_ms: shared.now_ms };
+            *done = Done { times: done.times + 1, last_ms: shared.ctx.now.ms };
         }
         shared.commit_checkpoint(shared.checkpoint.clone(), changes);
         true
@@ -210,7 +211,7 @@ impl Children {
 
 fn read(shared: &mut Shared, side: Side, range: KeyRange) {
     let request = ReadRange { range: range.clone(), limit: PAGE, keys_only: false, revision: 0 };
-    shared.read(side, request, ReadFor::Child(Some((side, range))));
+    shared.out.read(&shared.ctx, side, request, ReadFor::Child(Some((side, range))));
 }
 
 /// Where the children of an owner are, `child` among them; `None` when that is not named after it.
@@ -244,7 +245,7 @@ fn decide(shared: &Shared, found: &Sides<Vec<KeyValue>>) -> Changes {
     }
     for (kv, copy) in found.primary.iter().filter_map(|kv| wanted.get(&kv.key)).take(TXN_KEYS_MAX) {
         // Also its size, which counts as a status elsewhere.
-        let is_same = judge(&shared.config.keyring, &kv.key, &kv.value, Some(&copy.value)) != Some(Touch::Replaced);
+        let is_same = judge(&shared.ctx.config.keyring, &kv.key, &kv.value, Some(&copy.value)) != Some(Touch::Replaced);
         let is_edited = is_same && kv.value != copy.value;
         // What is newer than the record comes by itself.
         if is_edited && kv.mod_revision <= shared.checkpoint.applied() {

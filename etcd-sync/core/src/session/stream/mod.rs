@@ -63,7 +63,7 @@ impl Streaming {
         let mut replay = Replay::default();
         for key in shared.healing.lost() {
             // The record holds fewer than the limit.
-            let _ = replay.add_lost(&key, shared.now_ms);
+            let _ = replay.add_lost(&key, shared.ctx.now.ms);
         }
         Streaming {
             brake: Brake::new(shared, counted),
@@ -87,10 +87,11 @@ impl Streaming {
     /// Goes on behind the record: opens both watches.
     pub(super) fn resume(shared: &mut Shared, witness_recognized: bool, counted: Counted, keys_counted: bool) -> Self {
         let mut streaming = Streaming::new(shared, counted);
-        let (from, until, least) = (shared.checkpoint.revision, shared.primary_revision, shared.config.backlog_least);
+        let (from, until, least) =
+            (shared.checkpoint.revision, shared.primary_revision, shared.ctx.config.backlog_least);
         streaming.backlog = Some(Backlog::new(shared.catch_up, from, until, least, keys_counted));
         let (revision, offset) = (shared.checkpoint.revision, shared.checkpoint.offset);
-        shared.stats.received_revision = shared.checkpoint.applied();
+        shared.out.stats.received_revision = shared.checkpoint.applied();
         let from = match (offset, &shared.checkpoint.witness) {
             (0, Some(witness)) if witness_recognized => {
                 // From the witness on: what the primary delivers up to the checkpoint was never applied here.
@@ -100,8 +101,8 @@ impl Streaming {
             (0, _) => revision + 1,
             _ => revision,
         };
-        shared.watch(Side::Primary, from);
-        shared.watch(Side::Standby, shared.checkpoint.seen + 1);
+        shared.out.watch(&shared.ctx, Side::Primary, from);
+        shared.out.watch(&shared.ctx, Side::Standby, shared.checkpoint.seen + 1);
         streaming
     }
 
@@ -116,10 +117,10 @@ impl Streaming {
             streaming.begin_audit(shared);
         }
         if !watching {
-            shared.watch(Side::Standby, shared.checkpoint.seen + 1);
+            shared.out.watch(&shared.ctx, Side::Standby, shared.checkpoint.seen + 1);
         }
         streaming.is_after_copy = true;
-        shared.note(Note::Streaming { revision: shared.checkpoint.revision });
+        shared.out.note(Note::Streaming { revision: shared.checkpoint.revision });
         streaming
     }
 
@@ -130,7 +131,7 @@ impl Streaming {
 
     /// What the brake has counted.
     pub(super) fn counted(&self, shared: &Shared) -> Counted {
-        self.brake.counted(&shared.scope)
+        self.brake.counted(&shared.ctx.scope)
     }
 
     /// What was learnt about following a backlog.
@@ -141,7 +142,7 @@ impl Streaming {
     /// The primary's watch broke.
     pub(super) fn on_watch_broke(&mut self, shared: &Shared) {
         if let Some(backlog) = &mut self.backlog {
-            backlog.on_watch_broke(shared.stats.received_revision);
+            backlog.on_watch_broke(shared.out.stats.received_revision);
         }
     }
 
@@ -160,16 +161,16 @@ impl Streaming {
 
     /// The primary's watch stands: only now is it certain that the history behind the record is still there.
     pub(super) fn on_opened(&self, shared: &mut Shared) {
-        shared.note(Note::Streaming { revision: shared.checkpoint.revision });
+        shared.out.note(Note::Streaming { revision: shared.checkpoint.revision });
     }
 
     /// Changes of the primary have come.
     pub(super) fn on_events(&mut self, shared: &mut Shared, events: Vec<Event>, complete: bool) -> Result<(), Ended> {
         shared.update_received_from(&events, complete);
         if let Some(backlog) = &mut self.backlog {
-            backlog.on_received(shared.stats.events, shared.stats.received_revision)?;
+            backlog.on_received(shared.out.stats.events, shared.out.stats.received_revision)?;
         }
-        let scope = Arc::clone(&shared.scope);
+        let scope = Arc::clone(&shared.ctx.scope);
         let committed = shared.last_commit_revision;
         self.brake.on_events_begin(shared);
         for event in events {
@@ -225,7 +226,7 @@ impl Streaming {
         previous: Vec<Option<KeyValue>>,
         complete: bool,
     ) -> Result<(), Ended> {
-        let keys = &shared.fence.keys;
+        let keys = &shared.ctx.fence.keys;
         for event in events.iter().filter(|event| *event.key() == keys.role) {
             let role = match event {
                 Event::Put(kv) => Some(&kv.value[..]),
@@ -238,17 +239,17 @@ impl Streaming {
         self.children.on_standby_events(shared, events);
         let committed = shared.last_commit_revision;
         let previous = previous.into_iter().chain(std::iter::repeat(None));
-        let (scope, ledger) = (&shared.scope, &mut shared.ledger);
+        let (scope, ledger) = (&shared.ctx.scope, &mut shared.ledger);
         for change in self.tracker.observe(events.iter().zip(previous), complete, scope, keys, ledger, committed) {
             self.on_foreign(shared, change)?;
         }
         for (key, revision) in self.tracker.take_repaired() {
             shared.drop_damage(&key);
-            shared.healing.suspect(&key, revision, shared.now_ms);
+            shared.healing.suspect(&key, revision, shared.ctx.now.ms);
         }
-        let keys = &shared.fence.keys;
+        let keys = &shared.ctx.fence.keys;
         // Another replica came up: who restarted it wants everything checked.
-        let (prefix, own) = (&keys.leader_prefix, &shared.fence.leader_key);
+        let (prefix, own) = (&keys.leader_prefix, &shared.ctx.fence.leader_key);
         let joined = |event: &Event| matches!(event, Event::Put(kv) if kv.key.starts_with(prefix) && kv.create_revision == kv.mod_revision);
         for event in events.iter().filter(|event| joined(event) && event.key() != own) {
             shared.skew.format = shared.skew.format.min(format::read_by(event.key()));
@@ -267,17 +268,17 @@ impl Streaming {
             return shared.on_foreign_edit(change);
         }
         if let Some(kv) = &change.previous
-            && let Some(finished) = Finished::of(&shared.scope, &shared.config.keyring, &kv.key, &kv.value)
+            && let Some(finished) = Finished::of(&shared.ctx.scope, &shared.ctx.config.keyring, &kv.key, &kv.value)
         {
             // Put back, it would run again: it waits for the promotion.
             shared.drop_damage(&change.key);
             shared.finished.insert(Bytes::copy_from_slice(&change.key), finished);
             shared.edited.add_edited_again(change.key.clone(), change.revision);
-            return self.replay.add_lost(&change.key, shared.now_ms);
+            return self.replay.add_lost(&change.key, shared.ctx.now.ms);
         }
-        let times = self.replay.times(&change.key, shared.now_ms);
+        let times = self.replay.times(&change.key, shared.ctx.now.ms);
         shared.on_foreign_deletion(&change.key, change.revision, times);
-        self.replay.add_lost(&change.key, shared.now_ms)
+        self.replay.add_lost(&change.key, shared.ctx.now.ms)
     }
 
     /// The standby's watch is complete up to `revision`.

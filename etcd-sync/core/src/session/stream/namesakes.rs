@@ -16,7 +16,8 @@ use crate::scope::Scope;
 use crate::session::batch::{Batch, Write};
 use crate::session::commit::Changes;
 use crate::session::flight::Purpose;
-use crate::session::shared::{ReadFor, Shared};
+use crate::session::output::ReadFor;
+use crate::session::shared::Shared;
 use crate::session::{Ended, Note, ReadFailure};
 
 /// What controllers make, and what owns pods. Never anything that contains other objects: CRDs, namespaces.
@@ -105,11 +106,11 @@ impl Namesakes {
         for write in &batch.writes {
             let Write::Put { key, value } = write else { continue };
             let is_suspect = shared.ledger.holds(key) || batch.revision <= self.unknown_until;
-            let must_look = is_suspect && has_namesakes(&shared.scope, key);
+            let must_look = is_suspect && has_namesakes(&shared.ctx.scope, key);
             if !(born.remove(key) || must_look) || self.guarded.len() == GUARDED_MAX {
                 continue;
             }
-            let Some(Header { uid, .. }) = header(&shared.config.keyring, key, value) else { continue };
+            let Some(Header { uid, .. }) = header(&shared.ctx.config.keyring, key, value) else { continue };
             self.guarded.insert(key.clone(), Guarded { uid, times: 0 });
             suspects.extend(must_look.then(|| key.clone()));
         }
@@ -126,7 +127,7 @@ impl Namesakes {
         self.is_clearing = !keys.is_empty();
         for key in keys {
             let request = ReadRange::single(key.clone(), false, 0);
-            shared.read(Side::Standby, request, ReadFor::Namesake(key));
+            shared.out.read(&shared.ctx, Side::Standby, request, ReadFor::Namesake(key));
         }
     }
 
@@ -141,7 +142,8 @@ impl Namesakes {
         let found = result.ok().and_then(|page| page.kvs.into_iter().next());
         if let (Some(found), Some(guarded)) = (found, self.guarded.get_mut(key)) {
             self.is_unexplained = false;
-            let other = header(&shared.config.keyring, key, &found.value).filter(|header| header.uid != guarded.uid);
+            let other =
+                header(&shared.ctx.config.keyring, key, &found.value).filter(|header| header.uid != guarded.uid);
             let is_free = other.as_ref().is_some_and(|header| header.finalizers.is_empty());
             if is_free && guarded.times < ROUNDS_MAX {
                 guarded.times += 1;
@@ -149,7 +151,7 @@ impl Namesakes {
             } else {
                 // Ours already, or it is put over what is there.
                 if other.is_some() {
-                    shared.note(Note::OverwroteNamesake { key: key.clone() });
+                    shared.out.note(Note::OverwroteNamesake { key: key.clone() });
                 }
                 self.guarded.remove(key);
             }

@@ -19,7 +19,7 @@ impl Streaming {
     /// Sends what is due.
     pub(in crate::session) fn advance(&mut self, shared: &mut Shared) {
         for key in std::mem::take(&mut shared.released) {
-            self.replay.look_again(&key, shared.now_ms);
+            self.replay.look_again(&key, shared.ctx.now.ms);
         }
         if shared.kinds_known {
             self.replay.try_begin_round(shared);
@@ -27,7 +27,7 @@ impl Streaming {
         }
         self.advance_audit(shared);
         if !shared.in_flight.is_empty() {
-            if shared.now_ms < self.drained_ms + DRAIN_INTERVAL_MS
+            if shared.ctx.now.ms < self.drained_ms + DRAIN_INTERVAL_MS
                 && self.deferred.is_none()
                 && shared.has_room_behind()
             {
@@ -35,7 +35,7 @@ impl Streaming {
             }
             return;
         }
-        self.drained_ms = shared.now_ms;
+        self.drained_ms = shared.ctx.now.ms;
         if (self.namesakes.is_clearing()
             || !(shared.try_heal(self.tracker.seen())
                 || self.replay.try_commit(shared)
@@ -71,7 +71,7 @@ impl Streaming {
         }
         let compares = self.namesakes.on_sent(&batch);
         batch.writes.iter().for_each(|write| self.replay.on_written(write.key()));
-        let received = if shared.batcher.is_empty() { shared.stats.received_revision } else { Revision::MAX };
+        let received = if shared.batcher.is_empty() { shared.out.stats.received_revision } else { Revision::MAX };
         let ahead = shared.last_sent().map_or(&shared.checkpoint, |last| &last.checkpoint);
         let witness = match (batch.offset, shared.identity.witness_at(batch.revision, received), batch.last.take()) {
             (0, Some(last), _) => Some(last.clone()),
@@ -84,7 +84,7 @@ impl Streaming {
             }
             _ => ahead.witness.clone(),
         };
-        self.moved_ms = shared.now_ms;
+        self.moved_ms = shared.ctx.now.ms;
         shared.commit_batch(batch, unless_filtered(shared, witness), seen, compares);
         true
     }
@@ -105,13 +105,13 @@ impl Streaming {
 
     /// Moves the checkpoint without data, now and then.
     fn try_move_checkpoint(&mut self, shared: &mut Shared) {
-        let idle_ms = shared.now_ms - shared.last_commit_ms.min(shared.now_ms);
-        let (received, seen) = (shared.stats.received_revision, self.tracker.seen());
+        let idle_ms = shared.ctx.now.ms - shared.last_commit_ms.min(shared.ctx.now.ms);
+        let (received, seen) = (shared.out.stats.received_revision, self.tracker.seen());
         let primary_moved = received > shared.checkpoint.revision
-            && shared.now_ms - self.moved_ms >= shared.config.checkpoint_interval_ms;
+            && shared.ctx.now.ms - self.moved_ms >= shared.ctx.config.checkpoint_interval_ms;
         // Our own last write is no reason for another: a quiet pair must come to rest.
         let standby_moved = (seen > shared.last_commit_revision && idle_ms >= SEEN_INTERVAL_MS)
-            || (self.is_record_behind(shared) && idle_ms >= shared.config.checkpoint_interval_ms);
+            || (self.is_record_behind(shared) && idle_ms >= shared.ctx.config.checkpoint_interval_ms);
         let unwritten = shared.ledger.unwritten() + shared.edited.unwritten();
         let is_idle = shared.is_idle() && self.is_idle() && unwritten == 0;
         if is_idle && (primary_moved || standby_moved) {
@@ -119,7 +119,7 @@ impl Streaming {
             let witness =
                 shared.identity.witness_at(revision, received).or(shared.checkpoint.witness.as_ref()).cloned();
             let witness = unless_filtered(shared, witness);
-            self.moved_ms = shared.now_ms;
+            self.moved_ms = shared.ctx.now.ms;
             let checkpoint = Checkpoint { revision, offset: 0, seen, witness, ..shared.checkpoint.clone() };
             shared.commit_checkpoint(checkpoint, Changes::default());
         } else if is_idle {

@@ -7,7 +7,8 @@ use crate::etcd::kv::{KeyRange, Revision, successor};
 use crate::etcd::request::{Page, ReadRange};
 use crate::link::provenance::{Question, revision_is_ours};
 use crate::link::side::Side;
-use crate::session::shared::{ReadFor, Shared};
+use crate::session::output::ReadFor;
+use crate::session::shared::Shared;
 use crate::session::{Note, ReadFailure};
 
 impl Sweeping {
@@ -45,9 +46,9 @@ impl Sweeping {
                 self.doom(shared, key, create_revision, mod_revision);
             } else if let Some(question) = self.queue(question) {
                 if question.compacted {
-                    shared.stats.unknown_origin += 1;
+                    shared.out.stats.unknown_origin += 1;
                     shared.of_unknown_origin.insert(Bytes::copy_from_slice(&question.key));
-                    shared.note(Note::UnknownOrigin { key: question.key.clone() });
+                    shared.out.note(Note::UnknownOrigin { key: question.key.clone() });
                 }
                 // Also what nobody knows goes on record: the next sweep would take it for ours by its age.
                 shared.ledger.add(question.key, 0, 0);
@@ -58,9 +59,9 @@ impl Sweeping {
 
 /// Reads our marks as they were at a revision of the standby.
 pub(super) fn read_marks(shared: &mut Shared, revision: Revision) {
-    let (checkpoint, copied) = (shared.fence.keys.checkpoint.clone(), shared.fence.keys.copied.clone());
+    let (checkpoint, copied) = (shared.ctx.fence.keys.checkpoint.clone(), shared.ctx.fence.keys.copied.clone());
     let (first, last) = if checkpoint < copied { (checkpoint, copied) } else { (copied, checkpoint) };
     let range = KeyRange { start: first, end: successor(&last) };
     let request = ReadRange { range, limit: 0, keys_only: true, revision };
-    shared.read(Side::Standby, request, ReadFor::Marks(revision));
+    shared.out.read(&shared.ctx, Side::Standby, request, ReadFor::Marks(revision));
 }

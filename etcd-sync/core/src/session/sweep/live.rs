@@ -21,7 +21,7 @@ pub(super) struct LiveKeys {
 impl LiveKeys {
     /// A page showed it, and the primary decides about it.
     pub(super) fn add(&mut self, shared: &Shared, standby: &KeyValue) {
-        if kind_of(&shared.scope, &standby.key).is_some() {
+        if kind_of(&shared.ctx.scope, &standby.key).is_some() {
             self.found.insert(standby.key.clone(), standby.clone());
             if shared.waiting.holds(&standby.key) {
                 self.doubtful.insert(standby.key.clone());
@@ -31,7 +31,7 @@ impl LiveKeys {
 
     /// Writes were applied at a revision of the standby; they are not counted yet.
     pub(super) fn on_applied(&mut self, shared: &Shared, writes: &[Write], revision: Revision) {
-        for write in writes.iter().filter(|write| kind_of(&shared.scope, write.key()).is_some()) {
+        for write in writes.iter().filter(|write| kind_of(&shared.ctx.scope, write.key()).is_some()) {
             let key = write.key();
             match write {
                 Write::Put { .. } => {

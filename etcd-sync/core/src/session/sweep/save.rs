@@ -7,7 +7,8 @@ use crate::etcd::request::{Compare, Op, Page, ReadRange};
 use crate::link::side::Side;
 use crate::session::commit::Changes;
 use crate::session::flight::Purpose;
-use crate::session::shared::{ReadFor, Shared};
+use crate::session::output::ReadFor;
+use crate::session::shared::Shared;
 use crate::session::{Ended, Note, ReadFailure};
 
 impl Sweeping {
@@ -20,7 +21,7 @@ impl Sweeping {
             if matches!(saving, Saving::Wanted) {
                 *saving = Saving::Reading;
                 let request = ReadRange::single(key.clone(), false, 0);
-                shared.read(Side::Standby, request, ReadFor::Save(key.clone()));
+                shared.out.read(&shared.ctx, Side::Standby, request, ReadFor::Save(key.clone()));
             }
         }
         let has_read = |saving: &Saving| matches!(saving, Saving::Read(_));
@@ -35,7 +36,7 @@ impl Sweeping {
         for key in keys {
             let Some(Saving::Read(kv)) = self.unproved.get(&key) else { continue };
             bytes += kv.value.len() + 2 * key.len();
-            let full = changes.ops.len() + 2 > shared.config.limits.ops || bytes > shared.config.limits.bytes;
+            let full = changes.ops.len() + 2 > shared.ctx.config.limits.ops || bytes > shared.ctx.config.limits.bytes;
             if full && !changes.ops.is_empty() {
                 break;
             }
@@ -43,7 +44,7 @@ impl Sweeping {
             let object = shared.object_key(&key);
             shared.guard_deletion(&object)?;
             shared.count_saved(&value)?;
-            shared.note(Note::Saved { key: object.clone() });
+            shared.out.note(Note::Saved { key: object.clone() });
             changes.compares.push(Compare::ModRevision { key: key.clone(), revision });
             changes.ops.push(shared.save_op(&object, value));
             changes.ops.push(Op::Delete { key: key.clone() });

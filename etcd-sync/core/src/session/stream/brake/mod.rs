@@ -63,7 +63,7 @@ impl Brake {
     pub(super) fn new(shared: &Shared, counted: Counted) -> Self {
         Brake {
             counted: if counted.stopped.is_some() { counted.answered() } else { counted },
-            accepted_last: (shared.now_ms, 0),
+            accepted_last: (shared.ctx.now.ms, 0),
             ..Brake::default()
         }
     }
@@ -107,10 +107,10 @@ impl Brake {
 
     /// A change of the primary puts a key.
     pub(super) fn on_put(&mut self, shared: &Shared, kv: &KeyValue, header: Option<&Header>) {
-        if shared.config.brake.is_off() {
+        if shared.ctx.config.brake.is_off() {
             return;
         }
-        self.counted.learn(&shared.scope, &kv.key);
+        self.counted.learn(&shared.ctx.scope, &kv.key);
         if header.is_some_and(|header| header.deleting) {
             if self.counted.mark(&kv.key) && !shared.ledger.holds(&kv.key) {
                 self.lose(shared, &kv.key, kv.mod_revision, true);
@@ -118,23 +118,25 @@ impl Brake {
             return;
         }
         if self.counted.unmark(&kv.key) {
-            self.counted.window.forget(&kv.key, &shared.scope);
+            self.counted.window.forget(&kv.key, &shared.ctx.scope);
         }
         if kv.create_revision == kv.mod_revision {
             self.counted.remove_going(&kv.key);
-            container_of_crd(&shared.scope, &kv.key).iter().for_each(|container| self.counted.remove_going(container));
-            self.counted.window.create(&kv.key, shared.now_ms, &shared.scope);
+            container_of_crd(&shared.ctx.scope, &kv.key)
+                .iter()
+                .for_each(|container| self.counted.remove_going(container));
+            self.counted.window.create(&kv.key, shared.ctx.now.ms, &shared.ctx.scope);
         }
     }
 
     /// A change of the primary deletes a key.
     pub(super) fn on_delete(&mut self, shared: &Shared, key: &Bytes, revision: Revision) {
         // What is local stays.
-        if shared.config.brake.is_off() || shared.ledger.holds(key) {
+        if shared.ctx.config.brake.is_off() || shared.ledger.holds(key) {
             return;
         }
         let was_marked = self.counted.unmark(key);
-        if is_namespace(&shared.scope, key) && !self.containers.iter().any(|container| container.key == *key) {
+        if is_namespace(&shared.ctx.scope, key) && !self.containers.iter().any(|container| container.key == *key) {
             self.counted.remove_going(key);
         }
         if was_marked {
@@ -146,7 +148,7 @@ impl Brake {
 
     /// The standby is to lose a key.
     fn lose(&mut self, shared: &Shared, key: &Bytes, revision: Revision, is_mark: bool) {
-        let scope = &shared.scope;
+        let scope = &shared.ctx.scope;
         let directory = directory_of(scope, key);
         if let Some(directory) = directory
             && self.survivors.get(directory) == Some(key)
@@ -156,9 +158,9 @@ impl Brake {
         (self.is_new, self.in_revision) = (true, true);
         let is_going = self.counted.is_going(scope, key, |_| false);
         match (self.touch_accepted(shared, key, revision), is_going) {
-            (true, _) => self.counted.window.accept(key, shared.now_ms, scope),
+            (true, _) => self.counted.window.accept(key, shared.ctx.now.ms, scope),
             (false, true) => {}
-            (false, false) => self.counted.window.lose(key, revision, shared.now_ms, scope),
+            (false, false) => self.counted.window.lose(key, revision, shared.ctx.now.ms, scope),
         }
         let going = match container_of_crd(scope, key) {
             Some(directory) => Some(directory),
@@ -173,9 +175,9 @@ impl Brake {
     /// Whether the operator's answer covers that this key goes.
     fn touch_accepted(&mut self, shared: &Shared, key: &[u8], revision: Revision) -> bool {
         let answer = shared.acceptance.as_ref().filter(|answer| answer.topic == Topic::Brake);
-        let is_accepted = answer.is_some_and(|answer| answer.covers(&shared.scope, key));
+        let is_accepted = answer.is_some_and(|answer| answer.covers(&shared.ctx.scope, key));
         if is_accepted {
-            self.accepted_last = (shared.now_ms, revision);
+            self.accepted_last = (shared.ctx.now.ms, revision);
         }
         is_accepted
     }
@@ -192,7 +194,7 @@ impl Brake {
 
     /// Changes are about to come.
     pub(super) fn on_events_begin(&mut self, shared: &Shared) {
-        self.counted.window.expire(shared.now_ms, &shared.scope);
+        self.counted.window.expire(shared.ctx.now.ms, &shared.ctx.scope);
     }
 
     /// All changes of a message have come.
@@ -225,12 +227,13 @@ impl Brake {
             return false;
         };
         let (at_ms, revision) = self.accepted_last;
-        let is_used = shared.now_ms >= at_ms + WINDOW_MS && shared.is_idle() && shared.checkpoint.revision >= revision;
-        if !is_used && answer.is_good(&shared.checkpoint.primary, shared.unix_ms) {
+        let is_used =
+            shared.ctx.now.ms >= at_ms + WINDOW_MS && shared.is_idle() && shared.checkpoint.revision >= revision;
+        if !is_used && answer.is_good(&shared.checkpoint.primary, shared.ctx.now.unix_ms) {
             return false;
         }
         shared.acceptance = None;
-        let ops = vec![Op::Delete { key: shared.fence.keys.acceptance.clone() }];
+        let ops = vec![Op::Delete { key: shared.ctx.fence.keys.acceptance.clone() }];
         shared.commit_checkpoint(shared.checkpoint.clone(), Changes { ops, ..Changes::default() });
         true
     }

@@ -9,7 +9,8 @@ use crate::etcd::request::{Page, ReadRange};
 use crate::link::side::Side;
 use crate::object;
 use crate::session::brake::{About, Contents, Query, container_of_crd, directory_of};
-use crate::session::shared::{ReadFor, Shared};
+use crate::session::output::ReadFor;
+use crate::session::shared::Shared;
 use crate::session::{Ended, ReadFailure};
 
 /// Reads under way at once.
@@ -63,21 +64,21 @@ impl Brake {
     /// Asks for the contents of the first container; for the resources that there are before, if they are not known.
     fn ask_contents(&mut self, shared: &Shared) {
         let Some(container) = self.containers.front_mut() else { return };
-        let ranges: Vec<KeyRange> = if container_of_crd(&shared.scope, &container.key).is_some() {
+        let ranges: Vec<KeyRange> = if container_of_crd(&shared.ctx.scope, &container.key).is_some() {
             vec![KeyRange::prefix(&container.going)]
         } else {
             if !self.counted.resources_known {
                 // A namespace has a key below one.
-                if let Some(prefix) = shared.scope.kubernetes_prefixes().next() {
+                if let Some(prefix) = shared.ctx.scope.kubernetes_prefixes().next() {
                     self.ask_resources(KeyRange::prefix(prefix.as_bytes()), 1);
                 }
                 return;
             }
-            let name = directory_of(&shared.scope, &container.key)
+            let name = directory_of(&shared.ctx.scope, &container.key)
                 .map_or(&b""[..], |directory| &container.key[directory.len()..]);
             let inside = |directory: &Bytes| [directory, name, b"/"].concat();
             // What belongs to one cluster, as pods do, is not counted, however much it is.
-            let is_synchronized = |folder: &Vec<u8>| shared.scope.in_scope(&[folder, &b"any"[..]].concat());
+            let is_synchronized = |folder: &Vec<u8>| shared.ctx.scope.in_scope(&[folder, &b"any"[..]].concat());
             self.counted
                 .resources
                 .iter()
@@ -107,7 +108,7 @@ impl Brake {
             return;
         }
         self.size.keys = 0;
-        for range in shared.scope.ranges() {
+        for range in shared.ctx.scope.ranges() {
             self.size.answers_due += 1;
             let request = ReadRange { range: range.clone(), limit: 1, keys_only: true, revision: 0 };
             self.queries.push_back(Query { about: About::Size, request });
@@ -119,7 +120,7 @@ impl Brake {
             && let Some(query) = self.queries.pop_front()
         {
             self.under_way += 1;
-            shared.read(Side::Standby, query.request.clone(), ReadFor::Brake(query));
+            shared.out.read(&shared.ctx, Side::Standby, query.request.clone(), ReadFor::Brake(query));
         }
     }
 
@@ -150,12 +151,12 @@ impl Brake {
 
     /// The container as the standby has it.
     fn on_container(&mut self, shared: &Shared, found: Option<&KeyValue>) {
-        let plain = found.and_then(|kv| shared.config.keyring.decrypt(&kv.key, &kv.value).ok());
+        let plain = found.and_then(|kv| shared.ctx.config.keyring.decrypt(&kv.key, &kv.value).ok());
         let is_known = plain.and_then(|plain| object::header(&plain).ok()).is_some_and(|header| header.deleting);
         if is_known {
             // A change of one that is going already, perhaps since long ago.
             if let Some(container) = self.containers.pop_front() {
-                self.counted.window.forget(&container.key, &shared.scope);
+                self.counted.window.forget(&container.key, &shared.ctx.scope);
             }
         } else {
             self.ask_contents(shared);
@@ -164,16 +165,16 @@ impl Brake {
 
     /// The first keys behind the resources that are known.
     fn on_resources(&mut self, shared: &Shared, range: &KeyRange, page: &Page) {
-        page.kvs.iter().for_each(|kv| self.counted.learn(&shared.scope, &kv.key));
+        page.kvs.iter().for_each(|kv| self.counted.learn(&shared.ctx.scope, &kv.key));
         if let Some(last) = page.kvs.last() {
-            match directory_of(&shared.scope, &last.key) {
+            match directory_of(&shared.ctx.scope, &last.key) {
                 Some(directory) => self.ask_resources(range.from(prefix_end(directory)), 1),
                 // Others than API servers may keep many keys there.
                 None => self.ask_resources(range.from(successor(&last.key)), PAGE_KEYS),
             }
             return;
         }
-        let prefixes = shared.scope.kubernetes_prefixes().map(|prefix| KeyRange::prefix(prefix.as_bytes()));
+        let prefixes = shared.ctx.scope.kubernetes_prefixes().map(|prefix| KeyRange::prefix(prefix.as_bytes()));
         match prefixes.skip_while(|prefix| prefix.end != range.end).nth(1) {
             Some(range) => self.ask_resources(range, 1),
             None => {
@@ -197,7 +198,7 @@ impl Brake {
         };
         for key in stay {
             if !self.touch_accepted(shared, key, revision) {
-                contents.add(&shared.scope, key);
+                contents.add(&shared.ctx.scope, key);
             }
         }
         let due = match page.rest(range) {
@@ -213,8 +214,8 @@ impl Brake {
             return Ok(());
         }
         let (is_crd, objects) = (key != going, contents.losses.count());
-        self.counted.window.lose_contents(contents, revision, shared.now_ms);
-        if is_crd && objects > 0 && shared.config.brake.crd {
+        self.counted.window.lose_contents(contents, revision, shared.ctx.now.ms);
+        if is_crd && objects > 0 && shared.ctx.config.brake.crd {
             return Err(self.stop_for_crd(shared, &key, objects));
         }
         Ok(())
@@ -246,17 +247,17 @@ impl Brake {
         if self.size.answers_due == 0 {
             // As it was when the window began.
             self.size.keys += self.counted.window.gone(not_applied_from(shared));
-            self.size.at_ms = Some(shared.now_ms);
+            self.size.at_ms = Some(shared.ctx.now.ms);
         }
     }
 
     /// Whether a key that the standby has is mirrored, was there when the window began, and is not to go; what lies in a container
     /// of `except` is not to go by that.
     pub(super) fn stays(&self, shared: &Shared, key: &Bytes, except: impl Fn(&[u8]) -> bool) -> bool {
-        shared.scope.in_scope(key)
+        shared.ctx.scope.in_scope(key)
             && !shared.ledger.holds(key)
             && self.counted.window.knows_nothing_of(key)
-            && !self.counted.is_going(&shared.scope, key, except)
+            && !self.counted.is_going(&shared.ctx.scope, key, except)
     }
 }
 

@@ -15,7 +15,7 @@ impl Brake {
     /// Compares what was counted with the limits. Asks the standby where that is not enough to tell.
     pub(super) fn judge(&mut self, shared: &mut Shared) -> Result<(), Ended> {
         self.is_new = false;
-        self.counted.window.expire(shared.now_ms, &shared.scope);
+        self.counted.window.expire(shared.ctx.now.ms, &shared.ctx.scope);
         self.count_next_container(shared);
         self.judge_number(shared)?;
         // With so many keys the number comes first: it names all of them.
@@ -28,12 +28,12 @@ impl Brake {
 
     /// Too many keys, whatever they are.
     fn judge_number(&mut self, shared: &Shared) -> Result<(), Ended> {
-        let BrakeLimits { keys, percent, .. } = shared.config.brake;
+        let BrakeLimits { keys, percent, .. } = shared.ctx.config.brake;
         let lost = self.counted.window.lost();
         if keys == 0 || lost <= keys {
             return Ok(());
         }
-        let is_known = self.size.at_ms.is_some_and(|at_ms| shared.now_ms < at_ms + WINDOW_MS);
+        let is_known = self.size.at_ms.is_some_and(|at_ms| shared.ctx.now.ms < at_ms + WINDOW_MS);
         if percent > 0 && !is_known {
             self.ask_size(shared);
             return Ok(());
@@ -50,12 +50,12 @@ impl Brake {
 
     /// Resources that have lost many objects: whether any of them is left is asked.
     fn search_survivors(&mut self, shared: &Shared) {
-        let least = shared.config.brake.resource_keys;
+        let least = shared.ctx.config.brake.resource_keys;
         if least == 0 {
             return;
         }
         let all = self.counted.window.directories();
-        let many = all.filter(|(directory, lost)| *lost >= least && !is_turnover(&shared.scope, directory));
+        let many = all.filter(|(directory, lost)| *lost >= least && !is_turnover(&shared.ctx.scope, directory));
         let many: Vec<Bytes> = many.map(|(directory, _)| directory.clone()).collect();
         for directory in many {
             let below = KeyRange::prefix(&directory);
@@ -73,10 +73,10 @@ impl Brake {
     pub(super) fn judge_resource(&mut self, shared: &Shared, directory: &Bytes) -> Result<(), Ended> {
         let lost = self.counted.window.directories().find(|(other, _)| *other == directory).map_or(0, |(_, lost)| lost);
         // It has expired, or was made again, while it was looked for.
-        if lost < shared.config.brake.resource_keys {
+        if lost < shared.ctx.config.brake.resource_keys {
             return Ok(());
         }
-        let Group { resource, .. } = Group::of(&shared.scope, &[directory, &b"in/any"[..]].concat());
+        let Group { resource, .. } = Group::of(&shared.ctx.scope, &[directory, &b"in/any"[..]].concat());
         let what = format!(
             "all {lost} {resource} that this standby has are deleted on the primary within 60 s, or marked for deletion"
         );
@@ -86,7 +86,7 @@ impl Brake {
     /// A CRD is to go that has objects.
     pub(super) fn stop_for_crd(&mut self, shared: &Shared, crd: &[u8], objects: u64) -> Ended {
         let name =
-            shared.scope.split(crd).and_then(|(_, relative)| ObjectKey::parse(relative)).map_or("", |key| key.name);
+            shared.ctx.scope.split(crd).and_then(|(_, relative)| ObjectKey::parse(relative)).map_or("", |key| key.name);
         let what = format!(
             "the CRD {name} is deleted on the primary, or marked for deletion, and this standby has {objects} objects of it"
         );
@@ -94,7 +94,7 @@ impl Brake {
     }
 
     fn stop(&mut self, shared: &Shared, what: String, directory: Option<&Bytes>) -> Ended {
-        let (losses, gone) = self.counted.window.losses(&shared.scope, not_applied_from(shared), directory);
+        let (losses, gone) = self.counted.window.losses(&shared.ctx.scope, not_applied_from(shared), directory);
         let gone = if gone > 0 { format!("; {gone} of them are gone here already") } else { String::new() };
         let refusal = Refusal::Brake { evidence: what + &gone, losses: Box::new(losses) };
         self.counted.stopped = Some(refusal.clone());
