@@ -1,19 +1,13 @@
 //! Transactions of a session: what is sent, what is under way, and what its outcome means for the record.
 
-use bytes::Bytes;
-
 use super::flight::{self, Behind, Flight, Purpose, Sent};
 use super::shared::Shared;
 use super::{Effect, Note};
 use crate::etcd::kv::Revision;
 use crate::etcd::request::{Compare, Op, Txn};
-use crate::link::finished::Finished;
 use crate::link::history::Witness;
-use crate::link::ledger::UNKNOWN_ORIGIN;
 use crate::link::state::{Checkpoint, Phase};
-use crate::object::foreign::Damage;
 use crate::session::batch::{Batch, Write};
-use crate::session::places::Places;
 
 /// Ledger changes written with one transaction at most.
 const LEDGER_OPS_MAX: usize = 32;
@@ -34,7 +28,7 @@ impl Shared {
     /// Sends a transaction.
     pub(super) fn send(&mut self, txn: Txn, flight: Flight) {
         let id = self.out.next_id();
-        if self.checkpoint.phase != Phase::Streaming {
+        if self.standby.checkpoint.phase != Phase::Streaming {
             self.copy_writes.spend(flight.writes().len() as u64);
         }
         match flight {
@@ -52,13 +46,13 @@ impl Shared {
         debug_assert!(self.in_flight.is_empty() || self.has_room_behind(), "the checkpoint moves alone");
         let (ahead, guard, sent) = match self.last_sent() {
             Some(last) => (&last.checkpoint, Some(&last.value), Sent::Early),
-            None => (&self.checkpoint, self.checkpoint_value.as_ref(), Sent::Once),
+            None => (&self.standby.checkpoint, self.standby.checkpoint_value.as_ref(), Sent::Once),
         };
         checkpoint.format = self.skew.format_needed();
         checkpoint.epoch = self.ctx.fence.epoch;
         checkpoint.writes = ahead.writes + 1;
         checkpoint.at_ms = self.ctx.now.unix_ms;
-        checkpoint.own = self.own.to_record(checkpoint.seen);
+        checkpoint.own = self.standby.origins.own.to_record(checkpoint.seen);
         let value = checkpoint.encode();
         let Changes { writes, mut ops, compares, purpose } = changes;
         ops.push(Op::Put { key: self.ctx.fence.keys.checkpoint.clone(), value: value.clone(), lease: 0 });
@@ -78,7 +72,7 @@ impl Shared {
     /// while nothing is under way.
     pub(super) fn try_commit_batch(&mut self) -> bool {
         // The record's own claim stands until the sweep has checked everything.
-        let Some(seen) = self.try_commit_ledger(self.checkpoint.seen) else { return true };
+        let Some(seen) = self.try_commit_ledger(self.standby.checkpoint.seen) else { return true };
         let Some(batch) = self.next_batch() else { return false };
         // Changes that pages already hold are passed over, so the last one here is no witness.
         self.commit_batch(batch, None, seen, vec![]);
@@ -92,27 +86,29 @@ impl Shared {
             return None;
         }
         let ops_max = LEDGER_OPS_MAX.min(self.ctx.config.limits.ops);
-        let (patch, covered) = self.ledger.take(ops_max, known);
-        let (edits, covered_edits) = self.edited.take(ops_max - patch.len(), known);
-        let seen = covered.min(covered_edits).max(self.checkpoint.seen);
+        let (patch, covered) = self.standby.ledger.take(ops_max, known);
+        let (edits, covered_edits) = self.standby.edited.take(ops_max - patch.len(), known);
+        let seen = covered.min(covered_edits).max(self.standby.checkpoint.seen);
         if patch.is_empty() && edits.is_empty() {
             return Some(seen);
         }
         // On its own, so that a large change of the primary still has the whole transaction for itself.
-        let local = patch.iter().map(|(key, &added)| self.ledger_op(key, added));
-        let ops = local.chain(edits.into_iter().map(|(key, added)| self.edited_op(&key, added))).collect();
+        let local = patch.iter().map(|(key, &added)| self.standby.ledger_op(&self.ctx, key, added));
+        let ops =
+            local.chain(edits.into_iter().map(|(key, added)| self.standby.edited_op(&self.ctx, &key, added))).collect();
         for key in patch.keys() {
-            self.of_unknown_origin.remove(key);
+            self.standby.origins.unknown.remove(key);
         }
-        self.commit_checkpoint(Checkpoint { seen, ..self.checkpoint.clone() }, Changes { ops, ..Changes::default() });
+        self.commit_checkpoint(
+            Checkpoint { seen, ..self.standby.checkpoint.clone() },
+            Changes { ops, ..Changes::default() },
+        );
         None
     }
 
     /// The next transaction's worth of the primary's changes.
     pub(super) fn next_batch(&mut self) -> Option<Batch> {
-        let Shared { batcher, ctx, ledger, edited, healing, waiting, .. } = self;
-        let places = Places { ledger, edited, healing, waiting };
-        batcher.next(ctx.config.limits, |write| places.ops_most(write))
+        self.batcher.next(self.ctx.config.limits, |write| self.standby.ops_most(write))
     }
 
     /// Sends changes of the primary, and the position that the checkpoint takes with them, if `compares` hold.
@@ -126,8 +122,8 @@ impl Shared {
         let (mut writes, mut ops) = (Vec::new(), Vec::new());
         for write in batch.writes {
             if let Write::Delete { key } = &write
-                && self.ledger.holds(key)
-                && !self.waiting.holds(key)
+                && self.standby.ledger.holds(key)
+                && !self.standby.waiting.holds(key)
             {
                 self.out.stats.kept_local += 1;
                 // Both clusters make the Endpoints of every Service: that is no news.
@@ -137,80 +133,12 @@ impl Shared {
                 }
                 continue;
             }
-            ops.extend(self.ops(&write));
+            ops.extend(self.standby.ops(&self.ctx, &write));
             writes.push(write);
         }
         let (revision, offset) = (batch.revision, batch.offset);
-        let checkpoint = Checkpoint { revision, offset, seen, witness, ..self.checkpoint.clone() };
+        let checkpoint = Checkpoint { revision, offset, seen, witness, ..self.standby.checkpoint.clone() };
         let purpose = if compares.is_empty() { Purpose::Changes } else { Purpose::Guarded };
         self.commit_checkpoint(checkpoint, Changes { writes, ops, compares, purpose });
-    }
-
-    /// What a write that changes what is live under its key changes on the records of local and of edited keys.
-    pub(super) fn entry_ops(&self, write: &Write) -> Vec<Op> {
-        let key = write.key();
-        let local = self.ledger.is_written(key).then(|| self.ledger_op(key, false));
-        match write {
-            Write::Put { .. } => {
-                let entry = || self.ctx.fence.keys.edited_entry(key);
-                let damage =
-                    self.healing.is_on_record(key, &self.edited).then(|| match self.healing.stays_edited(key) {
-                        true => Op::Put { key: entry(), value: Bytes::new(), lease: 0 },
-                        false => Op::Delete { key: entry() },
-                    });
-                local.into_iter().chain(damage).collect()
-            }
-            // Gone is gone: the next key of that name is another one.
-            _ => local.into_iter().chain(self.edited.is_written(key).then(|| self.edited_op(key, false))).collect(),
-        }
-    }
-
-    /// The operation that puts a key on the written record of local keys, or takes it off.
-    pub(super) fn ledger_op(&self, key: &Bytes, local: bool) -> Op {
-        let value = if self.of_unknown_origin.contains(key) { UNKNOWN_ORIGIN } else { Bytes::new() };
-        let key = self.ctx.fence.keys.local_entry(key);
-        if local { Op::Put { key, value, lease: 0 } } else { Op::Delete { key } }
-    }
-
-    /// The operation that puts a mirrored key on the record of edited ones, or takes it off.
-    fn edited_op(&self, key: &Bytes, edited: bool) -> Op {
-        let entry = self.ctx.fence.keys.edited_entry(key);
-        match edited {
-            true => {
-                let damage = self.healing.damage(key).map(Damage::encode);
-                let finished = || self.finished.get(key).map(Finished::encode);
-                let too_large = || self.too_large.get(key).map(|one| one.encode());
-                let value = damage.or_else(finished).or_else(too_large).unwrap_or_default();
-                Op::Put { key: entry, value, lease: 0 }
-            }
-            false => Op::Delete { key: entry },
-        }
-    }
-
-    /// A transaction was applied at `written_at` of the standby: its writes are ours now.
-    pub(super) fn count(&mut self, writes: &[Write], revision: Revision, written_at: Revision) {
-        for write in writes {
-            let deleted = matches!(write, Write::Delete { .. } | Write::Clear { .. } | Write::Forget { .. });
-            if self.changes_live(write) {
-                // Written by us, so no longer local; its entry went in the same transaction.
-                self.ledger.overwrite(write.key(), written_at);
-                self.too_large.remove(write.key());
-                self.finished.remove(write.key());
-                if !matches!(write, Write::Put { .. }) {
-                    self.edited.overwrite(write.key(), written_at);
-                    self.healing.remove(write.key());
-                }
-            }
-            self.count_waiting(write, written_at);
-            if deleted {
-                self.out.stats.deletes += 1;
-            } else {
-                self.out.stats.puts += 1;
-            }
-            self.out.stats.bytes += write.data_bytes() as u64;
-            if self.ctx.config.detail {
-                self.out.note(Note::Wrote { key: write.key().clone(), deleted, revision });
-            }
-        }
     }
 }

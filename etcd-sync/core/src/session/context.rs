@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::{Now, SessionConfig};
 use crate::link::fence::Fence;
 use crate::scope::Scope;
@@ -14,4 +16,11 @@ pub(super) struct Context {
     pub(super) fence: Fence,
     /// Time of the input that is being handled.
     pub(super) now: Now,
+}
+
+impl Context {
+    /// Maps the key of a waiting entry to the key of its object. Any other key maps to itself.
+    pub(super) fn object_key(&self, key: &Bytes) -> Bytes {
+        self.fence.keys.waiting_key(key).unwrap_or_else(|| key.clone())
+    }
 }

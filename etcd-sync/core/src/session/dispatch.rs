@@ -79,9 +79,9 @@ impl Session {
         let (keys, catch_up) = (start.standby_keys, start.carried.catch_up);
         let mut shared = Shared::new(config, Arc::clone(&scope), start, checkpoint, trust);
         // What is edited while it is out of scope is nobody's matter, and nobody knows of it when it comes back.
-        shared.edited.retain(|key| scope.in_scope(key));
+        shared.standby.edited.retain(|key| scope.in_scope(key));
         for (key, damage) in damaged.into_iter().filter(|(key, _)| scope.in_scope(key)) {
-            shared.healing.remember(&key, damage, audit, shared.ctx.now.ms);
+            shared.standby.healing.remember(&key, damage, audit, shared.ctx.now.ms);
         }
         let stage = match beginning {
             Beginning::Resume(_) => {
@@ -190,7 +190,7 @@ impl Session {
 
     /// The record as the standby holds it.
     pub fn checkpoint(&self) -> &Checkpoint {
-        &self.shared.checkpoint
+        &self.shared.standby.checkpoint
     }
 
     /// What the next session should know of this one.
@@ -221,7 +221,7 @@ impl Session {
             audit,
             page_budget,
             brake,
-            own: self.shared.own.clone(),
+            own: self.shared.standby.origins.own.clone(),
         }
     }
 
@@ -304,7 +304,7 @@ impl Session {
         let shared = &mut self.shared;
         if let Stage::Streaming(streaming) = &self.stage {
             shared.out.stats.vanishing = streaming.replay.vanishing(shared.ctx.now.ms);
-            let (healing, lost) = (&shared.healing, streaming.replay.keys().map(|key| &key[..]));
+            let (healing, lost) = (&shared.standby.healing, streaming.replay.keys().map(|key| &key[..]));
             // What is missing is missing, however often it was put back.
             let harmed = healing.changed(false).chain(lost).take(HARMED_COUNTED);
             let contested = healing.changed(true).take(HARMED_COUNTED);
@@ -368,7 +368,9 @@ impl Session {
             Next::Stay => return,
             Next::Plan => Stage::Planning(Box::new(Planning::new(shared))),
             Next::Copy => Stage::Copying(Box::new(Copying::begin(shared))),
-            Next::Sweep(trail) => Stage::Sweeping(Box::new(Sweeping::new(&shared.ranges(), trail))),
+            Next::Sweep(trail) => {
+                Stage::Sweeping(Box::new(Sweeping::new(&shared.standby.ranges(&shared.ctx.scope), trail)))
+            }
             Next::Stream { audit_due, watching } => {
                 Stage::Streaming(Box::new(Streaming::after_copy(shared, audit_due, watching)))
             }
@@ -377,10 +379,10 @@ impl Session {
 
     fn update_stats(&mut self) {
         let shared = &mut self.shared;
-        shared.out.stats.local_keys = shared.ledger.len() as u64;
+        shared.out.stats.local_keys = shared.standby.ledger.len() as u64;
         if let Stage::Streaming(streaming) = &self.stage {
             // What waits is not missed while it is looked at.
-            let looked_at = shared.belongings.iter().filter(|key| streaming.replay.holds(key)).count();
+            let looked_at = shared.standby.belongings.iter().filter(|key| streaming.replay.holds(key)).count();
             shared.out.stats.lost = (streaming.replay.len() - looked_at) as u64;
         }
     }

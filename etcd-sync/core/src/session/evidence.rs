@@ -31,9 +31,9 @@ impl Shared {
         if !self.identity.is_due(self.ctx.now.ms) && answer.is_none() && !self.in_new_band {
             return false;
         }
-        let mut ops = self.history_ops(&self.checkpoint.clone());
+        let mut ops = self.history_ops(&self.standby.checkpoint.clone());
         ops.extend(answer.map(|_| self.drop_answer_op()));
-        self.commit_checkpoint(self.checkpoint.clone(), Changes { ops, ..Changes::default() });
+        self.commit_checkpoint(self.standby.checkpoint.clone(), Changes { ops, ..Changes::default() });
         true
     }
 

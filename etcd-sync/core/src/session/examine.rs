@@ -168,10 +168,10 @@ impl Shared {
     fn write_or_wait(&self, kv: &KeyValue, header: Option<Header>) -> Verdict {
         let waits_here = |header: &Header| {
             // It has run here, and is gone: whatever the primary says of it now, it is not to be run again before the promotion.
-            self.is_finished(&kv.key, &header.uid)
+            self.standby.is_finished(&kv.key, &header.uid)
                 || belongs_to_deferred(&self.ctx.scope, &self.kinds, &kv.key, header)
-                || self.waits_with_owners(&kv.key, header)
-                || self.is_volume_taken(&kv.key, header)
+                || self.standby.waits_with_owners(&self.ctx.scope, &self.kinds, &kv.key, header)
+                || self.standby.is_volume_taken(&self.ctx.scope, &kv.key, header)
         };
         let waits = waits(&self.ctx.scope, &kv.key, header.as_ref()) || header.as_ref().is_some_and(waits_here);
         if waits { Verdict::Waits } else { Verdict::Write(header.map(Box::new)) }

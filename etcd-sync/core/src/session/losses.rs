@@ -17,9 +17,9 @@ impl Shared {
     /// Whether nobody but us has changed the mirrored copy, as far as the record shows: everything that others changed up to
     /// `seen` is on it.
     fn is_untouched(&self, standby: &KeyValue) -> bool {
-        standby.mod_revision <= self.moments.seen
-            && self.edited.is_untouched(&standby.key)
-            && !self.ledger.holds(&standby.key)
+        standby.mod_revision <= self.standby.origins.moments.seen
+            && self.standby.edited.is_untouched(&standby.key)
+            && !self.standby.ledger.holds(&standby.key)
     }
 
     /// The answer of the operator covers the loss of this key.
@@ -99,7 +99,7 @@ impl Shared {
 
     /// Whether what the standby has under a key, changed last at `mod_revision`, must be saved before it goes.
     pub(super) fn must_save(&self, key: &Bytes, mod_revision: Revision) -> bool {
-        let came_into_scope = self.trust.other_scope && self.edited.is_untouched(key);
+        let came_into_scope = self.trust.other_scope && self.standby.edited.is_untouched(key);
         let is_proved = self.trust.covers(mod_revision) && !came_into_scope;
         !is_proved && !self.is_covered(key)
     }
@@ -134,7 +134,7 @@ impl Shared {
 
 fn guard(shared: &Shared, losses: &Losses, scope: u64) -> Result<(), Ended> {
     // What rejoin accepted for this copy is known; the limit is for what comes on top.
-    let unknown = losses.count().saturating_sub(shared.checkpoint.accepted_deletions.unwrap_or(0));
+    let unknown = losses.count().saturating_sub(shared.standby.checkpoint.accepted_deletions.unwrap_or(0));
     if shared.ctx.config.deletion_guard.allows(unknown, scope) {
         return Ok(());
     }

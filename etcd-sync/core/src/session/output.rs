@@ -12,6 +12,7 @@ use crate::etcd::kv::{KeyRange, Revision};
 use crate::etcd::request::ReadRange;
 use crate::link::side::Side;
 use crate::scope::STATE_ROOT;
+use crate::session::batch::Write;
 use crate::session::brake::Query;
 use crate::session::walk::Ask;
 
@@ -117,5 +118,21 @@ impl Output {
     /// Records that all changes of the primary up to `revision` were received.
     pub(super) fn update_received(&mut self, revision: Revision) {
         self.stats.received_revision = self.stats.received_revision.max(revision);
+    }
+
+    /// Counts the writes of an applied transaction. `revision` is the primary's, or 0 for the puts of a copy.
+    pub(super) fn count_writes(&mut self, ctx: &Context, writes: &[Write], revision: Revision) {
+        for write in writes {
+            let deleted = matches!(write, Write::Delete { .. } | Write::Clear { .. } | Write::Forget { .. });
+            if deleted {
+                self.stats.deletes += 1;
+            } else {
+                self.stats.puts += 1;
+            }
+            self.stats.bytes += write.data_bytes() as u64;
+            if ctx.config.detail {
+                self.note(Note::Wrote { key: write.key().clone(), deleted, revision });
+            }
+        }
     }
 }

@@ -27,8 +27,8 @@ impl Shared {
 
     /// Whether a commit may be sent behind those under way.
     pub(super) fn has_room_behind(&self) -> bool {
-        let is_recorded =
-            self.ledger.unwritten() + self.edited.unwritten() == 0 && self.skew.recorded == self.skew.paused;
+        let is_recorded = self.standby.ledger.unwritten() + self.standby.edited.unwritten() == 0
+            && self.skew.recorded == self.skew.paused;
         is_recorded
             && self.fastest_commit_ms >= self.ctx.config.pipeline_from_ms
             && self.behind.len() < BEHIND_MAX.min(self.ctx.config.in_flight_max - 1)
@@ -38,8 +38,9 @@ impl Shared {
     /// A few puts of keys that no record knows: nothing about them depends on the outcome of a commit ahead.
     pub(super) fn are_plain<'a>(&self, writes: impl IntoIterator<Item = &'a Write>) -> bool {
         let add = |bytes: usize, write: &Write| {
-            let is_plain =
-                matches!(write, Write::Put { .. }) && self.ops_most(write) == 1 && !self.ledger.holds(write.key());
+            let is_plain = matches!(write, Write::Put { .. })
+                && self.standby.ops_most(write) == 1
+                && !self.standby.ledger.holds(write.key());
             Some(bytes + write.size_bytes()).filter(|&bytes| is_plain && bytes <= BYTES_MAX)
         };
         writes.into_iter().try_fold(0, add).is_some_and(|bytes| bytes > 0)

@@ -36,7 +36,7 @@ impl Planning {
     pub(super) fn new(shared: &Shared) -> Self {
         // What is proved up to some revision is compared by the copy itself: an ordinary long outage is read once.
         let deep = shared.trust.proved == 0;
-        let walk = if deep { deep_walk(shared) } else { sweep::walk(&shared.ranges()) };
+        let walk = if deep { deep_walk(shared) } else { sweep::walk(&shared.standby.ranges(&shared.ctx.scope)) };
         Planning { walk, deep, losses: Losses::default(), to_save: (0, 0), mirrored: 0, newest_page: 0 }
     }
 
@@ -54,7 +54,7 @@ impl Planning {
 
     fn count(&mut self, shared: &mut Shared, chunk: Chunk) -> Result<(), Ended> {
         self.newest_page = self.newest_page.max(chunk.follow_revision);
-        for (key, _, changed) in shared.surplus_waiting(&chunk.range, &chunk.follow) {
+        for (key, _, changed) in shared.standby.surplus_waiting(&chunk.range, &chunk.follow) {
             self.count_deletion(shared, &key, changed, 0);
         }
         for joined in join(chunk) {
@@ -66,8 +66,10 @@ impl Planning {
                     }
                 }
                 Joined::Lead(kv) => {
-                    let is_local = shared.ledger.holds(&kv.key);
-                    if shared.moments.origin(is_local, kv.create_revision, kv.mod_revision) == Origin::Local {
+                    let is_local = shared.standby.ledger.holds(&kv.key);
+                    if shared.standby.origins.moments.origin(is_local, kv.create_revision, kv.mod_revision)
+                        == Origin::Local
+                    {
                         continue;
                     }
                     self.count_deletion(shared, &kv.key, kv.mod_revision, kv.value.len());

@@ -1,7 +1,7 @@
 //! What every stage of a session needs: the decisions of the operator, the record as the standby holds it, and the ways to
 //! have something done.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,20 +10,14 @@ use foldhash::HashMap;
 use super::catch_up::CatchUp;
 use super::context::Context;
 use super::flight::{Behind, Flight};
-use super::foreign::Healing;
 use super::identity::Identity;
 use super::output::Output;
-use super::{Ended, QUEUED_BYTES_MAX, QUEUED_EVENTS_MAX, Refusal, RequestId, SessionConfig, Start, Trust};
-use crate::etcd::kv::{Event, KeyRange, Revision};
-use crate::link::finished::Finished;
-use crate::link::ledger::Ledger;
-use crate::link::own_revisions::OwnRevisions;
+use super::standby::StandbyState;
+use super::{QUEUED_BYTES_MAX, QUEUED_EVENTS_MAX, RequestId, SessionConfig, Start, Trust};
+use crate::etcd::kv::{Event, Revision};
 use crate::link::paused::Skew;
-use crate::link::provenance::{LOCAL_KEYS_MAX, Moments};
 use crate::link::question::{Acceptance, Losses};
 use crate::link::state::Checkpoint;
-use crate::link::too_large::TooLarge;
-use crate::link::waiting::{WAITING_KEYS_MAX, Waiting, kind_of};
 use crate::scope::Scope;
 use crate::scope::content::Kinds;
 use crate::session::batch::Batcher;
@@ -33,32 +27,7 @@ use crate::session::walk::PageBudget;
 /// State that outlives a stage. Stages borrow it; nothing in it depends on which stage that is.
 #[derive(Debug)]
 pub(super) struct Shared {
-    /// The record as the standby holds it, and its value there.
-    pub(super) checkpoint: Checkpoint,
-    pub(super) checkpoint_value: Option<Bytes>,
-    pub(super) ledger: Ledger,
-    /// Mirrored keys that others have changed on the standby.
-    pub(super) edited: Ledger,
-    /// Those of them that are to be put back.
-    pub(super) healing: Healing,
-    /// Values that the standby refused in this session: what [`Shared::edited`] tells of them.
-    pub(super) too_large: BTreeMap<Bytes, TooLarge>,
-    /// Jobs that the standby has run and removed.
-    pub(super) finished: BTreeMap<Bytes, Finished>,
-    /// What waits on the standby.
-    pub(super) waiting: Waiting,
-    /// Volumes that were on the standby before the link, and that the primary has others for: until they are on the record of local keys.
-    pub(super) own_volumes: BTreeSet<Bytes>,
-    /// Those keys of it that wait only because what owns them does, or because the standby is done with them.
-    pub(super) belongings: BTreeSet<Bytes>,
-    /// Those whose owners may be live by now.
-    pub(super) released: BTreeSet<Bytes>,
     pub(super) skew: Skew,
-    pub(super) moments: Moments,
-    /// All that this session wrote and the record of local keys does not cover, and what is known of those before it.
-    pub(super) own: OwnRevisions,
-    /// Keys whose origin nothing tells, until their entries in that record say so.
-    pub(super) of_unknown_origin: BTreeSet<Bytes>,
     pub(super) kinds: Kinds,
     /// All CRDs of the primary were read.
     pub(super) kinds_known: bool,
@@ -104,46 +73,30 @@ pub(super) struct Shared {
     pub(super) window: Window,
     pub(super) ctx: Context,
     pub(super) out: Output,
+    pub(super) standby: StandbyState,
 }
 
 impl Shared {
     pub(super) fn new(
         config: SessionConfig,
         scope: Arc<Scope>,
-        start: Start,
+        mut start: Start,
         checkpoint: Checkpoint,
         trust: Option<Trust>,
     ) -> Self {
-        let moments = Moments {
-            base: checkpoint.base,
-            seen: checkpoint.seen,
-            last_write: start.last_write,
-            began: start.standby_revision,
-        };
-        let own = start.own_revisions(&checkpoint);
-        let belongings: BTreeSet<Bytes> =
-            start.waiting.keys().filter(|key| kind_of(&scope, key).is_none()).cloned().collect();
         // Resumed, or the lists on record are of the same history.
         let is_same_history = start.history.record.as_ref().is_some_and(|record| record.primary == checkpoint.primary)
             && checkpoint.revision > 0;
         let identity = Identity::new(&start.history, is_same_history, start.now.ms);
         let saved = start.history.saved;
         let answer = start.history.answer(&checkpoint.primary, start.now.unix_ms).cloned();
+        let standby = StandbyState::new(&scope, &mut start, checkpoint);
         Shared {
             out: Output::default(),
 
             copy_reads: Throttle::new(config.copy_bytes_per_second, start.now.ms),
             copy_writes: Throttle::new(config.copy_writes_per_second, start.now.ms),
             window: Window::new(config.in_flight_max),
-            edited: Ledger::new(start.edited_keys),
-            healing: Healing::default(),
-            too_large: BTreeMap::new(),
-            finished: start.finished.into_iter().collect(),
-            // An owner may have been released while nobody followed.
-            released: belongings.clone(),
-            own_volumes: BTreeSet::new(),
-            belongings,
-            waiting: start.waiting,
             skew: start.skew,
             identity,
             trust: trust.unwrap_or(Trust::WHOLE),
@@ -153,13 +106,7 @@ impl Shared {
             mirrored: 0,
             saved,
             saves: HashMap::default(),
-            batcher: Batcher::resume(checkpoint.revision, checkpoint.offset),
-            checkpoint,
-            checkpoint_value: start.checkpoint,
-            ledger: Ledger::new(start.local_keys),
-            moments,
-            own,
-            of_unknown_origin: BTreeSet::new(),
+            batcher: Batcher::resume(standby.checkpoint.revision, standby.checkpoint.offset),
             kinds: start.carried.kinds,
             kinds_known: start.carried.kinds_known,
             primary_revision: start.primary_revision,
@@ -172,20 +119,9 @@ impl Shared {
             behind: VecDeque::new(),
             page_budget: start.carried.page_budget,
             catch_up: start.carried.catch_up,
+            standby,
             ctx: Context { config, scope, fence: start.fence, now: start.now },
         }
-    }
-
-    /// Whether the standby has run the Job of this UID, and removed it.
-    pub(super) fn is_finished(&self, key: &Bytes, uid: &str) -> bool {
-        self.finished.get(key).is_some_and(|finished| finished.finished_uid == uid)
-    }
-
-    /// What a walk has to read, sorted: not the bulk of what is out of scope, unless something of an earlier scope waits there.
-    pub(super) fn ranges(&self) -> Vec<KeyRange> {
-        let mut bulk = self.ctx.scope.bulk_out_of_scope();
-        bulk.retain(|range| self.waiting.within(range).next().is_none());
-        self.ctx.scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect()
     }
 
     /// Whether the copy may read another page now, as far as the operator's limit goes.
@@ -211,16 +147,5 @@ impl Shared {
     /// Everything received is sent and nothing is under way.
     pub(super) fn is_idle(&self) -> bool {
         self.in_flight.is_empty() && self.batcher.is_empty()
-    }
-
-    /// Refuses to go on when the standby has more keys of its own than a standby may have, or more that wait.
-    pub(super) fn guard_ledger(&self) -> Result<(), Ended> {
-        if self.ledger.len() > LOCAL_KEYS_MAX {
-            return Err(Ended::Refused(Refusal::TooManyLocalKeys { limit: LOCAL_KEYS_MAX }));
-        }
-        if self.waiting.len() > WAITING_KEYS_MAX {
-            return Err(Ended::Refused(Refusal::TooManyWaiting { limit: WAITING_KEYS_MAX }));
-        }
-        Ok(())
     }
 }

@@ -40,7 +40,7 @@ impl Shared {
             kept.lacks_objects = true;
         }
         // Its copy, if there is one, proves nothing about the primary from now on.
-        self.edited.add_edited(Bytes::copy_from_slice(key), 0);
+        self.standby.edited.add_edited(Bytes::copy_from_slice(key), 0);
         *self.out.stats.skipped.entry("paused_kind").or_default() += 1;
         Ok(true)
     }
@@ -56,7 +56,7 @@ impl Shared {
             true => Op::Delete { key },
             false => Op::Put { key, value: self.skew.paused.encode(), lease: 0 },
         };
-        self.commit_checkpoint(self.checkpoint.clone(), Changes { ops: vec![op], ..Changes::default() });
+        self.commit_checkpoint(self.standby.checkpoint.clone(), Changes { ops: vec![op], ..Changes::default() });
         true
     }
 }

@@ -116,7 +116,7 @@ impl Sweeping {
             return Err(Ended::Again { force_copy: true, why: "surplus keys kept changing while they were deleted" });
         }
         shared.mirrored = 0;
-        let again = Sweeping::new(&shared.ranges(), std::mem::take(&mut self.trail));
+        let again = Sweeping::new(&shared.standby.ranges(&shared.ctx.scope), std::mem::take(&mut self.trail));
         *self = Sweeping { round, ..again };
         Ok(())
     }
@@ -184,7 +184,9 @@ impl Sweeping {
                 // Whose the live key is, is judged at the end.
                 Some(Write::Wait { key: kv.key, value: kv.value, live: Live::Stays })
             }
-            Change::Delete(key) if self.trail.leaving_scope.contains(&key) => shared.forget(key),
+            Change::Delete(key) if self.trail.leaving_scope.contains(&key) => {
+                shared.standby.forget(&shared.ctx.scope, key)
+            }
             Change::Delete(key) => Some(Write::Delete { key }),
             Change::Filtered => None,
             Change::LeavesScope(kv) => self.on_leaving_scope(shared, kv),
@@ -202,7 +204,7 @@ impl Sweeping {
             // Whether it is on record as local is checked when its turn comes.
             return Some(Write::Delete { key: kv.key });
         }
-        shared.forget(kv.key)
+        shared.standby.forget(&shared.ctx.scope, kv.key)
     }
 
     /// The primary's own change of the key decides, not what a page showed.
@@ -214,7 +216,7 @@ impl Sweeping {
         // What is live where a value waits is none of the primary's.
         let will_wait = || match shared.batcher.newest(key) {
             Some(newest) => matches!(newest, Write::Wait { .. }),
-            None => shared.waiting.holds(key) || shared.in_flight.values().any(|flight| flight.waits(key)),
+            None => shared.standby.waiting.holds(key) || shared.in_flight.values().any(|flight| flight.waits(key)),
         };
         let is_beside = matches!(write, Write::Delete { .. }) && will_wait();
         if is_beside || matches!(write, Write::Wait { .. } | Write::Forget { .. }) {
@@ -265,7 +267,7 @@ impl Sweeping {
         self.newest_page = self.newest_page.max(chunk.follow_revision);
         // A change of a surplus key that was received before its page, but is not applied yet, decides as a later one does.
         let waiting = shared.batcher.keys();
-        for (key, created, changed) in shared.surplus_waiting(&chunk.range, &chunk.follow) {
+        for (key, created, changed) in shared.standby.surplus_waiting(&chunk.range, &chunk.follow) {
             if !waiting.contains(&key) {
                 self.doom(shared, shared.ctx.fence.keys.waiting_entry(&key), created, changed);
             }
@@ -274,26 +276,26 @@ impl Sweeping {
             match joined {
                 // The standby's key may be its own although the primary has one of that name: it left the scope, or its value waits.
                 Joined::Both(kv, _) if self.trail.leaving_scope.contains(&kv.key) => self.judge_surplus(shared, kv),
-                Joined::Both(kv, _) if shared.waiting.holds(&kv.key) => self.live.add(shared, &kv),
+                Joined::Both(kv, _) if shared.standby.waiting.holds(&kv.key) => self.live.add(shared, &kv),
                 Joined::Both(standby, _) => {
                     shared.mirrored += 1;
                     self.live.add(shared, &standby);
-                    if is_made_meanwhile(shared, &standby) {
-                        shared.ledger.add(standby.key, 0, 0);
+                    if shared.standby.origins.is_made_meanwhile(&standby) {
+                        shared.standby.ledger.add(standby.key, 0, 0);
                         self.trail.audit_due = true;
-                    } else if is_edited_meanwhile(shared, &standby) {
-                        shared.healing.suspect(&standby.key, standby.mod_revision, shared.ctx.now.ms);
-                        shared.edited.add_edited(standby.key, 0);
+                    } else if shared.standby.origins.is_edited_meanwhile(&standby) {
+                        shared.standby.healing.suspect(&standby.key, standby.mod_revision, shared.ctx.now.ms);
+                        shared.standby.edited.add_edited(standby.key, 0);
                     }
                 }
-                Joined::Follow(primary) if shared.waiting.holds(&primary.key) => {}
+                Joined::Follow(primary) if shared.standby.waiting.holds(&primary.key) => {}
                 // Perhaps written by this copy, and taken away since.
                 Joined::Follow(_) => self.trail.audit_due = true,
                 Joined::Lead(kv) if waiting.contains(&kv.key) => self.live.add(shared, &kv),
                 Joined::Lead(kv) => self.judge_surplus(shared, kv),
             }
         }
-        shared.guard_ledger()
+        shared.standby.guard_ledger()
     }
 
     /// Judges what is live where a value has begun to wait since the page; whether there was any.
@@ -306,16 +308,18 @@ impl Sweeping {
 
     fn judge_surplus(&mut self, shared: &mut Shared, kv: KeyValue) {
         let KeyValue { key, create_revision, mod_revision, .. } = kv;
-        match shared.moments.origin(shared.ledger.holds(&key), create_revision, mod_revision) {
-            Origin::Local => shared.ledger.add(key, 0, 0),
+        match shared.standby.origins.moments.origin(shared.standby.ledger.holds(&key), create_revision, mod_revision) {
+            Origin::Local => shared.standby.ledger.add(key, 0, 0),
             Origin::Mirrored => self.doom(shared, key, create_revision, mod_revision),
-            Origin::AskHistory => self.ask(shared, shared.moments.question(key, create_revision, mod_revision)),
+            Origin::AskHistory => {
+                self.ask(shared, shared.standby.origins.moments.question(key, create_revision, mod_revision))
+            }
         }
     }
 
     /// A mirrored key that goes, with or without its value saved first.
     fn doom(&mut self, shared: &Shared, key: Bytes, create_revision: Revision, mod_revision: Revision) {
-        if shared.must_save(&shared.object_key(&key), mod_revision) {
+        if shared.must_save(&shared.ctx.object_key(&key), mod_revision) {
             self.unproved.insert(key, Saving::Wanted);
         } else {
             self.deletes.insert(key, create_revision);
@@ -373,12 +377,12 @@ impl Sweeping {
         let count = shared.copy_writes.step(DELETES_MAX.min(shared.ctx.config.limits.keys_compared()));
         let mut changes = Changes { purpose: Purpose::Sweep, ..Changes::default() };
         for (key, revision) in std::iter::from_fn(|| self.deletes.pop_first()).take(count) {
-            shared.guard_deletion(&shared.object_key(&key))?;
+            shared.guard_deletion(&shared.ctx.object_key(&key))?;
             changes.compares.push(Compare::CreateRevision { key: key.clone(), revision });
             changes.ops.push(Op::Delete { key: key.clone() });
-            changes.writes.push(shared.deletion(key));
+            changes.writes.push(shared.standby.deletion(&shared.ctx, key));
         }
-        shared.commit_checkpoint(shared.checkpoint.clone(), changes);
+        shared.commit_checkpoint(shared.standby.checkpoint.clone(), changes);
         Ok(())
     }
 
@@ -398,25 +402,13 @@ impl Sweeping {
     }
 }
 
-/// Whether somebody else made the key while this copy ran: in place of what we wrote, or an object of the same name,
-/// created independently, as something filtered.
-fn is_made_meanwhile(shared: &Shared, standby: &KeyValue) -> bool {
-    let made = standby.create_revision;
-    made > shared.moments.began && !shared.own.holds(made) && !shared.own.holds(standby.mod_revision)
-}
-
-/// Whether somebody else changed the key while this copy ran, after it was written or compared.
-fn is_edited_meanwhile(shared: &Shared, standby: &KeyValue) -> bool {
-    standby.mod_revision > shared.moments.began && !shared.own.holds(standby.mod_revision)
-}
-
 /// Puts what others have made under a lease on record: it is out of scope today, and would look mirrored when it loses the lease.
 fn record_leased(shared: &mut Shared, standby: &[KeyValue]) {
     for kv in standby.iter().filter(|kv| kv.lease != 0) {
-        let is_mirrored = shared.own.holds(kv.create_revision)
-            || shared.moments.origin(false, kv.create_revision, kv.mod_revision) == Origin::Mirrored;
+        let is_mirrored = shared.standby.origins.own.holds(kv.create_revision)
+            || shared.standby.origins.moments.origin(false, kv.create_revision, kv.mod_revision) == Origin::Mirrored;
         if !is_mirrored && shared.ctx.scope.in_scope(&kv.key) {
-            shared.ledger.add(kv.key.clone(), 0, 0);
+            shared.standby.ledger.add(kv.key.clone(), 0, 0);
         }
     }
 }

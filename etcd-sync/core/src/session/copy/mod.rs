@@ -198,7 +198,7 @@ impl Copying {
     /// Queues a value that the standby lacks, or buffers what has a family.
     fn on_difference(&mut self, shared: &mut Shared, kv: KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
         let verdict = shared.examine_content(&kv)?;
-        if matches!(verdict, Verdict::Filtered | Verdict::LeavesScope) && shared.waiting.holds(&kv.key) {
+        if matches!(verdict, Verdict::Filtered | Verdict::LeavesScope) && shared.standby.waiting.holds(&kv.key) {
             self.outbox.enqueue(vec![Write::Forget { key: Bytes::copy_from_slice(&kv.key) }]);
         }
         let header = match verdict {
@@ -212,11 +212,15 @@ impl Copying {
                 self.trail.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
                 return Ok(());
             }
-            Verdict::Paused if standby.is_none_or(|standby| shared.is_mirrored(Some(&kv), standby)) => return Ok(()),
+            Verdict::Paused
+                if standby.is_none_or(|standby| shared.standby.is_mirrored(&shared.ctx, Some(&kv), standby)) =>
+            {
+                return Ok(());
+            }
             Verdict::Filtered | Verdict::Paused if standby.is_some() => {
                 // What the primary does to its own must not touch it.
-                shared.ledger.add(kv.key, 0, 0);
-                return shared.guard_ledger();
+                shared.standby.ledger.add(kv.key, 0, 0);
+                return shared.standby.guard_ledger();
             }
             Verdict::Filtered | Verdict::Paused | Verdict::LeavesScope => return Ok(()),
         };
@@ -232,11 +236,11 @@ impl Copying {
     /// life as a primary, goes with it; whose another one is, the sweep decides.
     fn on_waiting(&mut self, shared: &mut Shared, kv: &KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
         let live = match standby {
-            Some(standby) if shared.is_mirrored(Some(kv), standby) => Live::Goes,
+            Some(standby) if shared.standby.is_mirrored(&shared.ctx, Some(kv), standby) => Live::Goes,
             Some(standby) => {
                 let KeyValue { key, create_revision, mod_revision, .. } = standby;
-                if shared.moments.origin(false, *create_revision, *mod_revision) == Origin::Local {
-                    shared.own_volumes.insert(Bytes::copy_from_slice(key));
+                if shared.standby.origins.moments.origin(false, *create_revision, *mod_revision) == Origin::Local {
+                    shared.standby.origins.own_volumes.insert(Bytes::copy_from_slice(key));
                 }
                 self.trail.leaving_scope.insert(Bytes::copy_from_slice(key));
                 Live::Stays
@@ -246,19 +250,19 @@ impl Copying {
         if live == Live::Goes {
             // The same value is nothing that could be lost.
             shared.on_older(kv, standby.filter(|standby| standby.value != kv.value))?;
-        } else if shared.waiting.get(&kv.key).is_some_and(|entry| entry.is(&kv.value)) {
+        } else if shared.standby.waiting.get(&kv.key).is_some_and(|entry| entry.is(&kv.value)) {
             shared.out.stats.equal += 1;
             return Ok(());
         }
         self.enqueue_waiting(kv, live);
-        shared.guard_ledger()
+        shared.standby.guard_ledger()
     }
 
     /// A live volume that only the standby has, mirrored once: it waits until the sweep has decided about it. Were it live when its claim
     /// goes, the standby's driver would destroy what may be in use.
     fn take_volume(&mut self, shared: &Shared, standby: &KeyValue) {
         let is_volume = kind_of(&shared.ctx.scope, &standby.key).is_some_and(|kind| kind.until == Until::Promotion);
-        if is_volume && shared.is_mirrored(None, standby) {
+        if is_volume && shared.standby.is_mirrored(&shared.ctx, None, standby) {
             self.enqueue_waiting(standby, Live::Goes);
         }
     }

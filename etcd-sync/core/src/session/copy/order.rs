@@ -16,6 +16,6 @@ pub(super) fn barriers(scope: &Scope) -> Vec<KeyRange> {
 /// The ranges in the order of a copy, and how many of them come first and alone: the [`barriers`].
 pub(in crate::session) fn ranges(shared: &Shared) -> (Vec<KeyRange>, usize) {
     let first = barriers(&shared.ctx.scope);
-    let rest = shared.ranges().into_iter().flat_map(|range| range.without(&first));
+    let rest = shared.standby.ranges(&shared.ctx.scope).into_iter().flat_map(|range| range.without(&first));
     (first.iter().cloned().chain(rest).collect(), first.len())
 }

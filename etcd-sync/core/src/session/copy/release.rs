@@ -126,7 +126,7 @@ impl Copying {
         if families.iter().flatten().any(|member| !member.owners.is_empty()) {
             self.outbox.enqueue_wait();
         }
-        let (limits, ledger) = (shared.ctx.config.limits, &shared.ledger);
+        let (limits, ledger) = (shared.ctx.config.limits, &shared.standby.ledger);
         let fits = |members: &[Member]| {
             let cost: usize = members.iter().map(|member| ledger.put_ops(&member.key)).sum();
             let bytes: usize = members.iter().map(|member| put(member).size_bytes()).sum();

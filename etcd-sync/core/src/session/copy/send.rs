@@ -105,7 +105,7 @@ impl Outbox {
         let mut puts = Puts { sent_ms: shared.ctx.now.ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
         let (mut ops, mut bytes) = (Vec::with_capacity(ops_max + 1), 0);
         while let Some(Queued::Together(next)) = self.queue.front_mut() {
-            let cost = |write: &Write| shared.ops_most(write) + shared.save_cost(write.key()).0;
+            let cost = |write: &Write| shared.standby.ops_most(write) + shared.save_cost(write.key()).0;
             let size = |write: &Write| write.size_bytes() + shared.save_cost(write.key()).1;
             let unit_ops: usize = next.iter().map(cost).sum();
             let unit_bytes: usize = next.iter().map(size).sum();
@@ -120,7 +120,7 @@ impl Outbox {
                     ops.push(shared.save_op(write.key(), value.clone()));
                     puts.saves.push((write.key().clone(), value));
                 }
-                ops.extend(shared.ops(&write));
+                ops.extend(shared.standby.ops(&shared.ctx, &write));
                 puts.writes.push(write);
             }
             self.queue.pop_front();
@@ -166,7 +166,7 @@ impl Copying {
             return;
         }
         if std::mem::take(&mut self.late_puts) {
-            return shared.commit_checkpoint(shared.checkpoint.clone(), Changes::default());
+            return shared.commit_checkpoint(shared.standby.checkpoint.clone(), Changes::default());
         }
         while !self.outbox.must_wait(!shared.in_flight.is_empty()) {
             let due = self.outbox.fills(shared.ctx.config.limits) || walk.at_rest() || self.complete || is_full;
@@ -180,7 +180,7 @@ impl Copying {
             let (done, total) = walk.progress();
             let mark = format!("{{\"done\":{done},\"total\":{total},\"at_ms\":{}}}", shared.ctx.now.unix_ms);
             ops.push(Op::Put { key: shared.ctx.fence.keys.copied.clone(), value: mark.into(), lease: 0 });
-            let txn = shared.ctx.fence.txn(shared.checkpoint_value.as_ref(), ops);
+            let txn = shared.ctx.fence.txn(shared.standby.checkpoint_value.as_ref(), ops);
             shared.send(txn, Flight::Puts(puts));
         }
     }

@@ -117,7 +117,9 @@ impl Copying {
                 // Whose the live key is, the sweep decides.
                 Some(Write::Wait { key: kv.key, value: kv.value, live: Live::Stays })
             }
-            Change::Delete(key) if self.trail.leaving_scope.contains(&key) => shared.forget(key),
+            Change::Delete(key) if self.trail.leaving_scope.contains(&key) => {
+                shared.standby.forget(&shared.ctx.scope, key)
+            }
             Change::Delete(key) => Some(Write::Delete { key }),
             Change::Filtered => None,
             Change::LeavesScope(kv) => self.on_leaving_scope(shared, kv),
@@ -133,6 +135,6 @@ impl Copying {
             true => {}
             false => drop(self.trail.leaving_scope.insert(Bytes::copy_from_slice(&kv.key))),
         }
-        shared.forget(kv.key)
+        shared.standby.forget(&shared.ctx.scope, kv.key)
     }
 }

@@ -24,8 +24,8 @@ impl Session {
             return self.on_refused_commit(id, fenced, flight, reply.revision);
         }
         shared.last_commit_revision = shared.last_commit_revision.max(reply.revision);
-        shared.own.forget_until(shared.checkpoint.seen);
-        shared.own.add(reply.revision);
+        shared.standby.origins.own.forget_until(shared.standby.checkpoint.seen);
+        shared.standby.origins.own.add(reply.revision);
         shared.out.stats.transactions += 1;
         if let Stage::Sweeping(sweeping) = &mut self.stage {
             sweeping.on_committed(shared, flight.writes(), reply.revision);
@@ -34,20 +34,22 @@ impl Session {
             Flight::Puts(puts) => {
                 shared.window.on_answer(puts.sent_ms, shared.ctx.now.ms);
                 shared.on_written_over(&puts.writes, reply.revision);
-                shared.count(&puts.writes, 0, reply.revision);
+                shared.standby.on_applied(&shared.ctx.scope, &puts.writes, reply.revision);
+                shared.out.count_writes(&shared.ctx, &puts.writes, 0);
             }
             Flight::Batch(batch) => {
                 let Batch { checkpoint, value, writes, purpose, sent_ms, .. } = *batch;
                 shared.fastest_commit_ms = shared.fastest_commit_ms.min(shared.ctx.now.ms - sent_ms);
                 shared.on_written_over(&writes, reply.revision);
-                shared.count(&writes, checkpoint.revision, reply.revision);
+                shared.standby.on_applied(&shared.ctx.scope, &writes, reply.revision);
+                shared.out.count_writes(&shared.ctx, &writes, checkpoint.revision);
                 match (&mut self.stage, purpose) {
                     (Stage::Streaming(streaming), Purpose::Replay) => streaming.replay.on_committed(shared, &writes),
                     (Stage::Streaming(streaming), Purpose::Guarded) => streaming.namesakes.on_applied(),
                     (_, Purpose::Healing) => shared.on_healed(&writes),
                     _ => {}
                 }
-                (shared.checkpoint, shared.checkpoint_value) = (checkpoint, Some(value));
+                (shared.standby.checkpoint, shared.standby.checkpoint_value) = (checkpoint, Some(value));
                 self.on_checkpoint_moved();
             }
         }
@@ -132,7 +134,7 @@ impl Session {
             let applied = TxnReply { succeeded: true, revision: kv.mod_revision, gets: vec![] };
             return self.on_committed(id, &applied);
         }
-        if found.map(|kv| kv.value) != self.shared.checkpoint_value {
+        if found.map(|kv| kv.value) != self.shared.standby.checkpoint_value {
             return Err(Ended::CHECKPOINT_MOVED);
         }
         if batch.sent == Sent::Refused {
@@ -148,7 +150,7 @@ impl Session {
 
     /// The record was written: the stages that wait for that go on.
     fn on_checkpoint_moved(&mut self) {
-        let next = match (&self.stage, self.shared.checkpoint.phase) {
+        let next = match (&self.stage, self.shared.standby.checkpoint.phase) {
             (Stage::Opening { never_synchronized: true, .. }, _) => Next::Copy,
             (Stage::Opening { never_synchronized: false, .. }, _) => Next::Plan,
             (Stage::Sweeping(sweeping), Phase::Streaming) => {
@@ -173,12 +175,12 @@ impl Session {
         if let Stage::Streaming(streaming) = &mut self.stage {
             streaming.replay.on_written(write.key());
         }
-        shared.healing.remove(write.key());
+        shared.standby.healing.remove(write.key());
         // Its copy, if there is one, is older than the primary's from now on.
         let (key, bytes) = (write.key().clone(), write.data_bytes() - write.key().len());
         let too_large = TooLarge { value_bytes: bytes as u64 };
-        if shared.too_large.insert(key.clone(), too_large) != Some(too_large) {
-            shared.edited.add_edited_again(key.clone(), 0);
+        if shared.standby.too_large.insert(key.clone(), too_large) != Some(too_large) {
+            shared.standby.edited.add_edited_again(key.clone(), 0);
         }
         shared.out.stats.too_large += 1;
         shared.out.note(Note::TooLarge { key, bytes });

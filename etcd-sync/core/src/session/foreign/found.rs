@@ -18,8 +18,8 @@ impl Shared {
     /// Somebody else changed a mirrored key.
     pub(in crate::session) fn on_foreign_edit(&mut self, change: ForeignChange) -> Result<(), Ended> {
         let ForeignChange { key, revision, previous, now: Some(now) } = change else { return Ok(()) };
-        let is_touched = !self.edited.is_untouched(&key);
-        let (wanted, was_edited) = match self.healing.keys.get_mut(&key) {
+        let is_touched = !self.standby.edited.is_untouched(&key);
+        let (wanted, was_edited) = match self.standby.healing.keys.get_mut(&key) {
             // It was read since.
             Some(damaged) if revision <= damaged.changed_at => return Ok(()),
             // Another change of the same damage: what was there before the first one counts.
@@ -30,7 +30,7 @@ impl Shared {
             // We have written it in between, as far as is known.
             Some(damaged) => {
                 let was_edited = damaged.was_edited;
-                self.drop_damage(&key);
+                self.standby.drop_damage(&key);
                 (previous.map(|kv| kv.value), was_edited)
             }
             None => (previous.map(|kv| kv.value), is_touched),
@@ -47,66 +47,59 @@ impl Shared {
                 Some(touch) if !is_own(touch) && self.is_synchronized(&key, wanted) => touch,
                 // Its status, or equal again.
                 _ => {
-                    self.drop_damage(&key);
-                    self.edited.add_edited(key, revision);
+                    self.standby.drop_damage(&key);
+                    self.standby.edited.add_edited(key, revision);
                     return Ok(());
                 }
             },
             // It will be read.
             None => Touch::Edited,
         };
-        let (due_ms, contested) = self.healing.due(&key, touch, self.ctx.now.ms);
-        if let Some(damaged) = self.healing.keys.get_mut(&key) {
+        let (due_ms, contested) = self.standby.healing.due(&key, touch, self.ctx.now.ms);
+        if let Some(damaged) = self.standby.healing.keys.get_mut(&key) {
             let is_worse = touch == Touch::Marked && damaged.damage.touch != touch && !damaged.damage.contested;
             damaged.damage.touch = touch;
             if is_worse || matches!(damaged.state, State::Overtaken(_)) {
-                self.healing.delay(&key, due_ms, State::Waiting);
+                self.standby.healing.delay(&key, due_ms, State::Waiting);
             }
             return Ok(());
         }
-        if self.healing.keys.len() >= DAMAGED_MAX {
+        if self.standby.healing.keys.len() >= DAMAGED_MAX {
             return Err(Ended::Again { force_copy: true, why: "more keys were changed on the standby than are known" });
         }
-        let times = self.healing.rounds.times(&key, self.ctx.now.ms);
+        let times = self.standby.healing.rounds.times(&key, self.ctx.now.ms);
         let manager = foreign::manager(&self.ctx.config.keyring, &key, &now.value);
         let damage = Damage { touch, since_ms: self.ctx.now.unix_ms, times, contested, manager };
         if contested {
             self.out.note(Note::Contested { key: key.clone(), manager: damage.manager.clone() });
         }
-        let kept = self.healing.kept_bytes;
+        let kept = self.standby.healing.kept_bytes;
         let wanted = wanted.filter(|value| kept + value.len() <= KEPT_BYTES_MAX);
         let wanted = wanted.map(|value| Bytes::copy_from_slice(&value));
         let damaged = Damaged::unread(damage, State::Waiting);
-        self.healing.insert(&key, Damaged { was_edited, wanted, changed_at: revision, due_ms, ..damaged });
-        self.edited.add_edited_again(key, revision);
+        self.standby.healing.insert(&key, Damaged { was_edited, wanted, changed_at: revision, due_ms, ..damaged });
+        self.standby.edited.add_edited_again(key, revision);
         Ok(())
     }
 
     /// Somebody else deleted a mirrored key: the replay puts it back, and until then it is on record.
     pub(in crate::session) fn on_foreign_deletion(&mut self, key: &Bytes, revision: Revision, times: u32) {
-        let was_edited = !self.edited.is_untouched(key);
-        let known = self.healing.remove(key);
+        let was_edited = !self.standby.edited.is_untouched(key);
+        let known = self.standby.healing.remove(key);
         // Rather no entry for it than the mark that there are too many.
-        if !self.edited.has_room_for(key) {
+        if !self.standby.edited.has_room_for(key) {
             return;
         }
         let since_ms = known.map_or(self.ctx.now.unix_ms, |damage| damage.since_ms);
         let damage = Damage { touch: Touch::Deleted, since_ms, times, contested: false, manager: None };
         let damaged = Damaged::unread(damage, State::Lost);
-        self.healing.insert(key, Damaged { was_edited, changed_at: revision, ..damaged });
-        self.edited.add_edited_again(key.clone(), revision);
+        self.standby.healing.insert(key, Damaged { was_edited, changed_at: revision, ..damaged });
+        self.standby.edited.add_edited_again(key.clone(), revision);
     }
 
     /// Whether a value that the standby had is a mirrored one, as far as its content tells: some objects are each cluster's own.
     fn is_synchronized(&self, key: &Bytes, value: &Bytes) -> bool {
         foreign::header(&self.ctx.config.keyring, key, value)
             .is_none_or(|header| content::decide(&self.ctx.scope, &self.kinds, key, &header) == Decision::InScope)
-    }
-
-    /// Nothing is left to put back.
-    pub(in crate::session) fn drop_damage(&mut self, key: &Bytes) {
-        if self.healing.remove(key).is_some() {
-            self.edited.add_edited_again(key.clone(), 0);
-        }
     }
 }

@@ -28,29 +28,32 @@ impl Shared {
     /// Sends what is due to be put back; true when something was sent. Only while nothing is under way. The standby's history is known up
     /// to `seen`.
     pub(in crate::session) fn try_heal(&mut self, seen: Revision) -> bool {
-        for (_, key) in self.healing.overtaken.extract_if(.., |(revision, _)| *revision <= seen).collect::<Vec<_>>() {
+        for (_, key) in
+            self.standby.healing.overtaken.extract_if(.., |(revision, _)| *revision <= seen).collect::<Vec<_>>()
+        {
             // It may have been overtaken once more since.
-            if matches!(self.healing.keys.get(&key), Some(Damaged { state: State::Overtaken(at), .. }) if *at <= seen) {
-                self.drop_damage(&key);
+            if matches!(self.standby.healing.keys.get(&key), Some(Damaged { state: State::Overtaken(at), .. }) if *at <= seen)
+            {
+                self.standby.drop_damage(&key);
             }
         }
         let limits = self.ctx.config.limits;
         // A key may take two operations.
         let keys_max = TXN_KEYS_MAX.min(limits.ops / 2).min(limits.keys_compared()).max(1);
         let (mut changes, mut bytes) = (Changes { purpose: Purpose::Healing, ..Changes::default() }, 0);
-        while let Some((due_ms, key)) = self.healing.order.first().cloned()
+        while let Some((due_ms, key)) = self.standby.healing.order.first().cloned()
             && due_ms <= self.ctx.now.ms
             && changes.writes.len() < keys_max
         {
-            let reading = self.healing.reading;
-            let Some(damaged) = self.healing.keys.get_mut(&key) else { break };
+            let reading = self.standby.healing.reading;
+            let Some(damaged) = self.standby.healing.keys.get_mut(&key) else { break };
             let Some(value) = damaged.wanted.clone() else {
                 if reading >= READS_MAX {
                     break;
                 }
                 damaged.state = State::Reading(Sides::default());
-                self.healing.reading += 1;
-                self.healing.order.pop_first();
+                self.standby.healing.reading += 1;
+                self.standby.healing.order.pop_first();
                 self.out.read_both(&self.ctx, &key, ReadFor::Damage);
                 continue;
             };
@@ -61,9 +64,9 @@ impl Shared {
             }
             damaged.state = State::Sent(damaged.changed_at);
             changes.compares.push(Compare::ModRevision { key: key.clone(), revision: damaged.changed_at });
-            self.healing.order.pop_first();
+            self.standby.healing.order.pop_first();
             let write = Write::Put { key, value };
-            changes.ops.extend(self.ops(&write));
+            changes.ops.extend(self.standby.ops(&self.ctx, &write));
             changes.writes.push(write);
             if is_alone {
                 break;
@@ -72,7 +75,7 @@ impl Shared {
         if changes.writes.is_empty() {
             return false;
         }
-        self.commit_checkpoint(self.checkpoint.clone(), changes);
+        self.commit_checkpoint(self.standby.checkpoint.clone(), changes);
         true
     }
 
@@ -80,20 +83,22 @@ impl Shared {
     pub(in crate::session) fn on_written_over(&mut self, writes: &[Write], written_at: Revision) {
         for write in writes {
             let key = write.key();
-            let Some(damaged) = self.healing.keys.get(key).filter(|_| self.changes_live(write)) else { continue };
+            let Some(damaged) = self.standby.healing.keys.get(key).filter(|_| self.standby.changes_live(write)) else {
+                continue;
+            };
             let (changed_at, touch) = (damaged.changed_at, damaged.damage.touch);
             // Its entry was written with it.
             if damaged.was_edited {
-                self.edited.on_entry_written(key);
+                self.standby.edited.on_entry_written(key);
             } else {
-                self.edited.overwrite(key, written_at);
+                self.standby.edited.overwrite(key, written_at);
             }
             if changed_at > written_at {
-                let (due_ms, _) = self.healing.due(key, touch, self.ctx.now.ms);
-                self.healing.delay(key, due_ms, State::Waiting);
-                self.edited.add_edited_again(key.clone(), changed_at);
+                let (due_ms, _) = self.standby.healing.due(key, touch, self.ctx.now.ms);
+                self.standby.healing.delay(key, due_ms, State::Waiting);
+                self.standby.edited.add_edited_again(key.clone(), changed_at);
             } else {
-                self.healing.remove(key);
+                self.standby.healing.remove(key);
             }
         }
     }
@@ -101,7 +106,7 @@ impl Shared {
     /// Damaged keys were put back.
     pub(in crate::session) fn on_healed(&mut self, writes: &[Write]) {
         for write in writes {
-            self.healing.rounds.count(write.key(), self.ctx.now.ms);
+            self.standby.healing.rounds.count(write.key(), self.ctx.now.ms);
         }
         self.out.stats.healed += writes.len() as u64;
         self.out.telling.add(&self.ctx.scope, writes.iter().map(Write::key), false);
@@ -111,19 +116,19 @@ impl Shared {
     pub(in crate::session) fn on_healing_refused(&mut self, writes: &[Write], revision: Revision) {
         for write in writes {
             let key = write.key();
-            let Some(Damaged { state: State::Sent(sent), changed_at, .. }) = self.healing.keys.get(key) else {
+            let Some(Damaged { state: State::Sent(sent), changed_at, .. }) = self.standby.healing.keys.get(key) else {
                 continue;
             };
             let state = match writes.len() {
                 // Its event has come meanwhile.
                 1 if sent != changed_at => State::Waiting,
                 1 => {
-                    self.healing.overtake(key, revision);
+                    self.standby.healing.overtake(key, revision);
                     continue;
                 }
                 _ => State::Alone,
             };
-            self.healing.delay(key, self.ctx.now.ms, state);
+            self.standby.healing.delay(key, self.ctx.now.ms, state);
         }
     }
 
@@ -134,22 +139,23 @@ impl Shared {
         key: &Bytes,
         result: Result<Page, ReadFailure>,
     ) -> Result<bool, Ended> {
-        let Some(Damaged { state: State::Reading(sides), absent_at, .. }) = self.healing.keys.get_mut(key) else {
+        let Some(Damaged { state: State::Reading(sides), absent_at, .. }) = self.standby.healing.keys.get_mut(key)
+        else {
             return Ok(false);
         };
         if let (Side::Primary, Ok(page)) = (side, &result) {
             *absent_at = page.kvs.is_empty().then(|| absent_at.unwrap_or(page.revision));
         }
-        let applied = self.checkpoint.applied();
+        let applied = self.standby.checkpoint.applied();
         let is_deletion_due = *absent_at > Some(applied);
         // One value always fits an answer, and the newest is never compacted.
         *sides.get_mut(side) = Some(result.ok().and_then(|page| page.kvs.into_iter().next()));
         let Sides { primary: Some(primary), standby: Some(standby) } = sides else { return Ok(false) };
         let (primary, standby) = (primary.take(), standby.take());
-        self.healing.reading -= 1;
-        self.healing.delay(key, self.ctx.now.ms + READ_AGAIN_MS, State::Waiting);
+        self.standby.healing.reading -= 1;
+        self.standby.healing.delay(key, self.ctx.now.ms + READ_AGAIN_MS, State::Waiting);
         let Some(standby) = standby else {
-            self.drop_damage(key);
+            self.standby.drop_damage(key);
             return Ok(true);
         };
         if is_deletion_due {
@@ -158,32 +164,32 @@ impl Shared {
         }
         // Not on the primary, or not ours to put: what is still to come from there decides.
         let Some(primary) = primary else {
-            self.healing.end_as_read(key, standby.mod_revision);
+            self.standby.healing.end_as_read(key, standby.mod_revision);
             return Ok(false);
         };
         let Verdict::Write(_) = self.examine(&primary)? else {
-            self.healing.end_as_read(key, standby.mod_revision);
+            self.standby.healing.end_as_read(key, standby.mod_revision);
             return Ok(false);
         };
-        let Some(damaged) = self.healing.keys.get_mut(key) else { return Ok(false) };
+        let Some(damaged) = self.standby.healing.keys.get_mut(key) else { return Ok(false) };
         if primary.mod_revision > applied || standby.mod_revision < damaged.changed_at {
             // The stream brings it, or the answer is older than the change.
             return Ok(false);
         }
         match foreign::judge(&self.ctx.config.keyring, key, &primary.value, Some(&standby.value)) {
-            None => self.healing.end_as_read(key, standby.mod_revision),
+            None => self.standby.healing.end_as_read(key, standby.mod_revision),
             Some(touch) => {
                 damaged.damage.touch = touch;
                 if std::mem::take(&mut damaged.is_suspicion) {
                     damaged.damage.since_ms = self.ctx.now.unix_ms;
                     damaged.damage.manager = foreign::manager(&self.ctx.config.keyring, key, &standby.value);
-                    self.edited.add_edited_again(key.clone(), 0);
+                    self.standby.edited.add_edited_again(key.clone(), 0);
                 }
                 damaged.changed_at = standby.mod_revision;
                 damaged.was_edited = false;
                 damaged.wanted = Some(Bytes::copy_from_slice(&primary.value));
-                self.healing.kept_bytes += primary.value.len();
-                self.healing.delay(key, self.ctx.now.ms, State::Waiting);
+                self.standby.healing.kept_bytes += primary.value.len();
+                self.standby.healing.delay(key, self.ctx.now.ms, State::Waiting);
             }
         }
         Ok(false)

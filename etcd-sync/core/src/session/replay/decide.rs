@@ -40,7 +40,7 @@ impl Replay {
             }
             self.note_if_vanishing(shared, &key, headers.get(&key).map(|header| &**header));
             if let Some(expected) = made_again.remove(&key) {
-                deletes.push(Step { write: shared.deletion(key.clone()), expected });
+                deletes.push(Step { write: shared.standby.deletion(&shared.ctx, key.clone()), expected });
             }
             putting.insert(key.clone());
             puts.push(Step { write: Write::Put { key, value }, expected: 0 });
@@ -58,24 +58,24 @@ impl Replay {
             }
             // Not on the primary, or not ours to put: what is still to come from there decides.
             let Some(primary) = values.primary else {
-                shared.drop_damage(&key);
+                shared.standby.drop_damage(&key);
                 self.lost.remove(&key);
                 continue;
             };
             let is_another = |standby: &&KeyValue| is_another(shared, header.as_deref(), standby);
             if let Some(standby) = values.standby.as_ref().filter(|standby| !is_another(standby)) {
                 // Also one that an abandoned transaction of ours made, and that looked foreign. What the stream is still to bring says nothing of it.
-                if primary.mod_revision <= shared.checkpoint.applied() {
-                    shared.ledger.remove(key.clone(), 0);
+                if primary.mod_revision <= shared.standby.checkpoint.applied() {
+                    shared.standby.ledger.remove(key.clone(), 0);
                 }
-                shared.drop_damage(&key);
+                shared.standby.drop_damage(&key);
                 if standby.value != primary.value {
-                    shared.healing.suspect(&key, standby.mod_revision, shared.ctx.now.ms);
+                    shared.standby.healing.suspect(&key, standby.mod_revision, shared.ctx.now.ms);
                 }
                 self.lost.remove(&key);
                 continue;
             }
-            if primary.mod_revision > shared.checkpoint.applied() {
+            if primary.mod_revision > shared.standby.checkpoint.applied() {
                 // The stream brings it, and its dependents come after it.
                 missing.waiting.insert(key);
                 continue;
@@ -172,8 +172,8 @@ fn transactions(deletes: &[Step], puts: Vec<Step>, limits: BatchLimits) -> VecDe
 
 /// Whether a value of the primary that cannot be live now is to wait, and does not yet.
 fn may_wait_now(shared: &Shared, primary: &KeyValue, standby: Option<&KeyValue>) -> bool {
-    let is_there = shared.waiting.get(&primary.key).is_some_and(|entry| entry.is(&primary.value));
-    standby.is_none() && !is_there && primary.mod_revision <= shared.checkpoint.applied()
+    let is_there = shared.standby.waiting.get(&primary.key).is_some_and(|entry| entry.is(&primary.value));
+    standby.is_none() && !is_there && primary.mod_revision <= shared.standby.checkpoint.applied()
 }
 
 /// Whether the standby's key holds another object than the primary's: one that was made there after the loss.

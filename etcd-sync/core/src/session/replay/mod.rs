@@ -206,10 +206,10 @@ impl Replay {
         let mut changes = Changes { purpose: Purpose::Replay, ..Changes::default() };
         for Step { write, expected } in steps {
             changes.compares.push(Compare::ModRevision { key: write.key().clone(), revision: expected });
-            changes.ops.extend(shared.ops(&write));
+            changes.ops.extend(shared.standby.ops(&shared.ctx, &write));
             changes.writes.push(write);
         }
-        shared.commit_checkpoint(shared.checkpoint.clone(), changes);
+        shared.commit_checkpoint(shared.standby.checkpoint.clone(), changes);
         true
     }
 

@@ -35,7 +35,7 @@ impl Audit {
     fn new(shared: &Shared) -> Self {
         // The standby is read after the primary: what was written in between is there.
         let options = WalkOptions { keys_only: true, ..WalkOptions::new(Side::Primary) };
-        Audit { walk: Walk::new(&shared.ranges(), options), compared: 0, missed: 0 }
+        Audit { walk: Walk::new(&shared.standby.ranges(&shared.ctx.scope), options), compared: 0, missed: 0 }
     }
 
     /// The chunk that a page completes, if any.
@@ -90,10 +90,10 @@ impl Streaming {
         chunk.follow.iter().for_each(|kv| self.brake.learn(&shared.ctx.scope, &kv.key));
         for joined in join(chunk) {
             match joined {
-                Joined::Lead(kv) if shared.waiting.holds(&kv.key) => audit.compared += 1,
+                Joined::Lead(kv) if shared.standby.waiting.holds(&kv.key) => audit.compared += 1,
                 // What is newer is on its way.
-                Joined::Lead(kv) if shared.finished.contains_key(&kv.key) => audit.compared += 1,
-                Joined::Lead(kv) if kv.mod_revision <= shared.checkpoint.revision => {
+                Joined::Lead(kv) if shared.standby.finished.contains_key(&kv.key) => audit.compared += 1,
+                Joined::Lead(kv) if kv.mod_revision <= shared.standby.checkpoint.revision => {
                     audit.compared += 1;
                     audit.missed += 1;
                     self.replay.add_lost(&kv.key, shared.ctx.now.ms)?;
@@ -101,7 +101,9 @@ impl Streaming {
                 Joined::Both(kv, standby) => {
                     audit.compared += 1;
                     // Somebody else made it again, as it seems.
-                    if kv.mod_revision <= shared.checkpoint.revision && shared.ledger.holds(&standby.key) {
+                    if kv.mod_revision <= shared.standby.checkpoint.revision
+                        && shared.standby.ledger.holds(&standby.key)
+                    {
                         self.replay.add_lost(&standby.key, shared.ctx.now.ms)?;
                     }
                 }

@@ -86,7 +86,7 @@ impl Children {
     /// Takes up what is on record as made here.
     pub(super) fn new(shared: &Shared) -> Self {
         let mut children = Children::default();
-        let known = shared.ledger.keys().filter(|key| is_child(&shared.ctx.scope, key));
+        let known = shared.standby.ledger.keys().filter(|key| is_child(&shared.ctx.scope, key));
         known.for_each(|key| children.add(key, shared.ctx.now.ms));
         children
     }
@@ -118,7 +118,7 @@ impl Children {
             return;
         }
         // Ours by now, or gone.
-        self.suspects.retain(|key, suspect| now_ms < suspect.due_ms || shared.ledger.holds(key));
+        self.suspects.retain(|key, suspect| now_ms < suspect.due_ms || shared.standby.ledger.holds(key));
         let due = self.suspects.iter_mut().find(|(_, suspect)| suspect.due_ms <= now_ms);
         if let Some((key, suspect)) = due {
             suspect.pause_ms = (suspect.pause_ms * 2).min(PAUSE_MOST_MS);
@@ -177,7 +177,7 @@ impl Children {
         let times = self.done.get(&family.suspect).filter(|done| shared.ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
         let is_contested = times.is_some_and(|done| done.times >= ROUNDS_MAX);
         // What was made here altogether is nobody's namesake.
-        if is_contested || owners.iter().any(|key| shared.ledger.holds(key)) {
+        if is_contested || owners.iter().any(|key| shared.standby.ledger.holds(key)) {
             if is_contested {
                 shared.out.note(Note::KeepsChild { key: family.suspect.clone() });
             }
@@ -204,7 +204,7 @@ impl Children {
             let done = self.done.entry(Bytes::copy_from_slice(write.key())).or_insert(Done { times: 0, last_ms: 0 });
             *done = Done { times: done.times + 1, last_ms: shared.ctx.now.ms };
         }
-        shared.commit_checkpoint(shared.checkpoint.clone(), changes);
+        shared.commit_checkpoint(shared.standby.checkpoint.clone(), changes);
         true
     }
 }
@@ -228,13 +228,13 @@ fn decide(shared: &Shared, found: &Sides<Vec<KeyValue>>) -> Changes {
     let mut wanted = HashMap::new();
     for kv in &found.primary {
         match here.get(&kv.key) {
-            Some(copy) if !shared.ledger.holds(&kv.key) => wanted.insert(&kv.key, (kv, *copy)),
+            Some(copy) if !shared.standby.ledger.holds(&kv.key) => wanted.insert(&kv.key, (kv, *copy)),
             // It is still to come.
             _ => return changes,
         };
     }
     let is_ours = |kv: &&KeyValue| wanted.contains_key(&kv.key);
-    let made_here = found.standby.iter().filter(|kv| !is_ours(kv) && shared.ledger.holds(&kv.key));
+    let made_here = found.standby.iter().filter(|kv| !is_ours(kv) && shared.standby.ledger.holds(&kv.key));
     let made_here = made_here.filter(|kv| controller(shared, kv).is_some());
     for KeyValue { key, create_revision, .. } in made_here.take(TXN_KEYS_MAX) {
         changes.compares.push(Compare::CreateRevision { key: key.clone(), revision: *create_revision });
@@ -248,11 +248,11 @@ fn decide(shared: &Shared, found: &Sides<Vec<KeyValue>>) -> Changes {
         let is_same = judge(&shared.ctx.config.keyring, &kv.key, &kv.value, Some(&copy.value)) != Some(Touch::Replaced);
         let is_edited = is_same && kv.value != copy.value;
         // What is newer than the record comes by itself.
-        if is_edited && kv.mod_revision <= shared.checkpoint.applied() {
+        if is_edited && kv.mod_revision <= shared.standby.checkpoint.applied() {
             changes.compares.push(Compare::ModRevision { key: kv.key.clone(), revision: copy.mod_revision });
             changes.writes.push(Write::Put { key: kv.key.clone(), value: kv.value.clone() });
         }
     }
-    changes.ops.extend(changes.writes.iter().flat_map(|write| shared.ops(write)));
+    changes.ops.extend(changes.writes.iter().flat_map(|write| shared.standby.ops(&shared.ctx, write)));
     changes
 }

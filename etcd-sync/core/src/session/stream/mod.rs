@@ -26,9 +26,9 @@ use crate::session::batch::{Batch, Write};
 use crate::session::brake::{BrakeLimits, Counted};
 use crate::session::catch_up::{Backlog, CatchUp};
 use crate::session::examine::{Change, decide, is_key_in_scope};
-use crate::session::places::wait;
 use crate::session::replay::Replay;
 use crate::session::shared::Shared;
+use crate::session::standby::wait;
 use crate::session::{Ended, Note, QUEUED_EVENTS_MAX, Refusal, Start};
 
 /// The stage of live updates. It follows both watches.
@@ -61,7 +61,7 @@ pub(super) struct Streaming {
 impl Streaming {
     fn new(shared: &Shared, counted: Counted) -> Self {
         let mut replay = Replay::default();
-        for key in shared.healing.lost() {
+        for key in shared.standby.healing.lost() {
             // The record holds fewer than the limit.
             let _ = replay.add_lost(&key, shared.ctx.now.ms);
         }
@@ -69,7 +69,7 @@ impl Streaming {
             brake: Brake::new(shared, counted),
             namesakes: Namesakes::new(shared.batcher.revision()),
             children: Children::new(shared),
-            tracker: Tracker::new(shared.checkpoint.seen),
+            tracker: Tracker::new(shared.standby.checkpoint.seen),
             replay,
             audit: None,
             audits: Schedule::default(),
@@ -88,11 +88,11 @@ impl Streaming {
     pub(super) fn resume(shared: &mut Shared, witness_recognized: bool, counted: Counted, keys_counted: bool) -> Self {
         let mut streaming = Streaming::new(shared, counted);
         let (from, until, least) =
-            (shared.checkpoint.revision, shared.primary_revision, shared.ctx.config.backlog_least);
+            (shared.standby.checkpoint.revision, shared.primary_revision, shared.ctx.config.backlog_least);
         streaming.backlog = Some(Backlog::new(shared.catch_up, from, until, least, keys_counted));
-        let (revision, offset) = (shared.checkpoint.revision, shared.checkpoint.offset);
-        shared.out.stats.received_revision = shared.checkpoint.applied();
-        let from = match (offset, &shared.checkpoint.witness) {
+        let (revision, offset) = (shared.standby.checkpoint.revision, shared.standby.checkpoint.offset);
+        shared.out.stats.received_revision = shared.standby.checkpoint.applied();
+        let from = match (offset, &shared.standby.checkpoint.witness) {
             (0, Some(witness)) if witness_recognized => {
                 // From the witness on: what the primary delivers up to the checkpoint was never applied here.
                 (streaming.resumed_at, streaming.witness_is_last) = (revision, witness.last);
@@ -102,7 +102,7 @@ impl Streaming {
             _ => revision,
         };
         shared.out.watch(&shared.ctx, Side::Primary, from);
-        shared.out.watch(&shared.ctx, Side::Standby, shared.checkpoint.seen + 1);
+        shared.out.watch(&shared.ctx, Side::Standby, shared.standby.checkpoint.seen + 1);
         streaming
     }
 
@@ -117,10 +117,10 @@ impl Streaming {
             streaming.begin_audit(shared);
         }
         if !watching {
-            shared.out.watch(&shared.ctx, Side::Standby, shared.checkpoint.seen + 1);
+            shared.out.watch(&shared.ctx, Side::Standby, shared.standby.checkpoint.seen + 1);
         }
         streaming.is_after_copy = true;
-        shared.out.note(Note::Streaming { revision: shared.checkpoint.revision });
+        shared.out.note(Note::Streaming { revision: shared.standby.checkpoint.revision });
         streaming
     }
 
@@ -149,8 +149,8 @@ impl Streaming {
     /// Whether more changes of the standby may be given now.
     pub(super) fn wants_standby_events(&self, shared: &Shared) -> bool {
         // What waits for more of the standby's history must not keep that history away.
-        (shared.ledger.unwritten() < QUEUED_EVENTS_MAX && shared.edited.unwritten() < QUEUED_EVENTS_MAX)
-            || !shared.ledger.is_settled(self.tracker.seen())
+        (shared.standby.ledger.unwritten() < QUEUED_EVENTS_MAX && shared.standby.edited.unwritten() < QUEUED_EVENTS_MAX)
+            || !shared.standby.ledger.is_settled(self.tracker.seen())
             || self.namesakes.is_clearing()
     }
 
@@ -161,7 +161,7 @@ impl Streaming {
 
     /// The primary's watch stands: only now is it certain that the history behind the record is still there.
     pub(super) fn on_opened(&self, shared: &mut Shared) {
-        shared.out.note(Note::Streaming { revision: shared.checkpoint.revision });
+        shared.out.note(Note::Streaming { revision: shared.standby.checkpoint.revision });
     }
 
     /// Changes of the primary have come.
@@ -201,7 +201,7 @@ impl Streaming {
                 Change::LeavesScope(kv) if kv.lease != 0 => Some(Write::Delete { key: kv.key }),
                 // What was mirrored of it stays as it is until the primary deletes it: a same-name object created
                 // independently, which the standby's controllers make as often as the primary's, must never be taken for it.
-                Change::LeavesScope(kv) => shared.forget(kv.key),
+                Change::LeavesScope(kv) => shared.standby.forget(&shared.ctx.scope, kv.key),
                 Change::Filtered => None,
             };
             if decision == Decision::InScope && matches!(write, None | Some(Write::Forget { .. })) {
@@ -239,13 +239,13 @@ impl Streaming {
         self.children.on_standby_events(shared, events);
         let committed = shared.last_commit_revision;
         let previous = previous.into_iter().chain(std::iter::repeat(None));
-        let (scope, ledger) = (&shared.ctx.scope, &mut shared.ledger);
+        let (scope, ledger) = (&shared.ctx.scope, &mut shared.standby.ledger);
         for change in self.tracker.observe(events.iter().zip(previous), complete, scope, keys, ledger, committed) {
             self.on_foreign(shared, change)?;
         }
         for (key, revision) in self.tracker.take_repaired() {
-            shared.drop_damage(&key);
-            shared.healing.suspect(&key, revision, shared.ctx.now.ms);
+            shared.standby.drop_damage(&key);
+            shared.standby.healing.suspect(&key, revision, shared.ctx.now.ms);
         }
         let keys = &shared.ctx.fence.keys;
         // Another replica came up: who restarted it wants everything checked.
@@ -255,13 +255,13 @@ impl Streaming {
             shared.skew.format = shared.skew.format.min(format::read_by(event.key()));
             self.want_audit();
         }
-        shared.guard_ledger()
+        shared.standby.guard_ledger()
     }
 
     /// Somebody else did something to a key in scope.
     fn on_foreign(&mut self, shared: &mut Shared, change: ForeignChange) -> Result<(), Ended> {
         // What is live where a value waits is the standby's own.
-        if change.is_creation() || shared.waiting.holds(&change.key) {
+        if change.is_creation() || shared.standby.waiting.holds(&change.key) {
             return Ok(());
         }
         if change.now.is_some() {
@@ -271,9 +271,9 @@ impl Streaming {
             && let Some(finished) = Finished::of(&shared.ctx.scope, &shared.ctx.config.keyring, &kv.key, &kv.value)
         {
             // Put back, it would run again: it waits for the promotion.
-            shared.drop_damage(&change.key);
-            shared.finished.insert(Bytes::copy_from_slice(&change.key), finished);
-            shared.edited.add_edited_again(change.key.clone(), change.revision);
+            shared.standby.drop_damage(&change.key);
+            shared.standby.finished.insert(Bytes::copy_from_slice(&change.key), finished);
+            shared.standby.edited.add_edited_again(change.key.clone(), change.revision);
             return self.replay.add_lost(&change.key, shared.ctx.now.ms);
         }
         let times = self.replay.times(&change.key, shared.ctx.now.ms);

@@ -87,7 +87,7 @@ impl Namesakes {
 
     /// Whether no change that waits for its batch creates such a key.
     pub(super) fn expects_none(&self, shared: &Shared) -> bool {
-        self.born.is_empty() && shared.checkpoint.revision > self.unknown_until
+        self.born.is_empty() && shared.standby.checkpoint.revision > self.unknown_until
     }
 
     /// Whether something is being taken out of the way, and the batch follows at once.
@@ -105,7 +105,7 @@ impl Namesakes {
         let mut suspects = Vec::new();
         for write in &batch.writes {
             let Write::Put { key, value } = write else { continue };
-            let is_suspect = shared.ledger.holds(key) || batch.revision <= self.unknown_until;
+            let is_suspect = shared.standby.ledger.holds(key) || batch.revision <= self.unknown_until;
             let must_look = is_suspect && has_namesakes(&shared.ctx.scope, key);
             if !(born.remove(key) || must_look) || self.guarded.len() == GUARDED_MAX {
                 continue;
@@ -174,10 +174,10 @@ impl Namesakes {
         for (key, revision) in self.found.drain(..) {
             changes.compares.push(Compare::CreateRevision { key: key.clone(), revision });
             let write = Write::Delete { key };
-            changes.ops.extend(shared.ops(&write));
+            changes.ops.extend(shared.standby.ops(&shared.ctx, &write));
             changes.writes.push(write);
         }
-        shared.commit_checkpoint(shared.checkpoint.clone(), changes);
+        shared.commit_checkpoint(shared.standby.checkpoint.clone(), changes);
         Way::Clearing
     }
 

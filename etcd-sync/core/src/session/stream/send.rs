@@ -18,7 +18,7 @@ const DRAIN_INTERVAL_MS: u64 = 50;
 impl Streaming {
     /// Sends what is due.
     pub(in crate::session) fn advance(&mut self, shared: &mut Shared) {
-        for key in std::mem::take(&mut shared.released) {
+        for key in std::mem::take(&mut shared.standby.released) {
             self.replay.look_again(&key, shared.ctx.now.ms);
         }
         if shared.kinds_known {
@@ -51,7 +51,7 @@ impl Streaming {
     fn try_commit_batch(&mut self, shared: &mut Shared) -> bool {
         let seen = match self.namesakes.is_clearing() {
             // What is taken out of the way leaves a gap that is closed at once.
-            true => shared.checkpoint.seen,
+            true => shared.standby.checkpoint.seen,
             false => match shared.try_commit_ledger(self.tracker.seen()) {
                 Some(seen) => seen,
                 None => return true,
@@ -72,7 +72,7 @@ impl Streaming {
         let compares = self.namesakes.on_sent(&batch);
         batch.writes.iter().for_each(|write| self.replay.on_written(write.key()));
         let received = if shared.batcher.is_empty() { shared.out.stats.received_revision } else { Revision::MAX };
-        let ahead = shared.last_sent().map_or(&shared.checkpoint, |last| &last.checkpoint);
+        let ahead = shared.last_sent().map_or(&shared.standby.checkpoint, |last| &last.checkpoint);
         let witness = match (batch.offset, shared.identity.witness_at(batch.revision, received), batch.last.take()) {
             (0, Some(last), _) => Some(last.clone()),
             (_, _, Some((revision, write))) => {
@@ -93,7 +93,7 @@ impl Streaming {
         // Whole revisions without data, as those of Leases and Events, cost the standby one write in an interval.
         let batch = shared
             .next_batch()
-            .filter(|batch| !batch.writes.is_empty() || batch.offset + shared.checkpoint.offset > 0)?;
+            .filter(|batch| !batch.writes.is_empty() || batch.offset + shared.standby.checkpoint.offset > 0)?;
         self.namesakes.on_taken(shared, &batch);
         Some(batch)
     }
@@ -107,20 +107,20 @@ impl Streaming {
     fn try_move_checkpoint(&mut self, shared: &mut Shared) {
         let idle_ms = shared.ctx.now.ms - shared.last_commit_ms.min(shared.ctx.now.ms);
         let (received, seen) = (shared.out.stats.received_revision, self.tracker.seen());
-        let primary_moved = received > shared.checkpoint.revision
+        let primary_moved = received > shared.standby.checkpoint.revision
             && shared.ctx.now.ms - self.moved_ms >= shared.ctx.config.checkpoint_interval_ms;
         // Our own last write is no reason for another: a quiet pair must come to rest.
         let standby_moved = (seen > shared.last_commit_revision && idle_ms >= SEEN_INTERVAL_MS)
             || (self.is_record_behind(shared) && idle_ms >= shared.ctx.config.checkpoint_interval_ms);
-        let unwritten = shared.ledger.unwritten() + shared.edited.unwritten();
+        let unwritten = shared.standby.ledger.unwritten() + shared.standby.edited.unwritten();
         let is_idle = shared.is_idle() && self.is_idle() && unwritten == 0;
         if is_idle && (primary_moved || standby_moved) {
-            let revision = received.max(shared.checkpoint.revision);
+            let revision = received.max(shared.standby.checkpoint.revision);
             let witness =
-                shared.identity.witness_at(revision, received).or(shared.checkpoint.witness.as_ref()).cloned();
+                shared.identity.witness_at(revision, received).or(shared.standby.checkpoint.witness.as_ref()).cloned();
             let witness = unless_filtered(shared, witness);
             self.moved_ms = shared.ctx.now.ms;
-            let checkpoint = Checkpoint { revision, offset: 0, seen, witness, ..shared.checkpoint.clone() };
+            let checkpoint = Checkpoint { revision, offset: 0, seen, witness, ..shared.standby.checkpoint.clone() };
             shared.commit_checkpoint(checkpoint, Changes::default());
         } else if is_idle {
             shared.try_commit_history();
@@ -130,13 +130,13 @@ impl Streaming {
     /// Whether the record of a copy does not say yet how far the standby is known by now: a session that resumes from it would
     /// need history that may soon be gone.
     fn is_record_behind(&self, shared: &Shared) -> bool {
-        self.is_after_copy && shared.checkpoint.seen < self.known_from && self.tracker.seen() >= self.known_from
+        self.is_after_copy && shared.standby.checkpoint.seen < self.known_from && self.tracker.seen() >= self.known_from
     }
 
     /// Whether a deletion depends on the record of local keys while our own last writes are not seen in it yet.
     fn must_wait_for_tracker(&self, shared: &Shared, batch: &Batch) -> bool {
-        let is_delete = |write: &Write| !matches!(write, Write::Put { .. }) && shared.changes_live(write);
-        let is_local = |write: &Write| is_delete(write) && shared.ledger.holds(write.key());
+        let is_delete = |write: &Write| !matches!(write, Write::Put { .. }) && shared.standby.changes_live(write);
+        let is_local = |write: &Write| is_delete(write) && shared.standby.ledger.holds(write.key());
         // What was made here while nobody followed the standby's history is not on record yet.
         (self.tracker.seen() < shared.last_commit_revision && batch.writes.iter().any(is_local))
             || (self.tracker.seen() < self.known_from && batch.writes.iter().any(is_delete))

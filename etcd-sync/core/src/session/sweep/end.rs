@@ -21,11 +21,11 @@ impl Sweeping {
             phase: Phase::Streaming,
             revision: shared.out.stats.received_revision,
             offset: 0,
-            seen: self.seen.unwrap_or(shared.moments.began),
+            seen: self.seen.unwrap_or(shared.standby.origins.moments.began),
             witness: self.trail.newest_change(),
             base: 0,
             accepted_deletions: None,
-            ..shared.checkpoint.clone()
+            ..shared.standby.checkpoint.clone()
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::session::{Note, ReadFailure};
 impl Sweeping {
     /// The checkpoint knows our last revisions also when they are compacted; the others are read.
     pub(super) fn ask(&mut self, shared: &Shared, question: Question) {
-        if question.ask.iter().any(|&revision| shared.own.holds(revision)) {
+        if question.ask.iter().any(|&revision| shared.standby.origins.own.holds(revision)) {
             self.doom(shared, question.key, question.create_revision, question.mod_revision);
         } else {
             self.queue(question);
@@ -47,11 +47,11 @@ impl Sweeping {
             } else if let Some(question) = self.queue(question) {
                 if question.compacted {
                     shared.out.stats.unknown_origin += 1;
-                    shared.of_unknown_origin.insert(Bytes::copy_from_slice(&question.key));
+                    shared.standby.origins.unknown.insert(Bytes::copy_from_slice(&question.key));
                     shared.out.note(Note::UnknownOrigin { key: question.key.clone() });
                 }
                 // Also what nobody knows goes on record: the next sweep would take it for ours by its age.
-                shared.ledger.add(question.key, 0, 0);
+                shared.standby.ledger.add(question.key, 0, 0);
             }
         }
     }

@@ -23,7 +23,7 @@ impl LiveKeys {
     pub(super) fn add(&mut self, shared: &Shared, standby: &KeyValue) {
         if kind_of(&shared.ctx.scope, &standby.key).is_some() {
             self.found.insert(standby.key.clone(), standby.clone());
-            if shared.waiting.holds(&standby.key) {
+            if shared.standby.waiting.holds(&standby.key) {
                 self.doubtful.insert(standby.key.clone());
             }
         }
@@ -47,7 +47,7 @@ impl LiveKeys {
                     self.found.insert(key.clone(), written);
                 }
                 Write::Wait { .. } if self.found.contains_key(key) => drop(self.doubtful.insert(key.clone())),
-                _ if shared.changes_live(write) => drop(self.found.remove(key)),
+                _ if shared.standby.changes_live(write) => drop(self.found.remove(key)),
                 _ => {}
             }
         }

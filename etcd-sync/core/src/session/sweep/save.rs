@@ -41,7 +41,7 @@ impl Sweeping {
                 break;
             }
             let (revision, value) = (kv.mod_revision, kv.value.clone());
-            let object = shared.object_key(&key);
+            let object = shared.ctx.object_key(&key);
             shared.guard_deletion(&object)?;
             shared.count_saved(&value)?;
             shared.out.note(Note::Saved { key: object.clone() });
@@ -49,9 +49,9 @@ impl Sweeping {
             changes.ops.push(shared.save_op(&object, value));
             changes.ops.push(Op::Delete { key: key.clone() });
             self.unproved.remove(&key);
-            changes.writes.push(shared.deletion(key));
+            changes.writes.push(shared.standby.deletion(&shared.ctx, key));
         }
-        shared.commit_checkpoint(shared.checkpoint.clone(), changes);
+        shared.commit_checkpoint(shared.standby.checkpoint.clone(), changes);
         Ok(())
     }
 

@@ -112,7 +112,7 @@ impl Brake {
         }
         self.counted.learn(&shared.ctx.scope, &kv.key);
         if header.is_some_and(|header| header.deleting) {
-            if self.counted.mark(&kv.key) && !shared.ledger.holds(&kv.key) {
+            if self.counted.mark(&kv.key) && !shared.standby.ledger.holds(&kv.key) {
                 self.lose(shared, &kv.key, kv.mod_revision, true);
             }
             return;
@@ -132,7 +132,7 @@ impl Brake {
     /// A change of the primary deletes a key.
     pub(super) fn on_delete(&mut self, shared: &Shared, key: &Bytes, revision: Revision) {
         // What is local stays.
-        if shared.ctx.config.brake.is_off() || shared.ledger.holds(key) {
+        if shared.ctx.config.brake.is_off() || shared.standby.ledger.holds(key) {
             return;
         }
         let was_marked = self.counted.unmark(key);
@@ -227,14 +227,15 @@ impl Brake {
             return false;
         };
         let (at_ms, revision) = self.accepted_last;
-        let is_used =
-            shared.ctx.now.ms >= at_ms + WINDOW_MS && shared.is_idle() && shared.checkpoint.revision >= revision;
-        if !is_used && answer.is_good(&shared.checkpoint.primary, shared.ctx.now.unix_ms) {
+        let is_used = shared.ctx.now.ms >= at_ms + WINDOW_MS
+            && shared.is_idle()
+            && shared.standby.checkpoint.revision >= revision;
+        if !is_used && answer.is_good(&shared.standby.checkpoint.primary, shared.ctx.now.unix_ms) {
             return false;
         }
         shared.acceptance = None;
         let ops = vec![Op::Delete { key: shared.ctx.fence.keys.acceptance.clone() }];
-        shared.commit_checkpoint(shared.checkpoint.clone(), Changes { ops, ..Changes::default() });
+        shared.commit_checkpoint(shared.standby.checkpoint.clone(), Changes { ops, ..Changes::default() });
         true
     }
 }

@@ -255,7 +255,7 @@ impl Brake {
     /// of `except` is not to go by that.
     pub(super) fn stays(&self, shared: &Shared, key: &Bytes, except: impl Fn(&[u8]) -> bool) -> bool {
         shared.ctx.scope.in_scope(key)
-            && !shared.ledger.holds(key)
+            && !shared.standby.ledger.holds(key)
             && self.counted.window.knows_nothing_of(key)
             && !self.counted.is_going(&shared.ctx.scope, key, except)
     }

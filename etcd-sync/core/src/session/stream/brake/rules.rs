@@ -59,7 +59,7 @@ impl Brake {
         let many: Vec<Bytes> = many.map(|(directory, _)| directory.clone()).collect();
         for directory in many {
             let below = KeyRange::prefix(&directory);
-            if shared.waiting.within(&below).any(|(key, _)| self.stays(shared, key, |_| false)) {
+            if shared.standby.waiting.within(&below).any(|(key, _)| self.stays(shared, key, |_| false)) {
                 continue;
             }
             let survivor = self.survivors.get(&directory);
@@ -104,7 +104,7 @@ impl Brake {
 
 /// The first revision of the primary that is not applied as a whole.
 pub(super) fn not_applied_from(shared: &Shared) -> Revision {
-    shared.checkpoint.applied() + 1
+    shared.standby.checkpoint.applied() + 1
 }
 
 fn is_turnover(scope: &Scope, directory: &[u8]) -> bool {

@@ -1,0 +1,144 @@
+//! The state of the standby as a session knows it: the checkpoint, and the keys that are not plain copies.
+
+mod writes;
+
+use super::foreign::Healing;
+use super::origins::Origins;
+use super::{Ended, Refusal, Start};
+use crate::etcd::kv::{KeyRange, KeyValue, Revision};
+use crate::link::finished::Finished;
+use crate::link::ledger::Ledger;
+use crate::link::provenance::{LOCAL_KEYS_MAX, Origin};
+use crate::link::state::{Checkpoint, Phase};
+use crate::link::too_large::TooLarge;
+use crate::link::waiting::{WAITING_KEYS_MAX, Waiting, kind_of, may_wait, volume_of};
+use crate::object::{Header, Owner};
+use crate::scope::content::Kinds;
+use crate::scope::{Scope, content};
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
+
+use bytes::Bytes;
+
+pub(super) use self::writes::wait;
+use super::context::Context;
+
+/// The checkpoint, the ledgers and the waiting values.
+#[derive(Debug)]
+pub(super) struct StandbyState {
+    /// The last committed checkpoint, and its stored value.
+    pub(super) checkpoint: Checkpoint,
+    pub(super) checkpoint_value: Option<Bytes>,
+    /// Local keys.
+    pub(super) ledger: Ledger,
+    /// Mirrored keys that other writers have changed.
+    pub(super) edited: Ledger,
+    /// Edited keys that need a repair.
+    pub(super) healing: Healing,
+    /// Values that the standby refused in this session. Their entries in `edited` record the size.
+    pub(super) too_large: BTreeMap<Bytes, TooLarge>,
+    /// Jobs that the standby has run and removed.
+    pub(super) finished: BTreeMap<Bytes, Finished>,
+    /// Values that are stored beside their keys and are not live yet.
+    pub(super) waiting: Waiting,
+    /// Keys that wait only because their owners wait, or because the standby has finished them.
+    pub(super) belongings: BTreeSet<Bytes>,
+    /// Waiting dependents to check again, because their owners may be live now.
+    pub(super) released: BTreeSet<Bytes>,
+    pub(super) origins: Origins,
+}
+
+impl StandbyState {
+    /// Takes the lists of keys out of `start`.
+    pub(super) fn new(scope: &Scope, start: &mut Start, checkpoint: Checkpoint) -> Self {
+        let belongings: BTreeSet<Bytes> =
+            start.waiting.keys().filter(|key| kind_of(scope, key).is_none()).cloned().collect();
+        StandbyState {
+            origins: Origins::new(start, &checkpoint),
+            checkpoint,
+            checkpoint_value: start.checkpoint.take(),
+            ledger: Ledger::new(take(&mut start.local_keys)),
+            edited: Ledger::new(take(&mut start.edited_keys)),
+            healing: Healing::default(),
+            too_large: BTreeMap::new(),
+            finished: take(&mut start.finished).into_iter().collect(),
+            waiting: take(&mut start.waiting),
+            // An owner may have become live while no session ran.
+            released: belongings.clone(),
+            belongings,
+        }
+    }
+
+    /// Whether the standby has run and removed the Job with this UID.
+    pub(super) fn is_finished(&self, key: &Bytes, uid: &str) -> bool {
+        self.finished.get(key).is_some_and(|finished| finished.finished_uid == uid)
+    }
+
+    /// The sorted ranges that a walk reads. Large ranges that are out of scope are skipped, unless a value of an earlier
+    /// scope waits there.
+    pub(super) fn ranges(&self, scope: &Scope) -> Vec<KeyRange> {
+        let mut bulk = scope.bulk_out_of_scope();
+        bulk.retain(|range| self.waiting.within(range).next().is_none());
+        scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect()
+    }
+
+    /// Ends the session if the standby has too many local keys or waiting values.
+    pub(super) fn guard_ledger(&self) -> Result<(), Ended> {
+        if self.ledger.len() > LOCAL_KEYS_MAX {
+            return Err(Ended::Refused(Refusal::TooManyLocalKeys { limit: LOCAL_KEYS_MAX }));
+        }
+        if self.waiting.len() > WAITING_KEYS_MAX {
+            return Err(Ended::Refused(Refusal::TooManyWaiting { limit: WAITING_KEYS_MAX }));
+        }
+        Ok(())
+    }
+
+    /// Cancels the repair of a key.
+    pub(super) fn drop_damage(&mut self, key: &Bytes) {
+        if self.healing.remove(key).is_some() {
+            self.edited.add_edited_again(key.clone(), 0);
+        }
+    }
+
+    /// Waiting keys in `range` that are not in `primary`, with the create and mod revisions of their entries.
+    pub(super) fn surplus_waiting(&self, range: &KeyRange, primary: &[KeyValue]) -> Vec<(Bytes, Revision, Revision)> {
+        let is_surplus = |key: &Bytes| primary.binary_search_by(|kv| kv.key.cmp(key)).is_err();
+        let surplus = self.waiting.within(range).filter(|(key, _)| is_surplus(key));
+        surplus.map(|(key, entry)| (key.clone(), entry.created, entry.changed)).collect()
+    }
+
+    /// Whether a live object is a mirrored copy: by its revisions, or because it is the same object as the primary's.
+    pub(super) fn is_mirrored(&self, ctx: &Context, primary: Option<&KeyValue>, standby: &KeyValue) -> bool {
+        let KeyValue { key, create_revision, mod_revision, .. } = standby;
+        if self.ledger.holds(key) {
+            return false;
+        }
+        let uid = |kv: &KeyValue| content::header(&ctx.config.keyring, kv).map(|header| header.uid);
+        let is_same = |primary: &KeyValue| {
+            primary.value == standby.value || uid(primary).is_some_and(|primary| uid(standby) == Some(primary))
+        };
+        self.origins.moments.origin(false, *create_revision, *mod_revision) == Origin::Mirrored
+            || primary.is_some_and(is_same)
+    }
+
+    /// Whether the claim is bound to a name that a local volume has. A live claim would bind to that volume, and the
+    /// standby's driver would destroy it when the primary deletes the claim.
+    pub(super) fn is_volume_taken(&self, scope: &Scope, claim: &Bytes, header: &Header) -> bool {
+        let volume = volume_of(scope, claim, header).filter(|_| !scope.has_live_volumes());
+        volume.is_some_and(|volume| self.ledger.holds(&volume) || self.origins.own_volumes.contains(&volume))
+    }
+
+    /// Whether all owners of an object wait, so that the standby's garbage collector would delete it. Applies only while
+    /// streaming: a copy writes the object, and it waits after the collector has deleted it.
+    pub(super) fn waits_with_owners(&self, scope: &Scope, kinds: &Kinds, key: &Bytes, header: &Header) -> bool {
+        let may_wait = |owner: &Owner| may_wait(&owner.kind) || !self.belongings.is_empty();
+        if self.checkpoint.phase != Phase::Streaming || !header.owners.iter().any(may_wait) {
+            return false;
+        }
+        let waits = |owner: &Owner| {
+            let candidates = kinds.keys_of(scope, owner, key);
+            candidates.iter().any(|key| self.waiting.holds(key))
+        };
+        content::owners(header).iter().all(waits)
+    }
+}
