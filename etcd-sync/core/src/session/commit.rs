@@ -29,22 +29,25 @@ impl Shared {
     pub(super) fn send(&mut self, txn: Txn, flight: Flight) {
         let id = self.out.next_id();
         if self.standby.checkpoint.phase != Phase::Streaming {
-            self.copy_writes.spend(flight.writes().len() as u64);
+            self.pacing.writes.spend(flight.writes().len() as u64);
         }
         match flight {
             Flight::Batch(batch) if batch.sent == Sent::Early => {
-                self.behind.push_back(Behind { id, batch, outcome: None })
+                self.pipeline.behind.push_back(Behind { id, batch, outcome: None })
             }
-            flight => drop(self.in_flight.insert(id, flight)),
+            flight => drop(self.pipeline.in_flight.insert(id, flight)),
         }
-        self.last_commit_ms = self.ctx.now.ms;
+        self.pipeline.last_commit_ms = self.ctx.now.ms;
         self.out.push(Effect::Commit { id, txn });
     }
 
     /// Sends a transaction that moves the checkpoint.
     pub(super) fn commit_checkpoint(&mut self, mut checkpoint: Checkpoint, changes: Changes) {
-        debug_assert!(self.in_flight.is_empty() || self.has_room_behind(), "the checkpoint moves alone");
-        let (ahead, guard, sent) = match self.last_sent() {
+        debug_assert!(
+            self.pipeline.in_flight.is_empty() || self.pipeline.has_room_behind(&self.ctx, &self.standby, &self.skew),
+            "the checkpoint moves alone"
+        );
+        let (ahead, guard, sent) = match self.pipeline.last_sent() {
             Some(last) => (&last.checkpoint, Some(&last.value), Sent::Early),
             None => (&self.standby.checkpoint, self.standby.checkpoint_value.as_ref(), Sent::Once),
         };
@@ -63,17 +66,12 @@ impl Shared {
         self.send(txn, Flight::Batch(Box::new(batch)));
     }
 
-    /// Whether a commit that moves the checkpoint is under way. Nothing else may be sent then.
-    pub(super) fn moves_checkpoint(&self) -> bool {
-        self.in_flight.values().any(|flight| matches!(flight, Flight::Batch(_)))
-    }
-
     /// Sends the next transaction's worth of changes and ledger entries while a copy is not complete, if there is any. Only
     /// while nothing is under way.
     pub(super) fn try_commit_batch(&mut self) -> bool {
         // The record's own claim stands until the sweep has checked everything.
         let Some(seen) = self.try_commit_ledger(self.standby.checkpoint.seen) else { return true };
-        let Some(batch) = self.next_batch() else { return false };
+        let Some(batch) = self.feed.next_batch(&self.ctx, &self.standby) else { return false };
         // Changes that pages already hold are passed over, so the last one here is no witness.
         self.commit_batch(batch, None, seen, vec![]);
         true
@@ -104,11 +102,6 @@ impl Shared {
             Changes { ops, ..Changes::default() },
         );
         None
-    }
-
-    /// The next transaction's worth of the primary's changes.
-    pub(super) fn next_batch(&mut self) -> Option<Batch> {
-        self.batcher.next(self.ctx.config.limits, |write| self.standby.ops_most(write))
     }
 
     /// Sends changes of the primary, and the position that the checkpoint takes with them, if `compares` hold.

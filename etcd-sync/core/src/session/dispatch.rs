@@ -120,10 +120,10 @@ impl Session {
     pub fn handle(&mut self, now: impl Into<Now>, input: Input) -> Result<(), Ended> {
         let now: Now = now.into();
         self.shared.ctx.now = Now { ms: self.shared.ctx.now.ms.max(now.ms), ..now };
-        let mut next = self.shared.in_turn(input);
+        let mut next = self.shared.pipeline.in_turn(input);
         while let Some(input) = next {
             self.on_input(input)?;
-            next = self.shared.next_in_turn();
+            next = self.shared.pipeline.next_in_turn();
         }
         self.advance()?;
         self.update_stats();
@@ -154,7 +154,7 @@ impl Session {
             Input::WatchClosed { side } => match (&mut self.stage, side) {
                 (Stage::Copying(copying), Side::Primary) => copying.on_watch_closed(&mut self.shared)?,
                 (Stage::Sweeping(sweeping), Side::Standby) => sweeping.watch_standby(&mut self.shared),
-                (Stage::Sweeping(_), Side::Primary) if self.shared.revision_complete => {
+                (Stage::Sweeping(_), Side::Primary) if self.shared.feed.revision_complete => {
                     self.shared.out.watch(&self.shared.ctx, Side::Primary, self.shared.out.stats.received_revision + 1);
                 }
                 (Stage::Streaming(streaming), Side::Primary) => {
@@ -184,7 +184,7 @@ impl Session {
             (Side::Standby, _) => false,
             (Side::Primary, Stage::Copying(copying)) => copying.wants_events(),
             (Side::Primary, Stage::Sweeping(sweeping)) => sweeping.wants_events(&self.shared),
-            (Side::Primary, _) => self.shared.has_room(),
+            (Side::Primary, _) => self.shared.feed.has_room(),
         }
     }
 
@@ -207,11 +207,11 @@ impl Session {
         };
         let page_budget = match &self.stage {
             Stage::Copying(copying) => copying.page_budget(),
-            _ => self.shared.page_budget,
+            _ => self.shared.pacing.page_budget,
         };
         let catch_up = match &self.stage {
             Stage::Streaming(streaming) => streaming.catch_up(&self.shared),
-            _ => self.shared.catch_up,
+            _ => self.shared.feed.catch_up,
         };
         Carried {
             catch_up,
@@ -259,7 +259,7 @@ impl Session {
         };
         let purpose = purpose.answered_after(shared.ctx.now.ms.saturating_sub(asked_ms));
         if let (ReadFor::Walk(Ask { side: Side::Primary, .. }), Ok(page)) = (&purpose, &result) {
-            shared.copy_reads.spend(page.size_bytes() as u64);
+            shared.pacing.reads.spend(page.size_bytes() as u64);
         }
         match (&mut self.stage, purpose) {
             (_, ReadFor::Record(commit)) => self.on_record(commit, result),
@@ -362,7 +362,7 @@ impl Session {
     fn enter(&mut self, next: Next) {
         let shared = &mut self.shared;
         if let (Stage::Copying(copying), Next::Sweep(_)) = (&self.stage, &next) {
-            shared.page_budget = copying.page_budget();
+            shared.pacing.page_budget = copying.page_budget();
         }
         self.stage = match next {
             Next::Stay => return,

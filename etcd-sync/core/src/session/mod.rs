@@ -26,6 +26,7 @@ mod evidence;
 mod examine;
 mod facts;
 pub mod families;
+mod feed;
 mod flight;
 mod foreign;
 mod identity;

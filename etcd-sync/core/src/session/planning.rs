@@ -115,7 +115,7 @@ impl Planning {
     pub(super) fn advance(&mut self, shared: &mut Shared) -> Result<Next, Ended> {
         if self.walk.finished() {
             // The copy begins at the present: the plan may have taken longer than the primary keeps its history.
-            shared.primary_revision = shared.primary_revision.max(self.newest_page);
+            shared.feed.primary_revision = shared.feed.primary_revision.max(self.newest_page);
             let overwrites = self.deep.then_some(self.losses.overwrites);
             shared.out.note(Note::Planned { deletions: self.losses.deletions, overwrites, scope: self.mirrored });
             shared.guard_planned(&self.losses, self.mirrored)?;
@@ -123,7 +123,7 @@ impl Planning {
             shared.guard_saving(keys.min(SAVED_KEYS_MAX + 1), bytes, &self.losses)?;
             return Ok(Next::Copy);
         }
-        while shared.may_read_page()
+        while shared.pacing.reads.allows(shared.ctx.now.ms)
             && let Some((ask, request)) = self.walk.next_read()
         {
             shared.out.read(&shared.ctx, ask.side, request, ReadFor::Walk(ask));

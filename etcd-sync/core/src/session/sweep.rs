@@ -124,8 +124,8 @@ impl Sweeping {
     /// Whether more changes of the primary may be given now.
     pub(super) fn wants_events(&self, shared: &Shared) -> bool {
         // Once everything is received that the pages showed, the rest waits in the stream until the record is written.
-        let is_enough = shared.revision_complete && self.is_ending(shared);
-        !is_enough && shared.has_room()
+        let is_enough = shared.feed.revision_complete && self.is_ending(shared);
+        !is_enough && shared.feed.has_room()
     }
 
     /// Opens the standby's watch, which is read later: a sweep may take longer than the standby keeps its history.
@@ -163,13 +163,13 @@ impl Sweeping {
             let write = self.write_for(shared, event, decision)?;
             match &write {
                 Some(write) => self.leave_to_stream(shared, write),
-                None if decision == Decision::InScope => shared.filtered_at = revision,
+                None if decision == Decision::InScope => shared.feed.filtered_at = revision,
                 None => {}
             }
-            shared.batcher.push(revision, write);
+            shared.feed.batcher.push(revision, write);
         }
         if complete {
-            shared.batcher.end_revision();
+            shared.feed.batcher.end_revision();
         }
         Ok(())
     }
@@ -197,7 +197,7 @@ impl Sweeping {
     fn on_leaving_scope(&mut self, shared: &Shared, kv: KeyValue) -> Option<Write> {
         let is_leased = kv.lease != 0;
         // What a waiting change writes is ours once it is written, and no page will show it.
-        let is_put = matches!(shared.batcher.newest(&kv.key), Some(Write::Put { .. }));
+        let is_put = matches!(shared.feed.batcher.newest(&kv.key), Some(Write::Put { .. }));
         if !is_put && (!is_leased || self.is_open(&kv.key)) {
             self.trail.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
         } else if is_leased {
@@ -214,9 +214,11 @@ impl Sweeping {
         self.deletes.remove(&entry);
         self.unproved.remove(&entry);
         // What is live where a value waits is none of the primary's.
-        let will_wait = || match shared.batcher.newest(key) {
+        let will_wait = || match shared.feed.batcher.newest(key) {
             Some(newest) => matches!(newest, Write::Wait { .. }),
-            None => shared.standby.waiting.holds(key) || shared.in_flight.values().any(|flight| flight.waits(key)),
+            None => {
+                shared.standby.waiting.holds(key) || shared.pipeline.in_flight.values().any(|flight| flight.waits(key))
+            }
         };
         let is_beside = matches!(write, Write::Delete { .. }) && will_wait();
         if is_beside || matches!(write, Write::Wait { .. } | Write::Forget { .. }) {
@@ -266,7 +268,7 @@ impl Sweeping {
         }
         self.newest_page = self.newest_page.max(chunk.follow_revision);
         // A change of a surplus key that was received before its page, but is not applied yet, decides as a later one does.
-        let waiting = shared.batcher.keys();
+        let waiting = shared.feed.batcher.keys();
         for (key, created, changed) in shared.standby.surplus_waiting(&chunk.range, &chunk.follow) {
             if !waiting.contains(&key) {
                 self.doom(shared, shared.ctx.fence.keys.waiting_entry(&key), created, changed);
@@ -333,7 +335,7 @@ impl Sweeping {
 
     /// Goes on with whatever is next: the history, waiting changes, pages, deletions, and at last the record.
     pub(super) fn advance(&mut self, shared: &mut Shared) -> Result<(), Ended> {
-        if !shared.in_flight.is_empty() {
+        if !shared.pipeline.in_flight.is_empty() {
             return Ok(());
         }
         if let Some(&revision) = self.questions.keys().next() {
@@ -364,7 +366,7 @@ impl Sweeping {
             return self.advance(shared);
         }
         if !self.deletes.is_empty() {
-            return if shared.copy_writes.allows(shared.ctx.now.ms) { self.commit_deletes(shared) } else { Ok(()) };
+            return if shared.pacing.writes.allows(shared.ctx.now.ms) { self.commit_deletes(shared) } else { Ok(()) };
         }
         if !self.unproved.is_empty() {
             return self.save_and_delete(shared);
@@ -374,7 +376,7 @@ impl Sweeping {
     }
 
     fn commit_deletes(&mut self, shared: &mut Shared) -> Result<(), Ended> {
-        let count = shared.copy_writes.step(DELETES_MAX.min(shared.ctx.config.limits.keys_compared()));
+        let count = shared.pacing.writes.step(DELETES_MAX.min(shared.ctx.config.limits.keys_compared()));
         let mut changes = Changes { purpose: Purpose::Sweep, ..Changes::default() };
         for (key, revision) in std::iter::from_fn(|| self.deletes.pop_first()).take(count) {
             shared.guard_deletion(&shared.ctx.object_key(&key))?;
@@ -389,8 +391,8 @@ impl Sweeping {
     /// Several pages at once, unless something waits for them to end. The first comes alone: no other may be older.
     fn read_on(&mut self, shared: &mut Shared) {
         let is_alone =
-            self.seen.is_none() || shared.batcher.writes().next().is_some() || self.to_go() >= DELETES_QUEUED_MAX;
-        while shared.may_read_page() {
+            self.seen.is_none() || shared.feed.batcher.writes().next().is_some() || self.to_go() >= DELETES_QUEUED_MAX;
+        while shared.pacing.reads.allows(shared.ctx.now.ms) {
             if is_alone && !self.walk.at_rest() {
                 self.walk.pause()
             } else {

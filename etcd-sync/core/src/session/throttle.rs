@@ -1,5 +1,29 @@
 //! How fast a copy may go: the limits that the operator sets, and giving way to a standby that is slow.
 
+use super::SessionConfig;
+use crate::session::walk::PageBudget;
+
+/// Limits on the speed of a copy.
+#[derive(Debug)]
+pub(super) struct CopyPacing {
+    /// Bytes read from the primary.
+    pub(super) reads: Throttle,
+    /// Keys written to the standby.
+    pub(super) writes: Throttle,
+    /// Transactions in flight.
+    pub(super) window: Window,
+    /// Page size that the previous copy ended with.
+    pub(super) page_budget: PageBudget,
+}
+
+impl CopyPacing {
+    pub(super) fn new(config: &SessionConfig, page_budget: PageBudget, now_ms: u64) -> Self {
+        let reads = Throttle::new(config.copy_bytes_per_second, now_ms);
+        let writes = Throttle::new(config.copy_writes_per_second, now_ms);
+        CopyPacing { reads, writes, window: Window::new(config.in_flight_max), page_budget }
+    }
+}
+
 /// What may be done at once after a pause, in milliseconds of the limit: more than two ticks apart.
 const BURST_MS: u64 = 500;
 

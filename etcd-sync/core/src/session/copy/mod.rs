@@ -78,9 +78,9 @@ pub(super) struct Copying {
 impl Copying {
     /// Begins at the primary's present: the standby's record of its revision is no start for this watch.
     pub(super) fn begin(shared: &mut Shared) -> Self {
-        let from = shared.primary_revision + 1;
+        let from = shared.feed.primary_revision + 1;
         shared.identity.recent = Recent::default();
-        shared.batcher = Batcher::resume(from - 1, 0);
+        shared.feed.batcher = Batcher::resume(from - 1, 0);
         shared.out.stats.received_revision = from - 1;
         shared.out.watch(&shared.ctx, Side::Primary, from);
         let (ranges, alone) = ranges(shared);
@@ -89,8 +89,8 @@ impl Copying {
             lanes: LANES,
             part_keys_max: shared.ctx.config.part_keys_max,
             alone,
-            begin: shared.page_budget,
-            page_bytes_max: shared.copy_reads.step(PAGE_BYTES),
+            begin: shared.pacing.page_budget,
+            page_bytes_max: shared.pacing.reads.step(PAGE_BYTES),
             ..WalkOptions::new(Side::Primary)
         };
         Copying {
@@ -130,7 +130,7 @@ impl Copying {
 
     /// A copy is expensive to repeat, so its watch goes on where it broke, if it can.
     pub(super) fn on_watch_closed(&mut self, shared: &mut Shared) -> Result<(), Ended> {
-        if !self.kept.forget_partial_revision(shared.batcher.revision()) {
+        if !self.kept.forget_partial_revision(shared.feed.batcher.revision()) {
             return Err(Ended::WATCH_BROKE);
         }
         shared.out.watch(&shared.ctx, Side::Primary, shared.out.stats.received_revision + 1);
@@ -281,7 +281,8 @@ impl Copying {
             walk.pause();
         }
         let stopped = walk.is_paused() || walk.finished();
-        let quiet = walk.at_rest() && self.outbox.is_empty() && !self.owners.are_due() && shared.in_flight.is_empty();
+        let quiet =
+            walk.at_rest() && self.outbox.is_empty() && !self.owners.are_due() && shared.pipeline.in_flight.is_empty();
         if quiet
             && stopped
             && let Some(next) = self.settle(shared)?
@@ -300,7 +301,7 @@ impl Copying {
 
     fn read_ahead(&mut self, shared: &mut Shared) {
         let next = if self.outbox.bytes() < PUTS_QUEUED_BYTES_MAX { Walk::next_read } else { Walk::next_lead_read };
-        while shared.may_read_page()
+        while shared.pacing.reads.allows(shared.ctx.now.ms)
             && let Some((ask, request)) = next(&mut self.walk)
         {
             shared.out.read(&shared.ctx, ask.side, request, ReadFor::Walk(ask));

@@ -101,7 +101,7 @@ impl Outbox {
     /// Takes what fits one transaction: its operations on data and on the ledger, and what they are for.
     fn take(&mut self, shared: &mut Shared) -> (Vec<Op>, Puts) {
         let limits = shared.ctx.config.limits;
-        let ops_max = shared.copy_writes.step(limits.ops);
+        let ops_max = shared.pacing.writes.step(limits.ops);
         let mut puts = Puts { sent_ms: shared.ctx.now.ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
         let (mut ops, mut bytes) = (Vec::with_capacity(ops_max + 1), 0);
         while let Some(Queued::Together(next)) = self.queue.front_mut() {
@@ -152,7 +152,7 @@ impl Copying {
     /// Before that the record is moved, so that the fence refuses the first one if it arrives late, when newer values of those
     /// keys may be written.
     pub(in crate::session) fn on_puts_failed(&mut self, shared: &mut Shared, puts: Puts, unknown: bool) {
-        shared.window.on_failure(puts.sent_ms, shared.ctx.now.ms);
+        shared.pacing.window.on_failure(puts.sent_ms, shared.ctx.now.ms);
         shared.saves.extend(puts.saves);
         self.outbox.put_back(puts.writes);
         self.late_puts |= unknown;
@@ -162,17 +162,19 @@ impl Copying {
     pub(super) fn commit_puts(&mut self, shared: &mut Shared) {
         let is_full = self.is_full(shared);
         let walk = &self.walk;
-        if shared.moves_checkpoint() || (self.late_puts && !shared.in_flight.is_empty()) {
+        if shared.pipeline.moves_checkpoint() || (self.late_puts && !shared.pipeline.in_flight.is_empty()) {
             return;
         }
         if std::mem::take(&mut self.late_puts) {
             return shared.commit_checkpoint(shared.standby.checkpoint.clone(), Changes::default());
         }
-        while !self.outbox.must_wait(!shared.in_flight.is_empty()) {
+        while !self.outbox.must_wait(!shared.pipeline.in_flight.is_empty()) {
             let due = self.outbox.fills(shared.ctx.config.limits) || walk.at_rest() || self.complete || is_full;
-            let under_way = || shared.in_flight.values().flat_map(Flight::writes).map(Write::size_bytes).sum::<usize>();
-            let is_busy = || shared.in_flight.len() >= shared.window.now() || under_way() >= IN_FLIGHT_BYTES_MAX;
-            if self.outbox.is_empty() || !due || is_busy() || !shared.copy_writes.allows(shared.ctx.now.ms) {
+            let under_way =
+                || shared.pipeline.in_flight.values().flat_map(Flight::writes).map(Write::size_bytes).sum::<usize>();
+            let is_busy =
+                || shared.pipeline.in_flight.len() >= shared.pacing.window.now() || under_way() >= IN_FLIGHT_BYTES_MAX;
+            if self.outbox.is_empty() || !due || is_busy() || !shared.pacing.writes.allows(shared.ctx.now.ms) {
                 return;
             }
             // One operation of each transaction is the mark; a put of a local key takes one more for the ledger.

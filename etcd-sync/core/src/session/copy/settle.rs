@@ -86,10 +86,10 @@ impl Copying {
             } else {
                 None
             };
-            shared.batcher.push(revision, write);
+            shared.feed.batcher.push(revision, write);
         }
         if any && complete {
-            shared.batcher.end_revision();
+            shared.feed.batcher.end_revision();
         }
         Ok(())
     }
@@ -129,7 +129,7 @@ impl Copying {
     /// It is not known yet whose the standby's key is: the sweep decides.
     fn on_leaving_scope(&mut self, shared: &Shared, kv: KeyValue) -> Option<Write> {
         // What a waiting change writes is ours once it is written, and no page will show it.
-        let is_put = matches!(shared.batcher.newest(&kv.key), Some(Write::Put { .. }));
+        let is_put = matches!(shared.feed.batcher.newest(&kv.key), Some(Write::Put { .. }));
         match is_put {
             true if kv.lease != 0 => return Some(Write::Delete { key: kv.key }),
             true => {}

@@ -15,7 +15,7 @@ use crate::session::{Effect, Ended, Note, ReadFailure, RequestId};
 impl Session {
     pub(super) fn on_committed(&mut self, id: RequestId, reply: &TxnReply) -> Result<(), Ended> {
         let shared = &mut self.shared;
-        let Some(flight) = shared.in_flight.remove(&id) else {
+        let Some(flight) = shared.pipeline.in_flight.remove(&id) else {
             debug_assert!(false, "an answer comes once");
             return Ok(());
         };
@@ -23,7 +23,7 @@ impl Session {
             let fenced = shared.ctx.fence.diagnose(reply);
             return self.on_refused_commit(id, fenced, flight, reply.revision);
         }
-        shared.last_commit_revision = shared.last_commit_revision.max(reply.revision);
+        shared.pipeline.last_commit_revision = shared.pipeline.last_commit_revision.max(reply.revision);
         shared.standby.origins.own.forget_until(shared.standby.checkpoint.seen);
         shared.standby.origins.own.add(reply.revision);
         shared.out.stats.transactions += 1;
@@ -32,14 +32,14 @@ impl Session {
         }
         match flight {
             Flight::Puts(puts) => {
-                shared.window.on_answer(puts.sent_ms, shared.ctx.now.ms);
+                shared.pacing.window.on_answer(puts.sent_ms, shared.ctx.now.ms);
                 shared.on_written_over(&puts.writes, reply.revision);
                 shared.standby.on_applied(&shared.ctx.scope, &puts.writes, reply.revision);
                 shared.out.count_writes(&shared.ctx, &puts.writes, 0);
             }
             Flight::Batch(batch) => {
                 let Batch { checkpoint, value, writes, purpose, sent_ms, .. } = *batch;
-                shared.fastest_commit_ms = shared.fastest_commit_ms.min(shared.ctx.now.ms - sent_ms);
+                shared.pipeline.fastest_commit_ms = shared.pipeline.fastest_commit_ms.min(shared.ctx.now.ms - sent_ms);
                 shared.on_written_over(&writes, reply.revision);
                 shared.standby.on_applied(&shared.ctx.scope, &writes, reply.revision);
                 shared.out.count_writes(&shared.ctx, &writes, checkpoint.revision);
@@ -68,12 +68,12 @@ impl Session {
             Flight::Batch(mut batch) if why == Fenced::Checkpoint && batch.sent == Sent::Early => {
                 batch.sent = Sent::Once;
                 self.shared.out.push(Effect::Commit { id, txn: batch.txn.clone() });
-                self.shared.in_flight.insert(id, Flight::Batch(batch));
+                self.shared.pipeline.in_flight.insert(id, Flight::Batch(batch));
                 return Ok(());
             }
             Flight::Batch(mut batch) if why == Fenced::Checkpoint && batch.sent == Sent::Again => {
                 batch.sent = Sent::Refused;
-                self.shared.in_flight.insert(id, Flight::Batch(batch));
+                self.shared.pipeline.in_flight.insert(id, Flight::Batch(batch));
                 self.shared.out.read_record(&self.shared.ctx, id);
                 return Ok(());
             }
@@ -109,12 +109,12 @@ impl Session {
 
     /// No answer to a commit that shows whether it was applied.
     pub(super) fn on_commit_failed(&mut self, id: RequestId, unknown: bool) {
-        match (self.shared.in_flight.remove(&id), &mut self.stage) {
+        match (self.shared.pipeline.in_flight.remove(&id), &mut self.stage) {
             (Some(Flight::Puts(puts)), Stage::Copying(copying)) => {
                 copying.on_puts_failed(&mut self.shared, puts, unknown);
             }
             (Some(flight @ Flight::Batch(_)), _) => {
-                self.shared.in_flight.insert(id, flight);
+                self.shared.pipeline.in_flight.insert(id, flight);
                 self.shared.out.read_record(&self.shared.ctx, id);
             }
             (flight, stage) => debug_assert!(false, "{flight:?} failed while {}", stage.name()),
@@ -123,7 +123,7 @@ impl Session {
 
     /// The record, after a commit that moves it came to nothing as far as is known. No two commits write one value there.
     pub(super) fn on_record(&mut self, id: RequestId, result: Result<Page, ReadFailure>) -> Result<(), Ended> {
-        let Some(Flight::Batch(batch)) = self.shared.in_flight.get_mut(&id) else {
+        let Some(Flight::Batch(batch)) = self.shared.pipeline.in_flight.get_mut(&id) else {
             debug_assert!(false, "the record is read for a commit under way");
             return Ok(());
         };
@@ -139,7 +139,7 @@ impl Session {
         }
         if batch.sent == Sent::Refused {
             // It is another compare that does not hold.
-            let flight = self.shared.in_flight.remove(&id);
+            let flight = self.shared.pipeline.in_flight.remove(&id);
             return flight.map_or(Ok(()), |flight| self.on_refused_commit(id, Fenced::Checkpoint, flight, revision));
         }
         batch.sent = Sent::Again;
@@ -163,7 +163,7 @@ impl Session {
 
     pub(super) fn on_commit_too_large(&mut self, id: RequestId) -> Result<(), Ended> {
         let shared = &mut self.shared;
-        let (writes, moved): (Vec<Write>, _) = match shared.in_flight.remove(&id) {
+        let (writes, moved): (Vec<Write>, _) = match shared.pipeline.in_flight.remove(&id) {
             Some(Flight::Puts(puts)) => (puts.writes, None),
             Some(Flight::Batch(batch)) => (batch.writes, Some(batch.checkpoint)),
             None => {
@@ -171,7 +171,9 @@ impl Session {
                 return Ok(());
             }
         };
-        let ([write], true) = (&writes[..], shared.behind.is_empty()) else { return Err(Ended::ShrinkTransactions) };
+        let ([write], true) = (&writes[..], shared.pipeline.behind.is_empty()) else {
+            return Err(Ended::ShrinkTransactions);
+        };
         if let Stage::Streaming(streaming) = &mut self.stage {
             streaming.replay.on_written(write.key());
         }

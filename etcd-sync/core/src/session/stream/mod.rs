@@ -67,7 +67,7 @@ impl Streaming {
         }
         Streaming {
             brake: Brake::new(shared, counted),
-            namesakes: Namesakes::new(shared.batcher.revision()),
+            namesakes: Namesakes::new(shared.feed.batcher.revision()),
             children: Children::new(shared),
             tracker: Tracker::new(shared.standby.checkpoint.seen),
             replay,
@@ -76,7 +76,7 @@ impl Streaming {
             deferred: None,
             resumed_at: 0,
             witness_is_last: false,
-            known_from: shared.last_commit_revision,
+            known_from: shared.pipeline.last_commit_revision,
             is_after_copy: false,
             drained_ms: 0,
             moved_ms: 0,
@@ -88,8 +88,8 @@ impl Streaming {
     pub(super) fn resume(shared: &mut Shared, witness_recognized: bool, counted: Counted, keys_counted: bool) -> Self {
         let mut streaming = Streaming::new(shared, counted);
         let (from, until, least) =
-            (shared.standby.checkpoint.revision, shared.primary_revision, shared.ctx.config.backlog_least);
-        streaming.backlog = Some(Backlog::new(shared.catch_up, from, until, least, keys_counted));
+            (shared.standby.checkpoint.revision, shared.feed.primary_revision, shared.ctx.config.backlog_least);
+        streaming.backlog = Some(Backlog::new(shared.feed.catch_up, from, until, least, keys_counted));
         let (revision, offset) = (shared.standby.checkpoint.revision, shared.standby.checkpoint.offset);
         shared.out.stats.received_revision = shared.standby.checkpoint.applied();
         let from = match (offset, &shared.standby.checkpoint.witness) {
@@ -110,7 +110,7 @@ impl Streaming {
     pub(super) fn after_copy(shared: &mut Shared, audit_due: bool, watching: bool) -> Self {
         // Used up with the copy; the brake's goes on.
         shared.acceptance.take_if(|answer| answer.topic != Topic::Brake);
-        shared.catch_up = CatchUp::default();
+        shared.feed.catch_up = CatchUp::default();
         let mut streaming = Streaming::new(shared, Counted::default());
         shared.kinds_known = true;
         if audit_due {
@@ -136,7 +136,7 @@ impl Streaming {
 
     /// What was learnt about following a backlog.
     pub(super) fn catch_up(&self, shared: &Shared) -> CatchUp {
-        self.backlog.as_ref().map_or(shared.catch_up, Backlog::known)
+        self.backlog.as_ref().map_or(shared.feed.catch_up, Backlog::known)
     }
 
     /// The primary's watch broke.
@@ -171,7 +171,7 @@ impl Streaming {
             backlog.on_received(shared.out.stats.events, shared.out.stats.received_revision)?;
         }
         let scope = Arc::clone(&shared.ctx.scope);
-        let committed = shared.last_commit_revision;
+        let committed = shared.pipeline.last_commit_revision;
         self.brake.on_events_begin(shared);
         for event in events {
             let (revision, decision) = (event.revision(), decide(&scope, &event));
@@ -205,15 +205,15 @@ impl Streaming {
                 Change::Filtered => None,
             };
             if decision == Decision::InScope && matches!(write, None | Some(Write::Forget { .. })) {
-                shared.filtered_at = revision;
+                shared.feed.filtered_at = revision;
             }
             if let Some(Write::Delete { key }) = &write {
                 self.brake.on_delete(shared, key, revision);
             }
-            shared.batcher.push(revision, write);
+            shared.feed.batcher.push(revision, write);
         }
         if complete {
-            shared.batcher.end_revision();
+            shared.feed.batcher.end_revision();
         }
         self.brake.on_events_end(shared)
     }
@@ -237,7 +237,7 @@ impl Streaming {
             }
         }
         self.children.on_standby_events(shared, events);
-        let committed = shared.last_commit_revision;
+        let committed = shared.pipeline.last_commit_revision;
         let previous = previous.into_iter().chain(std::iter::repeat(None));
         let (scope, ledger) = (&shared.ctx.scope, &mut shared.standby.ledger);
         for change in self.tracker.observe(events.iter().zip(previous), complete, scope, keys, ledger, committed) {

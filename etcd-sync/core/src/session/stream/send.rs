@@ -7,6 +7,7 @@ use crate::link::history::Witness;
 use crate::link::state::Checkpoint;
 use crate::session::batch::{Batch, Write};
 use crate::session::commit::Changes;
+use crate::session::pipeline::are_plain;
 use crate::session::shared::Shared;
 
 /// How often the record follows the standby's own life when the primary is quiet.
@@ -26,10 +27,10 @@ impl Streaming {
             self.children.try_begin(shared);
         }
         self.advance_audit(shared);
-        if !shared.in_flight.is_empty() {
+        if !shared.pipeline.in_flight.is_empty() {
             if shared.ctx.now.ms < self.drained_ms + DRAIN_INTERVAL_MS
                 && self.deferred.is_none()
-                && shared.has_room_behind()
+                && shared.pipeline.has_room_behind(&shared.ctx, &shared.standby, &shared.skew)
             {
                 self.try_commit_batch(shared);
             }
@@ -57,9 +58,10 @@ impl Streaming {
                 None => return true,
             },
         };
-        let is_early = !shared.in_flight.is_empty();
+        let is_early = !shared.pipeline.in_flight.is_empty();
         if self.brake.holds(shared)
-            || (is_early && !(self.namesakes.expects_none(shared) && shared.are_plain(shared.batcher.writes())))
+            || (is_early
+                && !(self.namesakes.expects_none(shared) && are_plain(&shared.standby, shared.feed.batcher.writes())))
         {
             return false;
         }
@@ -71,8 +73,8 @@ impl Streaming {
         }
         let compares = self.namesakes.on_sent(&batch);
         batch.writes.iter().for_each(|write| self.replay.on_written(write.key()));
-        let received = if shared.batcher.is_empty() { shared.out.stats.received_revision } else { Revision::MAX };
-        let ahead = shared.last_sent().map_or(&shared.standby.checkpoint, |last| &last.checkpoint);
+        let received = if shared.feed.batcher.is_empty() { shared.out.stats.received_revision } else { Revision::MAX };
+        let ahead = shared.pipeline.last_sent().map_or(&shared.standby.checkpoint, |last| &last.checkpoint);
         let witness = match (batch.offset, shared.identity.witness_at(batch.revision, received), batch.last.take()) {
             (0, Some(last), _) => Some(last.clone()),
             (_, _, Some((revision, write))) => {
@@ -85,14 +87,15 @@ impl Streaming {
             _ => ahead.witness.clone(),
         };
         self.moved_ms = shared.ctx.now.ms;
-        shared.commit_batch(batch, unless_filtered(shared, witness), seen, compares);
+        shared.commit_batch(batch, shared.feed.unless_filtered(witness), seen, compares);
         true
     }
 
     fn take_batch(&mut self, shared: &mut Shared) -> Option<Batch> {
         // Whole revisions without data, as those of Leases and Events, cost the standby one write in an interval.
         let batch = shared
-            .next_batch()
+            .feed
+            .next_batch(&shared.ctx, &shared.standby)
             .filter(|batch| !batch.writes.is_empty() || batch.offset + shared.standby.checkpoint.offset > 0)?;
         self.namesakes.on_taken(shared, &batch);
         Some(batch)
@@ -105,12 +108,12 @@ impl Streaming {
 
     /// Moves the checkpoint without data, now and then.
     fn try_move_checkpoint(&mut self, shared: &mut Shared) {
-        let idle_ms = shared.ctx.now.ms - shared.last_commit_ms.min(shared.ctx.now.ms);
+        let idle_ms = shared.ctx.now.ms - shared.pipeline.last_commit_ms.min(shared.ctx.now.ms);
         let (received, seen) = (shared.out.stats.received_revision, self.tracker.seen());
         let primary_moved = received > shared.standby.checkpoint.revision
             && shared.ctx.now.ms - self.moved_ms >= shared.ctx.config.checkpoint_interval_ms;
         // Our own last write is no reason for another: a quiet pair must come to rest.
-        let standby_moved = (seen > shared.last_commit_revision && idle_ms >= SEEN_INTERVAL_MS)
+        let standby_moved = (seen > shared.pipeline.last_commit_revision && idle_ms >= SEEN_INTERVAL_MS)
             || (self.is_record_behind(shared) && idle_ms >= shared.ctx.config.checkpoint_interval_ms);
         let unwritten = shared.standby.ledger.unwritten() + shared.standby.edited.unwritten();
         let is_idle = shared.is_idle() && self.is_idle() && unwritten == 0;
@@ -118,7 +121,7 @@ impl Streaming {
             let revision = received.max(shared.standby.checkpoint.revision);
             let witness =
                 shared.identity.witness_at(revision, received).or(shared.standby.checkpoint.witness.as_ref()).cloned();
-            let witness = unless_filtered(shared, witness);
+            let witness = shared.feed.unless_filtered(witness);
             self.moved_ms = shared.ctx.now.ms;
             let checkpoint = Checkpoint { revision, offset: 0, seen, witness, ..shared.standby.checkpoint.clone() };
             shared.commit_checkpoint(checkpoint, Changes::default());
@@ -138,14 +141,9 @@ impl Streaming {
         let is_delete = |write: &Write| !matches!(write, Write::Put { .. }) && shared.standby.changes_live(write);
         let is_local = |write: &Write| is_delete(write) && shared.standby.ledger.holds(write.key());
         // What was made here while nobody followed the standby's history is not on record yet.
-        (self.tracker.seen() < shared.last_commit_revision && batch.writes.iter().any(is_local))
+        (self.tracker.seen() < shared.pipeline.last_commit_revision && batch.writes.iter().any(is_local))
             || (self.tracker.seen() < self.known_from && batch.writes.iter().any(is_delete))
     }
-}
-
-/// A witness is the last change only if no content was filtered behind it: nothing of that is known when it comes again.
-fn unless_filtered(shared: &Shared, witness: Option<Witness>) -> Option<Witness> {
-    witness.map(|witness| Witness { last: witness.last && witness.revision >= shared.filtered_at, ..witness })
 }
 
 /// The last witness, when the last change cannot be one.

@@ -8,7 +8,7 @@ use crate::session::shared::Shared;
 impl Sweeping {
     /// Ends the copy: with the record of the history that was copied, and the operator's answer used up.
     pub(super) fn commit_last_record(&mut self, shared: &mut Shared) {
-        shared.identity.recent.complete(shared.last_commit_revision, shared.ctx.now.ms);
+        shared.identity.recent.complete(shared.pipeline.last_commit_revision, shared.ctx.now.ms);
         let checkpoint = self.last_record(shared);
         let mut ops = shared.history_ops(&checkpoint);
         ops.extend(shared.drop_answer_after_copy());

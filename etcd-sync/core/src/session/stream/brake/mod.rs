@@ -202,7 +202,7 @@ impl Brake {
         if self.is_new && self.may_judge(shared) {
             self.judge(shared)?;
         }
-        self.in_revision &= !shared.revision_complete;
+        self.in_revision &= !shared.feed.revision_complete;
         Ok(())
     }
 
@@ -217,7 +217,7 @@ impl Brake {
     }
 
     fn may_judge(&self, shared: &Shared) -> bool {
-        shared.revision_complete || !shared.has_room()
+        shared.feed.revision_complete || !shared.feed.has_room()
     }
 
     /// Takes the operator's answer off the record: when nothing that it covers has come for a minute and all of that is applied,
