@@ -44,14 +44,15 @@ impl Shared {
     /// Sends a transaction that moves the checkpoint.
     pub(super) fn commit_checkpoint(&mut self, mut checkpoint: Checkpoint, changes: Changes) {
         debug_assert!(
-            self.pipeline.in_flight.is_empty() || self.pipeline.has_room_behind(&self.ctx, &self.standby, &self.skew),
+            self.pipeline.in_flight.is_empty()
+                || self.pipeline.has_room_behind(&self.ctx, &self.standby, &self.schema.skew),
             "the checkpoint moves alone"
         );
         let (ahead, guard, sent) = match self.pipeline.last_sent() {
             Some(last) => (&last.checkpoint, Some(&last.value), Sent::Early),
             None => (&self.standby.checkpoint, self.standby.checkpoint_value.as_ref(), Sent::Once),
         };
-        checkpoint.format = self.skew.format_needed();
+        checkpoint.format = self.schema.skew.format_needed();
         checkpoint.epoch = self.ctx.fence.epoch;
         checkpoint.writes = ahead.writes + 1;
         checkpoint.at_ms = self.ctx.now.unix_ms;
@@ -133,5 +134,21 @@ impl Shared {
         let checkpoint = Checkpoint { revision, offset, seen, witness, ..self.standby.checkpoint.clone() };
         let purpose = if compares.is_empty() { Purpose::Changes } else { Purpose::Guarded };
         self.commit_checkpoint(checkpoint, Changes { writes, ops, compares, purpose });
+    }
+
+    /// Commits the list of paused kinds if it changed, before the checkpoint passes a skipped value. Requires that no
+    /// commit is in flight.
+    fn try_commit_paused(&mut self) -> bool {
+        if self.schema.skew.recorded == self.schema.skew.paused {
+            return false;
+        }
+        self.schema.skew.recorded = self.schema.skew.paused.clone();
+        let key = self.ctx.fence.keys.paused_kinds.clone();
+        let op = match self.schema.skew.paused.is_empty() {
+            true => Op::Delete { key },
+            false => Op::Put { key, value: self.schema.skew.paused.encode(), lease: 0 },
+        };
+        self.commit_checkpoint(self.standby.checkpoint.clone(), Changes { ops: vec![op], ..Changes::default() });
+        true
     }
 }

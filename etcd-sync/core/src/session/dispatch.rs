@@ -86,7 +86,7 @@ impl Session {
         let stage = match beginning {
             Beginning::Resume(_) => {
                 let mut streaming = Streaming::resume(&mut shared, witness_recognized, counted, keys.is_some());
-                shared.read_kinds();
+                shared.schema.read_kinds(&shared.ctx, &mut shared.out);
                 if audit {
                     streaming.begin_audit(&shared);
                 }
@@ -102,7 +102,7 @@ impl Session {
                 }
                 shared.out.note(Note::CopyBegan { first: begin.phase == Phase::FirstSync });
                 // From now on this is the primary's history, of which nothing was compared; the lists stay as they are until the copy is complete.
-                let mut ops = shared.history_ops(&begin);
+                let mut ops = shared.history.record_ops(&shared.ctx, &begin);
                 ops.push(Op::Delete { key: shared.ctx.fence.keys.verdict.clone() });
                 // What an abandoned copy wrote after the record was read would be taken for somebody else's.
                 let copied = shared.ctx.fence.keys.copied.clone();
@@ -135,7 +135,9 @@ impl Session {
             Input::Read { id, result } => self.on_read(id, result)?,
             Input::Opened { side: Side::Primary } => self.on_primary_opened(),
             Input::Opened { side: Side::Standby } => {}
-            Input::Pause { resource, pause } => self.shared.pause_kind(&resource, pause)?,
+            Input::Pause { resource, pause } => {
+                self.shared.schema.pause_kind(&mut self.shared.out, &resource, pause)?
+            }
             Input::Tick => self.on_tick(),
             Input::Events { side: Side::Primary, events, complete, .. } => self.on_primary_events(events, complete)?,
             Input::Events { side: Side::Standby, events, previous, complete } => match &mut self.stage {
@@ -165,7 +167,7 @@ impl Session {
             },
             Input::Committed { id, reply } => self.on_committed(id, &reply)?,
             Input::CommitTooLarge { id } => self.on_commit_too_large(id)?,
-            Input::Raft { side, reading } => self.shared.on_raft(side, &reading)?,
+            Input::Raft { side, reading } => self.shared.history.on_raft(side, &reading)?,
             Input::CommitFailed { id, unknown } => self.on_commit_failed(id, unknown),
         }
         Ok(())
@@ -215,8 +217,8 @@ impl Session {
         };
         Carried {
             catch_up,
-            kinds: self.shared.kinds.clone(),
-            kinds_known: self.shared.kinds_known,
+            kinds: self.shared.schema.kinds.clone(),
+            kinds_known: self.shared.schema.kinds_known,
             lost,
             audit,
             page_budget,
@@ -237,7 +239,7 @@ impl Session {
 
     /// Which kinds are paused.
     pub fn skew(&self) -> &Skew {
-        &self.shared.skew
+        &self.shared.schema.skew
     }
 
     /// Counters and positions.
@@ -273,7 +275,7 @@ impl Session {
             }
             (Stage::Sweeping(sweeping), ReadFor::Save(key)) => sweeping.on_save(&key, result),
             (Stage::Streaming(_), ReadFor::Kinds(ranges)) => {
-                shared.on_kinds(ranges, result);
+                shared.schema.on_kinds(&shared.ctx, &mut shared.out, ranges, result);
                 Ok(())
             }
             (Stage::Streaming(streaming), ReadFor::Audit(ask)) => streaming.on_audit_page(shared, ask, result),

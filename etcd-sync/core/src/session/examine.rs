@@ -9,6 +9,7 @@ use super::shared::Shared;
 use super::{Encrypted, Ended, Note, ReadFailure, Refusal};
 use crate::etcd::kv::{Event, KeyValue, printable};
 use crate::etcd::request::Page;
+use crate::link::paused::Pause;
 use crate::link::waiting::{belongs_to_deferred, waits};
 use crate::object::object_key::ObjectKey;
 use crate::object::{self, Header, Owner};
@@ -134,7 +135,7 @@ impl Shared {
             }
         };
         if relative.starts_with(content::CRDS.as_bytes()) {
-            self.kinds.learn(&plain);
+            self.schema.kinds.learn(&plain);
         }
         let header = match object::header(&plain) {
             Ok(header) => header,
@@ -143,18 +144,10 @@ impl Shared {
                 return Ok(self.write_or_wait(kv, None));
             }
         };
-        match content::decide(&scope, &self.kinds, &kv.key, &header) {
+        match content::decide(&scope, &self.schema.kinds, &kv.key, &header) {
             Decision::InScope if self.is_paused(&kv.key, &name, &header)? => Ok(Verdict::Paused),
             Decision::InScope => Ok(self.write_or_wait(kv, Some(header))),
             Decision::Out(reason) => Ok(self.filter(reason)),
-        }
-    }
-
-    /// Remembers what a CRD defines.
-    pub(super) fn learn_kind(&mut self, kv: &KeyValue) {
-        let is_crd = content::crd_name(&self.ctx.scope, &kv.key).is_some();
-        if let (true, Ok(plain)) = (is_crd, self.ctx.config.keyring.decrypt(&kv.key, &kv.value)) {
-            self.kinds.learn(&plain);
         }
     }
 
@@ -169,8 +162,8 @@ impl Shared {
         let waits_here = |header: &Header| {
             // It has run here, and is gone: whatever the primary says of it now, it is not to be run again before the promotion.
             self.standby.is_finished(&kv.key, &header.uid)
-                || belongs_to_deferred(&self.ctx.scope, &self.kinds, &kv.key, header)
-                || self.standby.waits_with_owners(&self.ctx.scope, &self.kinds, &kv.key, header)
+                || belongs_to_deferred(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
+                || self.standby.waits_with_owners(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
                 || self.standby.is_volume_taken(&self.ctx.scope, &kv.key, header)
         };
         let waits = waits(&self.ctx.scope, &kv.key, header.as_ref()) || header.as_ref().is_some_and(waits_here);
@@ -190,6 +183,28 @@ impl Shared {
             }
             _ => Verdict::Filtered,
         }
+    }
+
+    /// Whether a value is skipped because its kind is paused. Pauses a kind that the standby does not serve.
+    fn is_paused(&mut self, key: &Bytes, object: &ObjectKey<'_>, header: &Header) -> Result<bool, Ended> {
+        if !self.schema.skew.paused.covers(&self.ctx.scope, key, header) {
+            if self.schema.skew.served.as_ref().is_none_or(|served| served.reads(object.resource, &header.api_version))
+            {
+                return Ok(false);
+            }
+            self.schema.pause_kind(
+                &mut self.out,
+                &object.resource_name(),
+                Pause::Unserved { stored: header.api_version.clone() },
+            )?;
+        }
+        if let Some(kept) = self.schema.skew.paused.0.get_mut(&object.resource_name()).and_then(Pause::kept_mut) {
+            kept.lacks_objects = true;
+        }
+        // Its copy, if there is one, proves nothing about the primary from now on.
+        self.standby.edited.add_edited(Bytes::copy_from_slice(key), 0);
+        *self.out.stats.skipped.entry("paused_kind").or_default() += 1;
+        Ok(true)
     }
 }
 

@@ -24,17 +24,17 @@ impl Shared {
 
     /// The answer of the operator covers the loss of this key.
     pub(super) fn is_covered(&self, key: &[u8]) -> bool {
-        self.acceptance.as_ref().is_some_and(|answer| answer.covers(&self.ctx.scope, key))
+        self.history.acceptance.as_ref().is_some_and(|answer| answer.covers(&self.ctx.scope, key))
     }
 
     /// Whether a value of the primary that differs from the standby's is no newer than what was mirrored.
     pub(super) fn is_older(&self, primary: &KeyValue) -> bool {
-        primary.mod_revision <= self.trust.floor
+        primary.mod_revision <= self.history.trust.floor
     }
 
     /// What an older value of the primary proves that differs from the standby's copy.
     pub(super) fn judge_older(&self, primary: &KeyValue, standby: &KeyValue) -> Result<(), Ended> {
-        let proves = self.trust.proves_by_value && primary.mod_revision > self.trust.proved;
+        let proves = self.history.trust.proves_by_value && primary.mod_revision > self.history.trust.proved;
         if !proves || !self.is_untouched(standby) {
             return Ok(());
         }
@@ -99,8 +99,8 @@ impl Shared {
 
     /// Whether what the standby has under a key, changed last at `mod_revision`, must be saved before it goes.
     pub(super) fn must_save(&self, key: &Bytes, mod_revision: Revision) -> bool {
-        let came_into_scope = self.trust.other_scope && self.standby.edited.is_untouched(key);
-        let is_proved = self.trust.covers(mod_revision) && !came_into_scope;
+        let came_into_scope = self.history.trust.other_scope && self.standby.edited.is_untouched(key);
+        let is_proved = self.history.trust.covers(mod_revision) && !came_into_scope;
         !is_proved && !self.is_covered(key)
     }
 

@@ -35,7 +35,7 @@ pub(super) struct Planning {
 impl Planning {
     pub(super) fn new(shared: &Shared) -> Self {
         // What is proved up to some revision is compared by the copy itself: an ordinary long outage is read once.
-        let deep = shared.trust.proved == 0;
+        let deep = shared.history.trust.proved == 0;
         let walk = if deep { deep_walk(shared) } else { sweep::walk(&shared.standby.ranges(&shared.ctx.scope)) };
         Planning { walk, deep, losses: Losses::default(), to_save: (0, 0), mirrored: 0, newest_page: 0 }
     }
@@ -74,7 +74,7 @@ impl Planning {
                     }
                     self.count_deletion(shared, &kv.key, kv.mod_revision, kv.value.len());
                 }
-                Joined::Follow(primary) if self.deep => shared.learn_kind(&primary),
+                Joined::Follow(primary) if self.deep => shared.schema.learn_kind(&shared.ctx, &primary),
                 Joined::Follow(_) => {}
             }
         }
@@ -82,7 +82,7 @@ impl Planning {
     }
 
     fn compare(&mut self, shared: &mut Shared, standby: &KeyValue, primary: &KeyValue) -> Result<(), Ended> {
-        shared.learn_kind(primary);
+        shared.schema.learn_kind(&shared.ctx, primary);
         if !shared.is_older(primary) || standby.value == primary.value || is_filtered(shared, primary) {
             return Ok(());
         }
@@ -139,5 +139,5 @@ fn deep_walk(shared: &Shared) -> Walk {
 }
 
 fn is_filtered(shared: &Shared, primary: &KeyValue) -> bool {
-    content::is_filtered(&shared.ctx.scope, &shared.kinds, &shared.ctx.config.keyring, primary)
+    content::is_filtered(&shared.ctx.scope, &shared.schema.kinds, &shared.ctx.config.keyring, primary)
 }

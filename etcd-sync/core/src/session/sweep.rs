@@ -158,7 +158,7 @@ impl Sweeping {
             let (revision, decision) = (event.revision(), decide(&scope, &event));
             if is_key_in_scope(decision) {
                 self.trail.on_change(&event, true);
-                shared.update_recent(&event, 0);
+                shared.history.update_recent(&event, 0, shared.ctx.now.ms);
             }
             let write = self.write_for(shared, event, decision)?;
             match &write {

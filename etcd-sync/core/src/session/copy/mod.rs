@@ -79,7 +79,7 @@ impl Copying {
     /// Begins at the primary's present: the standby's record of its revision is no start for this watch.
     pub(super) fn begin(shared: &mut Shared) -> Self {
         let from = shared.feed.primary_revision + 1;
-        shared.identity.recent = Recent::default();
+        shared.history.identity.recent = Recent::default();
         shared.feed.batcher = Batcher::resume(from - 1, 0);
         shared.out.stats.received_revision = from - 1;
         shared.out.watch(&shared.ctx, Side::Primary, from);
@@ -161,7 +161,7 @@ impl Copying {
         if let Some(newest) = chunk.lead.iter().max_by_key(|kv| kv.mod_revision) {
             self.trail.update_newest(&newest.key, newest.mod_revision, Some(&newest.value));
         }
-        shared.identity.recent.offer_page(chunk.lead.iter());
+        shared.history.identity.recent.offer_page(chunk.lead.iter());
         self.newest_page = self.newest_page.max(chunk.lead_revision);
         self.pages.add(chunk.range.clone(), chunk.lead_revision);
         self.trail.key_sets.add(&chunk.range, &chunk.lead, shared.ctx.config.part_keys_max);
@@ -181,7 +181,7 @@ impl Copying {
                 }
                 Joined::Both(primary, _) => {
                     shared.out.stats.equal += 1;
-                    shared.learn_kind(&primary);
+                    shared.schema.learn_kind(&shared.ctx, &primary);
                 }
                 Joined::Follow(standby) => self.take_volume(shared, &standby),
             }

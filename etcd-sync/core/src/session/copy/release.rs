@@ -91,7 +91,7 @@ impl Copying {
         let is_read = |key: &Bytes| self.pages.read_at(key).is_some_and(|read_at| read_at <= self.settled);
         let is_settled = |member: &Member, unbuffered: &[&Owner]| {
             let mut keys =
-                unbuffered.iter().flat_map(|owner| shared.kinds.keys_of(&shared.ctx.scope, owner, &member.key));
+                unbuffered.iter().flat_map(|owner| shared.schema.kinds.keys_of(&shared.ctx.scope, owner, &member.key));
             member.revision <= self.settled && keys.all(|key| is_read(&key) || !shared.ctx.scope.in_scope(&key))
         };
         // None is passed over: a younger one is more likely to have dependents that are still to come.
@@ -200,7 +200,7 @@ impl Copying {
 
 /// Where an owner may be, in the pages that are still to come.
 fn keys_ahead(shared: &Shared, walk: &Walk, UnbufferedOwner { owner, dependent, .. }: &UnbufferedOwner) -> Vec<Bytes> {
-    let candidates = shared.kinds.keys_of(&shared.ctx.scope, owner, dependent);
+    let candidates = shared.schema.kinds.keys_of(&shared.ctx.scope, owner, dependent);
     candidates.into_iter().filter(|key| walk.is_ahead(key) && shared.ctx.scope.in_scope(key)).collect()
 }
 

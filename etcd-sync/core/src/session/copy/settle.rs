@@ -77,7 +77,7 @@ impl Copying {
             if is_key_in_scope(decision) {
                 self.trail.on_change(&event, concerns);
                 // What the standby has by now may come from pages newer than this.
-                shared.update_recent(&event, 0);
+                shared.history.update_recent(&event, 0, shared.ctx.now.ms);
             }
             let write = if concerns {
                 // What was buffered of it is older, and goes either way.

@@ -38,10 +38,10 @@ impl Shared {
         if let (Some(resource), Some(wanted)) = (content::crd_name(&self.ctx.scope, &key), &wanted)
             && let Some(newer) = foreign::upgraded(&self.ctx.config.keyring, &key, wanted, &now.value)
         {
-            self.pause_kind(resource, Pause::NewerDefinition { kept: newer.versions.into() })?;
+            self.schema.pause_kind(&mut self.out, resource, Pause::NewerDefinition { kept: newer.versions.into() })?;
         }
         // A definition that stays is the operator's to change: that is how its reason is taken away.
-        let is_own = |touch| touch == Touch::Edited && self.skew.paused.keeps_definition(&self.ctx.scope, &key);
+        let is_own = |touch| touch == Touch::Edited && self.schema.skew.paused.keeps_definition(&self.ctx.scope, &key);
         let touch = match &wanted {
             Some(wanted) => match foreign::judge(&self.ctx.config.keyring, &key, wanted, Some(&now.value)) {
                 Some(touch) if !is_own(touch) && self.is_synchronized(&key, wanted) => touch,
@@ -99,7 +99,8 @@ impl Shared {
 
     /// Whether a value that the standby had is a mirrored one, as far as its content tells: some objects are each cluster's own.
     fn is_synchronized(&self, key: &Bytes, value: &Bytes) -> bool {
-        foreign::header(&self.ctx.config.keyring, key, value)
-            .is_none_or(|header| content::decide(&self.ctx.scope, &self.kinds, key, &header) == Decision::InScope)
+        foreign::header(&self.ctx.config.keyring, key, value).is_none_or(|header| {
+            content::decide(&self.ctx.scope, &self.schema.kinds, key, &header) == Decision::InScope
+        })
     }
 }

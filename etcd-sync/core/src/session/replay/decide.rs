@@ -28,7 +28,8 @@ impl Replay {
         let (mut deletes, mut putting) = (Vec::new(), HashSet::new());
         for member in owners_first(members) {
             let Member { key, value, owners, .. } = member;
-            let owner_keys = owners.iter().flat_map(|owner| shared.kinds.keys_of(&shared.ctx.scope, owner, &key));
+            let owner_keys =
+                owners.iter().flat_map(|owner| shared.schema.kinds.keys_of(&shared.ctx.scope, owner, &key));
             let is_new = |owner: &Bytes| putting.contains(owner) || self.is_fresh(owner, shared.ctx.now.ms);
             let fresh = |owner: &Bytes| owned.contains(owner) && is_new(owner);
             if owner_keys.into_iter().any(|owner| waiting.contains(&owner) || fresh(&owner)) {

@@ -112,7 +112,7 @@ impl Round {
         let owners = header.as_deref().map(content::owners).unwrap_or_default();
         let mut all = true;
         for owner in owners {
-            for candidate in shared.kinds.keys_of(&shared.ctx.scope, &owner, &key) {
+            for candidate in shared.schema.kinds.keys_of(&shared.ctx.scope, &owner, &key) {
                 all &= !shared.ctx.scope.in_scope(&candidate) || self.try_add(shared, candidate);
             }
         }

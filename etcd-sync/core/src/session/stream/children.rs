@@ -173,7 +173,7 @@ impl Children {
             self.suspects.remove(&family.suspect);
             return;
         };
-        let owners = shared.kinds.keys_of(&shared.ctx.scope, &owner, &family.suspect);
+        let owners = shared.schema.kinds.keys_of(&shared.ctx.scope, &owner, &family.suspect);
         let times = self.done.get(&family.suspect).filter(|done| shared.ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
         let is_contested = times.is_some_and(|done| done.times >= ROUNDS_MAX);
         // What was made here altogether is nobody's namesake.

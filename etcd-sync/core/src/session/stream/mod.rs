@@ -109,10 +109,10 @@ impl Streaming {
     /// The copy is complete and its record written; the primary's watch goes on as it is.
     pub(super) fn after_copy(shared: &mut Shared, audit_due: bool, watching: bool) -> Self {
         // Used up with the copy; the brake's goes on.
-        shared.acceptance.take_if(|answer| answer.topic != Topic::Brake);
+        shared.history.acceptance.take_if(|answer| answer.topic != Topic::Brake);
         shared.feed.catch_up = CatchUp::default();
         let mut streaming = Streaming::new(shared, Counted::default());
-        shared.kinds_known = true;
+        shared.schema.kinds_known = true;
         if audit_due {
             streaming.begin_audit(shared);
         }
@@ -182,7 +182,7 @@ impl Streaming {
                 continue;
             }
             if is_key_in_scope(decision) {
-                shared.update_recent(&event, committed);
+                shared.history.update_recent(&event, committed, shared.ctx.now.ms);
             }
             let write = match shared.judge(event, decision)? {
                 Change::Put(kv, header) => {
@@ -252,7 +252,7 @@ impl Streaming {
         let (prefix, own) = (&keys.leader_prefix, &shared.ctx.fence.leader_key);
         let joined = |event: &Event| matches!(event, Event::Put(kv) if kv.key.starts_with(prefix) && kv.create_revision == kv.mod_revision);
         for event in events.iter().filter(|event| joined(event) && event.key() != own) {
-            shared.skew.format = shared.skew.format.min(format::read_by(event.key()));
+            shared.schema.skew.format = shared.schema.skew.format.min(format::read_by(event.key()));
             self.want_audit();
         }
         shared.standby.guard_ledger()

@@ -22,7 +22,7 @@ impl Streaming {
         for key in std::mem::take(&mut shared.standby.released) {
             self.replay.look_again(&key, shared.ctx.now.ms);
         }
-        if shared.kinds_known {
+        if shared.schema.kinds_known {
             self.replay.try_begin_round(shared);
             self.children.try_begin(shared);
         }
@@ -30,7 +30,7 @@ impl Streaming {
         if !shared.pipeline.in_flight.is_empty() {
             if shared.ctx.now.ms < self.drained_ms + DRAIN_INTERVAL_MS
                 && self.deferred.is_none()
-                && shared.pipeline.has_room_behind(&shared.ctx, &shared.standby, &shared.skew)
+                && shared.pipeline.has_room_behind(&shared.ctx, &shared.standby, &shared.schema.skew)
             {
                 self.try_commit_batch(shared);
             }
@@ -75,17 +75,18 @@ impl Streaming {
         batch.writes.iter().for_each(|write| self.replay.on_written(write.key()));
         let received = if shared.feed.batcher.is_empty() { shared.out.stats.received_revision } else { Revision::MAX };
         let ahead = shared.pipeline.last_sent().map_or(&shared.standby.checkpoint, |last| &last.checkpoint);
-        let witness = match (batch.offset, shared.identity.witness_at(batch.revision, received), batch.last.take()) {
-            (0, Some(last), _) => Some(last.clone()),
-            (_, _, Some((revision, write))) => {
-                let value = match &write {
-                    Write::Put { value, .. } | Write::Wait { value, .. } => Some(&value[..]),
-                    Write::Delete { .. } | Write::Clear { .. } | Write::Forget { .. } => None,
-                };
-                Witness::new(write.key(), revision, value, true).or_else(|| weaker(ahead))
-            }
-            _ => ahead.witness.clone(),
-        };
+        let witness =
+            match (batch.offset, shared.history.identity.witness_at(batch.revision, received), batch.last.take()) {
+                (0, Some(last), _) => Some(last.clone()),
+                (_, _, Some((revision, write))) => {
+                    let value = match &write {
+                        Write::Put { value, .. } | Write::Wait { value, .. } => Some(&value[..]),
+                        Write::Delete { .. } | Write::Clear { .. } | Write::Forget { .. } => None,
+                    };
+                    Witness::new(write.key(), revision, value, true).or_else(|| weaker(ahead))
+                }
+                _ => ahead.witness.clone(),
+            };
         self.moved_ms = shared.ctx.now.ms;
         shared.commit_batch(batch, shared.feed.unless_filtered(witness), seen, compares);
         true
@@ -119,14 +120,18 @@ impl Streaming {
         let is_idle = shared.is_idle() && self.is_idle() && unwritten == 0;
         if is_idle && (primary_moved || standby_moved) {
             let revision = received.max(shared.standby.checkpoint.revision);
-            let witness =
-                shared.identity.witness_at(revision, received).or(shared.standby.checkpoint.witness.as_ref()).cloned();
+            let witness = shared
+                .history
+                .identity
+                .witness_at(revision, received)
+                .or(shared.standby.checkpoint.witness.as_ref())
+                .cloned();
             let witness = shared.feed.unless_filtered(witness);
             self.moved_ms = shared.ctx.now.ms;
             let checkpoint = Checkpoint { revision, offset: 0, seen, witness, ..shared.standby.checkpoint.clone() };
             shared.commit_checkpoint(checkpoint, Changes::default());
-        } else if is_idle {
-            shared.try_commit_history();
+        } else if is_idle && let Some(ops) = shared.history.take_due_ops(&shared.ctx, &shared.standby.checkpoint) {
+            shared.commit_checkpoint(shared.standby.checkpoint.clone(), Changes { ops, ..Changes::default() });
         }
     }
 

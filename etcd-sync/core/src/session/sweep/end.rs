@@ -8,10 +8,10 @@ use crate::session::shared::Shared;
 impl Sweeping {
     /// Ends the copy: with the record of the history that was copied, and the operator's answer used up.
     pub(super) fn commit_last_record(&mut self, shared: &mut Shared) {
-        shared.identity.recent.complete(shared.pipeline.last_commit_revision, shared.ctx.now.ms);
+        shared.history.identity.recent.complete(shared.pipeline.last_commit_revision, shared.ctx.now.ms);
         let checkpoint = self.last_record(shared);
-        let mut ops = shared.history_ops(&checkpoint);
-        ops.extend(shared.drop_answer_after_copy());
+        let mut ops = shared.history.record_ops(&shared.ctx, &checkpoint);
+        ops.extend(shared.history.drop_answer_after_copy(&shared.ctx));
         shared.commit_checkpoint(checkpoint, Changes { ops, ..Changes::default() });
     }
 

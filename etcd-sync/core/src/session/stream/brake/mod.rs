@@ -174,7 +174,7 @@ impl Brake {
 
     /// Whether the operator's answer covers that this key goes.
     fn touch_accepted(&mut self, shared: &Shared, key: &[u8], revision: Revision) -> bool {
-        let answer = shared.acceptance.as_ref().filter(|answer| answer.topic == Topic::Brake);
+        let answer = shared.history.acceptance.as_ref().filter(|answer| answer.topic == Topic::Brake);
         let is_accepted = answer.is_some_and(|answer| answer.covers(&shared.ctx.scope, key));
         if is_accepted {
             self.accepted_last = (shared.ctx.now.ms, revision);
@@ -223,7 +223,7 @@ impl Brake {
     /// Takes the operator's answer off the record: when nothing that it covers has come for a minute and all of that is applied,
     /// or when it is void. True when something was sent. Only while nothing is under way.
     pub(super) fn try_drop_answer(&mut self, shared: &mut Shared) -> bool {
-        let Some(answer) = shared.acceptance.as_ref().filter(|answer| answer.topic == Topic::Brake) else {
+        let Some(answer) = shared.history.acceptance.as_ref().filter(|answer| answer.topic == Topic::Brake) else {
             return false;
         };
         let (at_ms, revision) = self.accepted_last;
@@ -233,7 +233,7 @@ impl Brake {
         if !is_used && answer.is_good(&shared.standby.checkpoint.primary, shared.ctx.now.unix_ms) {
             return false;
         }
-        shared.acceptance = None;
+        shared.history.acceptance = None;
         let ops = vec![Op::Delete { key: shared.ctx.fence.keys.acceptance.clone() }];
         shared.commit_checkpoint(shared.standby.checkpoint.clone(), Changes { ops, ..Changes::default() });
         true
