@@ -1,11 +1,16 @@
 //! Transactions of a session: what is sent, what is under way, and what its outcome means for the record.
 
+use super::context::Context;
 use super::flight::{self, Behind, Flight, Purpose, Sent};
-use super::shared::Shared;
+use super::output::Output;
+use super::pipeline::Pipeline;
+use super::standby::StandbyState;
+use super::throttle::Throttle;
 use super::{Effect, Note};
 use crate::etcd::kv::Revision;
 use crate::etcd::request::{Compare, Op, Txn};
 use crate::link::history::Witness;
+use crate::link::paused::Skew;
 use crate::link::state::{Checkpoint, Phase};
 use crate::session::batch::{Batch, Write};
 
@@ -24,12 +29,22 @@ pub(super) struct Changes {
     pub(super) purpose: Purpose,
 }
 
-impl Shared {
+/// Builds fenced transactions and sends them.
+pub(super) struct Committer<'a> {
+    pub(super) ctx: &'a Context,
+    pub(super) standby: &'a mut StandbyState,
+    pub(super) pipeline: &'a mut Pipeline,
+    pub(super) skew: &'a mut Skew,
+    pub(super) copy_writes: &'a mut Throttle,
+    pub(super) out: &'a mut Output,
+}
+
+impl Committer<'_> {
     /// Sends a transaction.
     pub(super) fn send(&mut self, txn: Txn, flight: Flight) {
         let id = self.out.next_id();
         if self.standby.checkpoint.phase != Phase::Streaming {
-            self.pacing.writes.spend(flight.writes().len() as u64);
+            self.copy_writes.spend(flight.writes().len() as u64);
         }
         match flight {
             Flight::Batch(batch) if batch.sent == Sent::Early => {
@@ -41,18 +56,22 @@ impl Shared {
         self.out.push(Effect::Commit { id, txn });
     }
 
+    /// Commits `changes` at the current position of the checkpoint.
+    pub(super) fn commit(&mut self, changes: Changes) {
+        self.commit_checkpoint(self.standby.checkpoint.clone(), changes);
+    }
+
     /// Sends a transaction that moves the checkpoint.
     pub(super) fn commit_checkpoint(&mut self, mut checkpoint: Checkpoint, changes: Changes) {
         debug_assert!(
-            self.pipeline.in_flight.is_empty()
-                || self.pipeline.has_room_behind(&self.ctx, &self.standby, &self.schema.skew),
+            self.pipeline.in_flight.is_empty() || self.pipeline.has_room_behind(self.ctx, self.standby, self.skew),
             "the checkpoint moves alone"
         );
         let (ahead, guard, sent) = match self.pipeline.last_sent() {
             Some(last) => (&last.checkpoint, Some(&last.value), Sent::Early),
             None => (&self.standby.checkpoint, self.standby.checkpoint_value.as_ref(), Sent::Once),
         };
-        checkpoint.format = self.schema.skew.format_needed();
+        checkpoint.format = self.skew.format_needed();
         checkpoint.epoch = self.ctx.fence.epoch;
         checkpoint.writes = ahead.writes + 1;
         checkpoint.at_ms = self.ctx.now.unix_ms;
@@ -65,17 +84,6 @@ impl Shared {
         let batch =
             flight::Batch { checkpoint, value, writes, purpose, txn: txn.clone(), sent, sent_ms: self.ctx.now.ms };
         self.send(txn, Flight::Batch(Box::new(batch)));
-    }
-
-    /// Sends the next transaction's worth of changes and ledger entries while a copy is not complete, if there is any. Only
-    /// while nothing is under way.
-    pub(super) fn try_commit_batch(&mut self) -> bool {
-        // The record's own claim stands until the sweep has checked everything.
-        let Some(seen) = self.try_commit_ledger(self.standby.checkpoint.seen) else { return true };
-        let Some(batch) = self.feed.next_batch(&self.ctx, &self.standby) else { return false };
-        // Changes that pages already hold are passed over, so the last one here is no witness.
-        self.commit_batch(batch, None, seen, vec![]);
-        true
     }
 
     /// Sends entries of the ledger, if some wait: `None`. Otherwise gives how far the record then covers the standby's
@@ -92,9 +100,9 @@ impl Shared {
             return Some(seen);
         }
         // On its own, so that a large change of the primary still has the whole transaction for itself.
-        let local = patch.iter().map(|(key, &added)| self.standby.ledger_op(&self.ctx, key, added));
+        let local = patch.iter().map(|(key, &added)| self.standby.ledger_op(self.ctx, key, added));
         let ops =
-            local.chain(edits.into_iter().map(|(key, added)| self.standby.edited_op(&self.ctx, &key, added))).collect();
+            local.chain(edits.into_iter().map(|(key, added)| self.standby.edited_op(self.ctx, &key, added))).collect();
         for key in patch.keys() {
             self.standby.origins.unknown.remove(key);
         }
@@ -127,7 +135,7 @@ impl Shared {
                 }
                 continue;
             }
-            ops.extend(self.standby.ops(&self.ctx, &write));
+            ops.extend(self.standby.ops(self.ctx, &write));
             writes.push(write);
         }
         let (revision, offset) = (batch.revision, batch.offset);
@@ -139,16 +147,16 @@ impl Shared {
     /// Commits the list of paused kinds if it changed, before the checkpoint passes a skipped value. Requires that no
     /// commit is in flight.
     fn try_commit_paused(&mut self) -> bool {
-        if self.schema.skew.recorded == self.schema.skew.paused {
+        if self.skew.recorded == self.skew.paused {
             return false;
         }
-        self.schema.skew.recorded = self.schema.skew.paused.clone();
+        self.skew.recorded = self.skew.paused.clone();
         let key = self.ctx.fence.keys.paused_kinds.clone();
-        let op = match self.schema.skew.paused.is_empty() {
+        let op = match self.skew.paused.is_empty() {
             true => Op::Delete { key },
-            false => Op::Put { key, value: self.schema.skew.paused.encode(), lease: 0 },
+            false => Op::Put { key, value: self.skew.paused.encode(), lease: 0 },
         };
-        self.commit_checkpoint(self.standby.checkpoint.clone(), Changes { ops: vec![op], ..Changes::default() });
+        self.commit(Changes { ops: vec![op], ..Changes::default() });
         true
     }
 }

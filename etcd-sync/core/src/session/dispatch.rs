@@ -107,7 +107,7 @@ impl Session {
                 // What an abandoned copy wrote after the record was read would be taken for somebody else's.
                 let copied = shared.ctx.fence.keys.copied.clone();
                 let compares = vec![Compare::ModRevision { key: copied, revision: copied_revision }];
-                shared.commit_checkpoint(begin, Changes { ops, compares, ..Changes::default() });
+                shared.committer().commit_checkpoint(begin, Changes { ops, compares, ..Changes::default() });
                 Stage::Opening { never_synchronized, unfinished: Box::new(Unfinished { lost, audit, brake: counted }) }
             }
         };

@@ -1,11 +1,12 @@
 //! What a change or a value of the primary means: whether it is synchronized, and the header that shows its family. The scope
 //! decides each change once; what follows from the decision is passed on.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 
-use super::shared::Shared;
+use super::context::Context;
+use super::output::Output;
+use super::schema::Schema;
+use super::standby::StandbyState;
 use super::{Encrypted, Ended, Note, ReadFailure, Refusal};
 use crate::etcd::kv::{Event, KeyValue, printable};
 use crate::etcd::request::Page;
@@ -57,36 +58,17 @@ pub(super) fn is_key_in_scope(decision: Decision<'_>) -> bool {
     matches!(decision, Decision::InScope | Decision::Out(Reason::LeaseBound))
 }
 
-impl Shared {
-    /// The chunk that a page completes, if any, without what is out of scope.
-    pub(super) fn take_page(
-        &self,
-        walk: &mut Walk,
-        ask: Ask,
-        result: Result<Page, ReadFailure>,
-    ) -> Result<Option<Chunk>, Ended> {
-        let chunk = match result {
-            Ok(page) => walk.page(ask, page),
-            Err(ReadFailure::TooLarge) => {
-                walk.too_large(ask);
-                None
-            }
-            Err(ReadFailure::TimedOut) => {
-                walk.timed_out(ask);
-                None
-            }
-            Err(ReadFailure::Compacted) => {
-                return Err(Ended::Again { force_copy: true, why: "a page was compacted while it was read" });
-            }
-        };
-        let Some(mut chunk) = chunk else { return Ok(None) };
-        chunk.lead.retain(|kv| self.ctx.scope.decide_kv(kv) == Decision::InScope);
-        chunk.follow.retain(|kv| self.ctx.scope.decide_kv(kv) == Decision::InScope);
-        Ok(Some(chunk))
-    }
+/// Classifies the primary's changes and values. As side effects it learns CRDs, pauses kinds and counts skipped values.
+pub(super) struct Classifier<'a> {
+    pub(super) ctx: &'a Context,
+    pub(super) standby: &'a mut StandbyState,
+    pub(super) schema: &'a mut Schema,
+    pub(super) out: &'a mut Output,
+}
 
+impl Classifier<'_> {
     /// What a change means, once the scope has decided about its key and lease.
-    pub(super) fn judge(&mut self, event: Event, decision: Decision<'_>) -> Result<Change, Ended> {
+    pub(super) fn classify_change(&mut self, event: Event, decision: Decision<'_>) -> Result<Change, Ended> {
         let kv = match (event, decision) {
             (Event::Put(kv), _) => kv,
             (Event::Delete { key, .. }, Decision::InScope) => return Ok(Change::Delete(key)),
@@ -109,8 +91,7 @@ impl Shared {
 
     /// Judges a value that the scope has not decided about yet.
     pub(super) fn examine(&mut self, kv: &KeyValue) -> Result<Verdict, Ended> {
-        let scope = Arc::clone(&self.ctx.scope);
-        match scope.decide_kv(kv) {
+        match self.ctx.scope.decide_kv(kv) {
             Decision::InScope => self.examine_content(kv),
             Decision::Out(reason) => Ok(self.filter(reason)),
         }
@@ -118,7 +99,7 @@ impl Shared {
 
     /// Judges a value whose key and lease are in scope, and counts it when its content filters it.
     pub(super) fn examine_content(&mut self, kv: &KeyValue) -> Result<Verdict, Ended> {
-        let scope = Arc::clone(&self.ctx.scope);
+        let scope = &self.ctx.scope;
         let Some((_, relative)) = scope.split(&kv.key) else { return Ok(Verdict::Write(None)) };
         let Some(name) = ObjectKey::parse(relative) else { return Ok(Verdict::Write(None)) };
         let plain = match self.ctx.config.keyring.decrypt(&kv.key, &kv.value) {
@@ -144,18 +125,11 @@ impl Shared {
                 return Ok(self.write_or_wait(kv, None));
             }
         };
-        match content::decide(&scope, &self.schema.kinds, &kv.key, &header) {
+        match content::decide(scope, &self.schema.kinds, &kv.key, &header) {
             Decision::InScope if self.is_paused(&kv.key, &name, &header)? => Ok(Verdict::Paused),
             Decision::InScope => Ok(self.write_or_wait(kv, Some(header))),
             Decision::Out(reason) => Ok(self.filter(reason)),
         }
-    }
-
-    /// The member of a family that a value is; `None` when it has nothing to do with ownership.
-    pub(super) fn member(&self, kv: &KeyValue, header: &Header) -> Option<Member> {
-        let owners = content::owners(header);
-        let related = !owners.is_empty() || content::may_own(&self.ctx.scope, &kv.key);
-        related.then(|| member_of(kv, header, owners))
     }
 
     fn write_or_wait(&self, kv: &KeyValue, header: Option<Header>) -> Verdict {
@@ -193,7 +167,7 @@ impl Shared {
                 return Ok(false);
             }
             self.schema.pause_kind(
-                &mut self.out,
+                self.out,
                 &object.resource_name(),
                 Pause::Unserved { stored: header.api_version.clone() },
             )?;
@@ -206,6 +180,40 @@ impl Shared {
         *self.out.stats.skipped.entry("paused_kind").or_default() += 1;
         Ok(true)
     }
+}
+
+/// The chunk that a page completes, if any, without what is out of scope.
+pub(super) fn take_page(
+    scope: &Scope,
+    walk: &mut Walk,
+    ask: Ask,
+    result: Result<Page, ReadFailure>,
+) -> Result<Option<Chunk>, Ended> {
+    let chunk = match result {
+        Ok(page) => walk.page(ask, page),
+        Err(ReadFailure::TooLarge) => {
+            walk.too_large(ask);
+            None
+        }
+        Err(ReadFailure::TimedOut) => {
+            walk.timed_out(ask);
+            None
+        }
+        Err(ReadFailure::Compacted) => {
+            return Err(Ended::Again { force_copy: true, why: "a page was compacted while it was read" });
+        }
+    };
+    let Some(mut chunk) = chunk else { return Ok(None) };
+    chunk.lead.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
+    chunk.follow.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
+    Ok(Some(chunk))
+}
+
+/// The member of a family that a value is; `None` when it has nothing to do with ownership.
+pub(super) fn member(scope: &Scope, kv: &KeyValue, header: &Header) -> Option<Member> {
+    let owners = content::owners(header);
+    let related = !owners.is_empty() || content::may_own(scope, &kv.key);
+    related.then(|| member_of(kv, header, owners))
 }
 
 pub(super) fn member_of(kv: &KeyValue, header: &Header, owners: Vec<Owner>) -> Member {

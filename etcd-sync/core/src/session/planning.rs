@@ -4,6 +4,7 @@
 use bytes::Bytes;
 
 use super::copy;
+use super::examine::take_page;
 use super::losses::SAVED_KEYS_MAX;
 use super::output::ReadFor;
 use super::shared::Shared;
@@ -46,7 +47,7 @@ impl Planning {
         ask: Ask,
         result: Result<Page, ReadFailure>,
     ) -> Result<(), Ended> {
-        match shared.take_page(&mut self.walk, ask, result)? {
+        match take_page(&shared.ctx.scope, &mut self.walk, ask, result)? {
             Some(chunk) => self.count(shared, chunk),
             None => Ok(()),
         }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use foldhash::HashMap;
 
+use super::commit::Committer;
 use super::context::Context;
+use super::examine::Classifier;
 use super::feed::PrimaryFeed;
 use super::history::HistoryState;
 use super::output::Output;
@@ -69,6 +71,15 @@ impl Shared {
         }
     }
 
+    pub(super) fn committer(&mut self) -> Committer<'_> {
+        let Shared { ctx, standby, pipeline, schema, pacing, out, .. } = self;
+        Committer { ctx, standby, pipeline, skew: &mut schema.skew, copy_writes: &mut pacing.writes, out }
+    }
+
+    pub(super) fn classifier(&mut self) -> Classifier<'_> {
+        Classifier { ctx: &self.ctx, standby: &mut self.standby, schema: &mut self.schema, out: &mut self.out }
+    }
+
     /// Changes of the primary have come: how far its watch is now.
     pub(super) fn update_received_from(&mut self, events: &[Event], complete: bool) {
         self.out.stats.events += events.len() as u64;
@@ -82,5 +93,17 @@ impl Shared {
     /// Everything received is sent and nothing is under way.
     pub(super) fn is_idle(&self) -> bool {
         self.pipeline.in_flight.is_empty() && self.feed.batcher.is_empty()
+    }
+
+    /// Commits the next ledger entries or queued changes during a copy, and returns whether there were any. Requires that
+    /// no commit is in flight.
+    pub(super) fn try_commit_batch(&mut self) -> bool {
+        // The record's own claim stands until the sweep has checked everything.
+        let known = self.standby.checkpoint.seen;
+        let Some(seen) = self.committer().try_commit_ledger(known) else { return true };
+        let Some(batch) = self.feed.next_batch(&self.ctx, &self.standby) else { return false };
+        // Changes that pages already hold are passed over, so the last one here is no witness.
+        self.committer().commit_batch(batch, None, seen, vec![]);
+        true
     }
 }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use self::history::read_marks;
 use self::live::LiveKeys;
 use super::commit::Changes;
-use super::examine::{Change, decide, is_key_in_scope};
+use super::examine::{Change, decide, is_key_in_scope, take_page};
 use super::flight::Purpose;
 use super::output::ReadFor;
 use super::shared::Shared;
@@ -175,7 +175,7 @@ impl Sweeping {
     }
 
     fn write_for(&mut self, shared: &mut Shared, event: Event, decision: Decision<'_>) -> Result<Option<Write>, Ended> {
-        Ok(match shared.judge(event, decision)? {
+        Ok(match shared.classifier().classify_change(event, decision)? {
             Change::Put(kv, _) => {
                 self.trail.leaving_scope.remove(&kv.key);
                 Some(Write::Put { key: kv.key, value: kv.value })
@@ -255,7 +255,7 @@ impl Sweeping {
             let in_scope = standby.iter().filter(|kv| shared.ctx.scope.decide_kv(kv) == Decision::InScope);
             Some(in_scope.cloned().collect::<Vec<_>>()).filter(|kvs| self.trail.key_sets.holds(range, kvs))
         };
-        match shared.take_page(&mut self.walk, ask, result)?.or_else(|| self.walk.take_alike(alike)) {
+        match take_page(&shared.ctx.scope, &mut self.walk, ask, result)?.or_else(|| self.walk.take_alike(alike)) {
             Some(chunk) => self.on_chunk(shared, chunk),
             None => Ok(()),
         }
@@ -384,7 +384,7 @@ impl Sweeping {
             changes.ops.push(Op::Delete { key: key.clone() });
             changes.writes.push(shared.standby.deletion(&shared.ctx, key));
         }
-        shared.commit_checkpoint(shared.standby.checkpoint.clone(), changes);
+        shared.committer().commit(changes);
         Ok(())
     }
 

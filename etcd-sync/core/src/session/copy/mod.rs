@@ -21,7 +21,7 @@ pub(super) use self::order::ranges;
 use self::pages::Pages;
 use self::release::OwnerReads;
 use self::send::Outbox;
-use super::examine::Verdict;
+use super::examine::{Verdict, member, take_page};
 use super::shared::Shared;
 use super::trail::{Next, Trail};
 use super::{Ended, ReadFailure};
@@ -151,7 +151,7 @@ impl Copying {
         if let (Side::Primary, Ok(page)) = (ask.side, &result) {
             self.trail.key_sets.look_for_leases(&shared.ctx.scope, &page.kvs);
         }
-        match shared.take_page(&mut self.walk, ask, result)? {
+        match take_page(&shared.ctx.scope, &mut self.walk, ask, result)? {
             Some(chunk) => self.on_chunk(shared, chunk),
             None => Ok(()),
         }
@@ -197,7 +197,7 @@ impl Copying {
 
     /// Queues a value that the standby lacks, or buffers what has a family.
     fn on_difference(&mut self, shared: &mut Shared, kv: KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
-        let verdict = shared.examine_content(&kv)?;
+        let verdict = shared.classifier().examine_content(&kv)?;
         if matches!(verdict, Verdict::Filtered | Verdict::LeavesScope) && shared.standby.waiting.holds(&kv.key) {
             self.outbox.enqueue(vec![Write::Forget { key: Bytes::copy_from_slice(&kv.key) }]);
         }
@@ -225,7 +225,7 @@ impl Copying {
             Verdict::Filtered | Verdict::Paused | Verdict::LeavesScope => return Ok(()),
         };
         shared.on_older(&kv, standby)?;
-        match header.and_then(|header| shared.member(&kv, &header)) {
+        match header.and_then(|header| member(&shared.ctx.scope, &kv, &header)) {
             Some(member) => self.families.buffer(member),
             None => self.outbox.enqueue_put(&kv),
         }

@@ -187,7 +187,7 @@ impl Copying {
         self.owners.due -= 1;
         let Sides { primary: Some(kv), standby } = std::mem::take(&mut read.found) else { return Ok(()) };
         let equal = standby.as_ref().is_some_and(|standby| standby.value == kv.value);
-        let Verdict::Write(Some(header)) = shared.examine(&kv)? else { return Ok(()) };
+        let Verdict::Write(Some(header)) = shared.classifier().examine(&kv)? else { return Ok(()) };
         (read.done, read.uid) = (kv.mod_revision, header.uid.clone());
         if !equal {
             shared.on_older(&kv, standby.as_ref())?;

@@ -166,7 +166,7 @@ impl Copying {
             return;
         }
         if std::mem::take(&mut self.late_puts) {
-            return shared.commit_checkpoint(shared.standby.checkpoint.clone(), Changes::default());
+            return shared.committer().commit(Changes::default());
         }
         while !self.outbox.must_wait(!shared.pipeline.in_flight.is_empty()) {
             let due = self.outbox.fills(shared.ctx.config.limits) || walk.at_rest() || self.complete || is_full;
@@ -183,7 +183,7 @@ impl Copying {
             let mark = format!("{{\"done\":{done},\"total\":{total},\"at_ms\":{}}}", shared.ctx.now.unix_ms);
             ops.push(Op::Put { key: shared.ctx.fence.keys.copied.clone(), value: mark.into(), lease: 0 });
             let txn = shared.ctx.fence.txn(shared.standby.checkpoint_value.as_ref(), ops);
-            shared.send(txn, Flight::Puts(puts));
+            shared.committer().send(txn, Flight::Puts(puts));
         }
     }
 }

@@ -8,7 +8,7 @@ use super::Copying;
 use crate::etcd::kv::{Event, KeyValue};
 use crate::scope::Decision;
 use crate::session::batch::{Live, Write};
-use crate::session::examine::{Change, decide, is_key_in_scope};
+use crate::session::examine::{Change, decide, is_key_in_scope, member};
 use crate::session::shared::Shared;
 use crate::session::trail::Next;
 use crate::session::{Ended, Note};
@@ -101,11 +101,11 @@ impl Copying {
 
     /// The write for a change between pages; `None` also when it is buffered with its family.
     fn write_for(&mut self, shared: &mut Shared, event: Event, decision: Decision<'_>) -> Result<Option<Write>, Ended> {
-        Ok(match shared.judge(event, decision)? {
+        Ok(match shared.classifier().classify_change(event, decision)? {
             Change::Put(kv, header) => {
                 self.trail.leaving_scope.remove(&kv.key);
                 let header = header.filter(|_| !self.complete);
-                match header.and_then(|header| shared.member(&kv, &header)) {
+                match header.and_then(|header| member(&shared.ctx.scope, &kv, &header)) {
                     Some(member) => {
                         self.families.buffer(member);
                         None

@@ -187,7 +187,7 @@ impl Session {
         shared.out.stats.too_large += 1;
         shared.out.note(Note::TooLarge { key, bytes });
         if let Some(checkpoint) = moved {
-            shared.commit_checkpoint(checkpoint, Changes::default());
+            shared.committer().commit_checkpoint(checkpoint, Changes::default());
         }
         Ok(())
     }

@@ -75,7 +75,7 @@ impl Shared {
         if changes.writes.is_empty() {
             return false;
         }
-        self.commit_checkpoint(self.standby.checkpoint.clone(), changes);
+        self.committer().commit(changes);
         true
     }
 
@@ -167,7 +167,7 @@ impl Shared {
             self.standby.healing.end_as_read(key, standby.mod_revision);
             return Ok(false);
         };
-        let Verdict::Write(_) = self.examine(&primary)? else {
+        let Verdict::Write(_) = self.classifier().examine(&primary)? else {
             self.standby.healing.end_as_read(key, standby.mod_revision);
             return Ok(false);
         };

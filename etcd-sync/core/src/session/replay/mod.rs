@@ -209,7 +209,7 @@ impl Replay {
             changes.ops.extend(shared.standby.ops(&shared.ctx, &write));
             changes.writes.push(write);
         }
-        shared.commit_checkpoint(shared.standby.checkpoint.clone(), changes);
+        shared.committer().commit(changes);
         true
     }
 

@@ -100,7 +100,7 @@ impl Round {
 
     /// The primary's value has come, with the owners it names.
     fn on_primary_value(&mut self, shared: &mut Shared, key: Bytes, kv: KeyValue) -> Result<(), Ended> {
-        let header = match shared.examine(&kv)? {
+        let header = match shared.classifier().examine(&kv)? {
             Verdict::Write(header) => Some(header),
             Verdict::Waits if kind_of(&shared.ctx.scope, &key).is_none() => None,
             _ => return Ok(()),

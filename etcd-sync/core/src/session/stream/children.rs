@@ -204,7 +204,7 @@ impl Children {
             let done = self.done.entry(Bytes::copy_from_slice(write.key())).or_insert(Done { times: 0, last_ms: 0 });
             *done = Done { times: done.times + 1, last_ms: shared.ctx.now.ms };
         }
-        shared.commit_checkpoint(shared.standby.checkpoint.clone(), changes);
+        shared.committer().commit(changes);
         true
     }
 }

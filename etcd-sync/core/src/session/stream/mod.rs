@@ -184,7 +184,7 @@ impl Streaming {
             if is_key_in_scope(decision) {
                 shared.history.update_recent(&event, committed, shared.ctx.now.ms);
             }
-            let write = match shared.judge(event, decision)? {
+            let write = match shared.classifier().classify_change(event, decision)? {
                 Change::Put(kv, header) => {
                     self.brake.on_put(shared, &kv, header.as_deref());
                     if kv.create_revision == kv.mod_revision {

@@ -177,7 +177,7 @@ impl Namesakes {
             changes.ops.extend(shared.standby.ops(&shared.ctx, &write));
             changes.writes.push(write);
         }
-        shared.commit_checkpoint(shared.standby.checkpoint.clone(), changes);
+        shared.committer().commit(changes);
         Way::Clearing
     }
 

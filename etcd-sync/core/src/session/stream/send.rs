@@ -53,7 +53,7 @@ impl Streaming {
         let seen = match self.namesakes.is_clearing() {
             // What is taken out of the way leaves a gap that is closed at once.
             true => shared.standby.checkpoint.seen,
-            false => match shared.try_commit_ledger(self.tracker.seen()) {
+            false => match shared.committer().try_commit_ledger(self.tracker.seen()) {
                 Some(seen) => seen,
                 None => return true,
             },
@@ -88,7 +88,8 @@ impl Streaming {
                 _ => ahead.witness.clone(),
             };
         self.moved_ms = shared.ctx.now.ms;
-        shared.commit_batch(batch, shared.feed.unless_filtered(witness), seen, compares);
+        let witness = shared.feed.unless_filtered(witness);
+        shared.committer().commit_batch(batch, witness, seen, compares);
         true
     }
 
@@ -129,9 +130,9 @@ impl Streaming {
             let witness = shared.feed.unless_filtered(witness);
             self.moved_ms = shared.ctx.now.ms;
             let checkpoint = Checkpoint { revision, offset: 0, seen, witness, ..shared.standby.checkpoint.clone() };
-            shared.commit_checkpoint(checkpoint, Changes::default());
+            shared.committer().commit_checkpoint(checkpoint, Changes::default());
         } else if is_idle && let Some(ops) = shared.history.take_due_ops(&shared.ctx, &shared.standby.checkpoint) {
-            shared.commit_checkpoint(shared.standby.checkpoint.clone(), Changes { ops, ..Changes::default() });
+            shared.committer().commit(Changes { ops, ..Changes::default() });
         }
     }
 

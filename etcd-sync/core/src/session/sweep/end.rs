@@ -12,7 +12,7 @@ impl Sweeping {
         let checkpoint = self.last_record(shared);
         let mut ops = shared.history.record_ops(&shared.ctx, &checkpoint);
         ops.extend(shared.history.drop_answer_after_copy(&shared.ctx));
-        shared.commit_checkpoint(checkpoint, Changes { ops, ..Changes::default() });
+        shared.committer().commit_checkpoint(checkpoint, Changes { ops, ..Changes::default() });
     }
 
     /// The record that ends a copy.

@@ -51,7 +51,7 @@ impl Sweeping {
             self.unproved.remove(&key);
             changes.writes.push(shared.standby.deletion(&shared.ctx, key));
         }
-        shared.commit_checkpoint(shared.standby.checkpoint.clone(), changes);
+        shared.committer().commit(changes);
         Ok(())
     }
 

@@ -235,7 +235,7 @@ impl Brake {
         }
         shared.history.acceptance = None;
         let ops = vec![Op::Delete { key: shared.ctx.fence.keys.acceptance.clone() }];
-        shared.commit_checkpoint(shared.standby.checkpoint.clone(), Changes { ops, ..Changes::default() });
+        shared.committer().commit(Changes { ops, ..Changes::default() });
         true
     }
 }
