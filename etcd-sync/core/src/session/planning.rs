@@ -84,14 +84,14 @@ impl Planning {
 
     fn compare(&mut self, shared: &mut Shared, standby: &KeyValue, primary: &KeyValue) -> Result<(), Ended> {
         shared.schema.learn_kind(&shared.ctx, primary);
-        if !shared.is_older(primary) || standby.value == primary.value || is_filtered(shared, primary) {
+        if !shared.loss_policy().is_older(primary) || standby.value == primary.value || is_filtered(shared, primary) {
             return Ok(());
         }
-        shared.judge_older(primary, standby)?;
-        if shared.loses_when_overwritten(standby) {
+        shared.loss_policy().judge_older(primary, standby)?;
+        if shared.loss_policy().loses_when_overwritten(standby) {
             self.losses.add_overwrite(&shared.ctx.scope, &standby.key);
         }
-        if shared.must_save(&standby.key, standby.mod_revision) {
+        if shared.loss_policy().must_save(&standby.key, standby.mod_revision) {
             self.add_to_save(standby.value.len());
         }
         Ok(())
@@ -100,10 +100,10 @@ impl Planning {
     /// The standby is to lose a mirrored key.
     fn count_deletion(&mut self, shared: &Shared, key: &Bytes, changed: Revision, value_bytes: usize) {
         self.mirrored += 1;
-        if !shared.is_covered(key) {
+        if !shared.loss_policy().is_covered(key) {
             self.losses.add_deletion(&shared.ctx.scope, key);
         }
-        if shared.must_save(key, changed) {
+        if shared.loss_policy().must_save(key, changed) {
             self.add_to_save(value_bytes);
         }
     }
@@ -119,9 +119,9 @@ impl Planning {
             shared.feed.primary_revision = shared.feed.primary_revision.max(self.newest_page);
             let overwrites = self.deep.then_some(self.losses.overwrites);
             shared.out.note(Note::Planned { deletions: self.losses.deletions, overwrites, scope: self.mirrored });
-            shared.guard_planned(&self.losses, self.mirrored)?;
+            shared.loss_policy().check_limit(&self.losses, self.mirrored)?;
             let (keys, bytes) = self.to_save;
-            shared.guard_saving(keys.min(SAVED_KEYS_MAX + 1), bytes, &self.losses)?;
+            shared.losses.guard_saving(keys.min(SAVED_KEYS_MAX + 1), bytes, &self.losses)?;
             return Ok(Next::Copy);
         }
         while shared.pacing.reads.allows(shared.ctx.now.ms)

@@ -3,14 +3,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use foldhash::HashMap;
-
 use super::commit::Committer;
 use super::context::Context;
 use super::examine::Classifier;
 use super::feed::PrimaryFeed;
 use super::history::HistoryState;
+use super::losses::{LossGuard, LossPolicy, LossTally};
 use super::output::Output;
 use super::pipeline::Pipeline;
 use super::schema::Schema;
@@ -18,21 +16,12 @@ use super::standby::StandbyState;
 use super::throttle::CopyPacing;
 use super::{SessionConfig, Start, Trust};
 use crate::etcd::kv::Event;
-use crate::link::question::Losses;
 use crate::link::state::Checkpoint;
 use crate::scope::Scope;
 
 /// State that outlives a stage. Stages borrow it; nothing in it depends on which stage that is.
 #[derive(Debug)]
 pub(super) struct Shared {
-    /// What this copy takes away beside what the answer covers.
-    pub(super) losses: Losses,
-    /// Mirrored keys that the sweep has met.
-    pub(super) mirrored: u64,
-    /// Values saved on the standby: keys, and bytes.
-    pub(super) saved: (u64, u64),
-    /// Values to be saved in the transaction that overwrites them.
-    pub(super) saves: HashMap<Bytes, Bytes>,
     pub(super) ctx: Context,
     pub(super) out: Output,
     pub(super) standby: StandbyState,
@@ -41,6 +30,7 @@ pub(super) struct Shared {
     pub(super) pipeline: Pipeline,
     pub(super) schema: Schema,
     pub(super) history: HistoryState,
+    pub(super) losses: LossTally,
 }
 
 impl Shared {
@@ -54,6 +44,7 @@ impl Shared {
         let history = HistoryState::new(&start, &checkpoint, trust);
         let standby = StandbyState::new(&scope, &mut start, checkpoint);
         Shared {
+            losses: LossTally { saved: start.history.saved, ..LossTally::default() },
             history,
 
             pipeline: Pipeline::new(start.standby_revision),
@@ -61,10 +52,6 @@ impl Shared {
             pacing: CopyPacing::new(&config, start.carried.page_budget, start.now.ms),
             out: Output::default(),
 
-            losses: Losses::default(),
-            mirrored: 0,
-            saved: start.history.saved,
-            saves: HashMap::default(),
             standby,
             schema: Schema { kinds: start.carried.kinds, kinds_known: start.carried.kinds_known, skew: start.skew },
             ctx: Context { config, scope, fence: start.fence, now: start.now },
@@ -78,6 +65,15 @@ impl Shared {
 
     pub(super) fn classifier(&mut self) -> Classifier<'_> {
         Classifier { ctx: &self.ctx, standby: &mut self.standby, schema: &mut self.schema, out: &mut self.out }
+    }
+
+    pub(super) fn loss_policy(&self) -> LossPolicy<'_> {
+        LossPolicy { ctx: &self.ctx, standby: &self.standby, history: &self.history }
+    }
+
+    pub(super) fn loss_guard(&mut self) -> LossGuard<'_> {
+        let Shared { ctx, standby, history, losses, out, .. } = self;
+        LossGuard { policy: LossPolicy { ctx, standby, history }, tally: losses, stats: &mut out.stats }
     }
 
     /// Changes of the primary have come: how far its watch is now.

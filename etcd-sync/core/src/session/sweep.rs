@@ -115,7 +115,7 @@ impl Sweeping {
         if round == ROUNDS_MAX {
             return Err(Ended::Again { force_copy: true, why: "surplus keys kept changing while they were deleted" });
         }
-        shared.mirrored = 0;
+        shared.losses.mirrored = 0;
         let again = Sweeping::new(&shared.standby.ranges(&shared.ctx.scope), std::mem::take(&mut self.trail));
         *self = Sweeping { round, ..again };
         Ok(())
@@ -280,7 +280,7 @@ impl Sweeping {
                 Joined::Both(kv, _) if self.trail.leaving_scope.contains(&kv.key) => self.judge_surplus(shared, kv),
                 Joined::Both(kv, _) if shared.standby.waiting.holds(&kv.key) => self.live.add(shared, &kv),
                 Joined::Both(standby, _) => {
-                    shared.mirrored += 1;
+                    shared.losses.mirrored += 1;
                     self.live.add(shared, &standby);
                     if shared.standby.origins.is_made_meanwhile(&standby) {
                         shared.standby.ledger.add(standby.key, 0, 0);
@@ -321,7 +321,7 @@ impl Sweeping {
 
     /// A mirrored key that goes, with or without its value saved first.
     fn doom(&mut self, shared: &Shared, key: Bytes, create_revision: Revision, mod_revision: Revision) {
-        if shared.must_save(&shared.ctx.object_key(&key), mod_revision) {
+        if shared.loss_policy().must_save(&shared.ctx.object_key(&key), mod_revision) {
             self.unproved.insert(key, Saving::Wanted);
         } else {
             self.deletes.insert(key, create_revision);
@@ -379,7 +379,8 @@ impl Sweeping {
         let count = shared.pacing.writes.step(DELETES_MAX.min(shared.ctx.config.limits.keys_compared()));
         let mut changes = Changes { purpose: Purpose::Sweep, ..Changes::default() };
         for (key, revision) in std::iter::from_fn(|| self.deletes.pop_first()).take(count) {
-            shared.guard_deletion(&shared.ctx.object_key(&key))?;
+            let object = shared.ctx.object_key(&key);
+            shared.loss_guard().guard_deletion(&object)?;
             changes.compares.push(Compare::CreateRevision { key: key.clone(), revision });
             changes.ops.push(Op::Delete { key: key.clone() });
             changes.writes.push(shared.standby.deletion(&shared.ctx, key));

@@ -224,7 +224,7 @@ impl Copying {
             }
             Verdict::Filtered | Verdict::Paused | Verdict::LeavesScope => return Ok(()),
         };
-        shared.on_older(&kv, standby)?;
+        shared.loss_guard().on_older(&kv, standby)?;
         match header.and_then(|header| member(&shared.ctx.scope, &kv, &header)) {
             Some(member) => self.families.buffer(member),
             None => self.outbox.enqueue_put(&kv),
@@ -249,7 +249,7 @@ impl Copying {
         };
         if live == Live::Goes {
             // The same value is nothing that could be lost.
-            shared.on_older(kv, standby.filter(|standby| standby.value != kv.value))?;
+            shared.loss_guard().on_older(kv, standby.filter(|standby| standby.value != kv.value))?;
         } else if shared.standby.waiting.get(&kv.key).is_some_and(|entry| entry.is(&kv.value)) {
             shared.out.stats.equal += 1;
             return Ok(());

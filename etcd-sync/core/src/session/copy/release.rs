@@ -190,7 +190,7 @@ impl Copying {
         let Verdict::Write(Some(header)) = shared.classifier().examine(&kv)? else { return Ok(()) };
         (read.done, read.uid) = (kv.mod_revision, header.uid.clone());
         if !equal {
-            shared.on_older(&kv, standby.as_ref())?;
+            shared.loss_guard().on_older(&kv, standby.as_ref())?;
             self.families.buffer(member_of(&kv, &header, content::owners(&header)));
         }
         self.trail.update_newest(&kv.key, kv.mod_revision, Some(&kv.value));

@@ -10,6 +10,7 @@ use crate::etcd::request::Op;
 use crate::session::batch::{BatchLimits, Write};
 use crate::session::commit::Changes;
 use crate::session::flight::{Flight, Puts};
+use crate::session::losses::save_op;
 use crate::session::shared::Shared;
 
 /// No further transaction is sent while so much is under way: each is in memory twice, and the standby has enough to do.
@@ -105,8 +106,8 @@ impl Outbox {
         let mut puts = Puts { sent_ms: shared.ctx.now.ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
         let (mut ops, mut bytes) = (Vec::with_capacity(ops_max + 1), 0);
         while let Some(Queued::Together(next)) = self.queue.front_mut() {
-            let cost = |write: &Write| shared.standby.ops_most(write) + shared.save_cost(write.key()).0;
-            let size = |write: &Write| write.size_bytes() + shared.save_cost(write.key()).1;
+            let cost = |write: &Write| shared.standby.ops_most(write) + shared.losses.save_cost(write.key()).0;
+            let size = |write: &Write| write.size_bytes() + shared.losses.save_cost(write.key()).1;
             let unit_ops: usize = next.iter().map(cost).sum();
             let unit_bytes: usize = next.iter().map(size).sum();
             if !puts.writes.is_empty() && (ops.len() + unit_ops > ops_max || bytes + unit_bytes > limits.bytes) {
@@ -114,10 +115,10 @@ impl Outbox {
             }
             let rest = if unit_ops > limits.ops { next.split_off(fitting(next, limits.ops, cost)) } else { Vec::new() };
             for write in next.drain(..) {
-                bytes += write.size_bytes() + shared.save_cost(write.key()).1;
+                bytes += write.size_bytes() + shared.losses.save_cost(write.key()).1;
                 self.bytes -= write.size_bytes();
-                if let Some(value) = shared.saves.remove(write.key()) {
-                    ops.push(shared.save_op(write.key(), value.clone()));
+                if let Some(value) = shared.losses.saves.remove(write.key()) {
+                    ops.push(save_op(&shared.ctx, write.key(), value.clone()));
                     puts.saves.push((write.key().clone(), value));
                 }
                 ops.extend(shared.standby.ops(&shared.ctx, &write));
@@ -153,7 +154,7 @@ impl Copying {
     /// keys may be written.
     pub(in crate::session) fn on_puts_failed(&mut self, shared: &mut Shared, puts: Puts, unknown: bool) {
         shared.pacing.window.on_failure(puts.sent_ms, shared.ctx.now.ms);
-        shared.saves.extend(puts.saves);
+        shared.losses.saves.extend(puts.saves);
         self.outbox.put_back(puts.writes);
         self.late_puts |= unknown;
     }

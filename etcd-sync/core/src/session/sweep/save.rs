@@ -7,6 +7,7 @@ use crate::etcd::request::{Compare, Op, Page, ReadRange};
 use crate::link::side::Side;
 use crate::session::commit::Changes;
 use crate::session::flight::Purpose;
+use crate::session::losses::save_op;
 use crate::session::output::ReadFor;
 use crate::session::shared::Shared;
 use crate::session::{Ended, Note, ReadFailure};
@@ -42,11 +43,11 @@ impl Sweeping {
             }
             let (revision, value) = (kv.mod_revision, kv.value.clone());
             let object = shared.ctx.object_key(&key);
-            shared.guard_deletion(&object)?;
-            shared.count_saved(&value)?;
+            shared.loss_guard().guard_deletion(&object)?;
+            shared.loss_guard().count_saved(&value)?;
             shared.out.note(Note::Saved { key: object.clone() });
             changes.compares.push(Compare::ModRevision { key: key.clone(), revision });
-            changes.ops.push(shared.save_op(&object, value));
+            changes.ops.push(save_op(&shared.ctx, &object, value));
             changes.ops.push(Op::Delete { key: key.clone() });
             self.unproved.remove(&key);
             changes.writes.push(shared.standby.deletion(&shared.ctx, key));
