@@ -56,6 +56,12 @@ impl Committer<'_> {
         self.out.push(Effect::Commit { id, txn });
     }
 
+    /// Adds the operations for the writes in `changes`, and commits them.
+    pub(super) fn commit_writes(&mut self, mut changes: Changes) {
+        changes.ops.extend(changes.writes.iter().flat_map(|write| self.standby.ops(self.ctx, write)));
+        self.commit(changes);
+    }
+
     /// Commits `changes` at the current position of the checkpoint.
     pub(super) fn commit(&mut self, changes: Changes) {
         self.commit_checkpoint(self.standby.checkpoint.clone(), changes);

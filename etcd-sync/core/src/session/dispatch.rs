@@ -288,7 +288,7 @@ impl Session {
                 Ok(())
             }
             (Stage::Streaming(streaming), ReadFor::Damage(side, key)) => {
-                if shared.on_damage_read(side, &key, result)? {
+                if shared.repair().on_damage_read(side, &key, result)? {
                     streaming.replay.add_lost(&key, shared.ctx.now.ms)?;
                 }
                 Ok(())

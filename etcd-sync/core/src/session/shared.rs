@@ -7,6 +7,7 @@ use super::commit::Committer;
 use super::context::Context;
 use super::examine::Classifier;
 use super::feed::PrimaryFeed;
+use super::foreign::handler::RepairHandler;
 use super::history::HistoryState;
 use super::losses::{LossGuard, LossPolicy, LossTally};
 use super::output::Output;
@@ -74,6 +75,10 @@ impl Shared {
     pub(super) fn loss_guard(&mut self) -> LossGuard<'_> {
         let Shared { ctx, standby, history, losses, out, .. } = self;
         LossGuard { policy: LossPolicy { ctx, standby, history }, tally: losses, stats: &mut out.stats }
+    }
+
+    pub(super) fn repair(&mut self) -> RepairHandler<'_> {
+        RepairHandler { ctx: &self.ctx, standby: &mut self.standby, schema: &mut self.schema, out: &mut self.out }
     }
 
     /// Changes of the primary have come: how far its watch is now.

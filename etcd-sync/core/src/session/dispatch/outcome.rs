@@ -33,20 +33,20 @@ impl Session {
         match flight {
             Flight::Puts(puts) => {
                 shared.pacing.window.on_answer(puts.sent_ms, shared.ctx.now.ms);
-                shared.on_written_over(&puts.writes, reply.revision);
+                shared.repair().on_written_over(&puts.writes, reply.revision);
                 shared.standby.on_applied(&shared.ctx.scope, &puts.writes, reply.revision);
                 shared.out.count_writes(&shared.ctx, &puts.writes, 0);
             }
             Flight::Batch(batch) => {
                 let Batch { checkpoint, value, writes, purpose, sent_ms, .. } = *batch;
                 shared.pipeline.fastest_commit_ms = shared.pipeline.fastest_commit_ms.min(shared.ctx.now.ms - sent_ms);
-                shared.on_written_over(&writes, reply.revision);
+                shared.repair().on_written_over(&writes, reply.revision);
                 shared.standby.on_applied(&shared.ctx.scope, &writes, reply.revision);
                 shared.out.count_writes(&shared.ctx, &writes, checkpoint.revision);
                 match (&mut self.stage, purpose) {
                     (Stage::Streaming(streaming), Purpose::Replay) => streaming.replay.on_committed(shared, &writes),
                     (Stage::Streaming(streaming), Purpose::Guarded) => streaming.namesakes.on_applied(),
-                    (_, Purpose::Healing) => shared.on_healed(&writes),
+                    (_, Purpose::Healing) => shared.repair().on_healed(&writes),
                     _ => {}
                 }
                 (shared.standby.checkpoint, shared.standby.checkpoint_value) = (checkpoint, Some(value));
@@ -78,7 +78,7 @@ impl Session {
                 return Ok(());
             }
             Flight::Batch(batch) if why == Fenced::Checkpoint && batch.purpose == Purpose::Healing => {
-                self.shared.on_healing_refused(&batch.writes, revision);
+                self.shared.repair().on_healing_refused(&batch.writes, revision);
                 return Ok(());
             }
             Flight::Batch(batch) => Some(batch.purpose),

@@ -2,19 +2,19 @@
 
 use bytes::Bytes;
 
+use super::handler::RepairHandler;
 use super::{DAMAGED_MAX, Damaged, State};
 use crate::etcd::kv::Revision;
 use crate::link::paused::Pause;
 use crate::link::provenance::ForeignChange;
 use crate::object::foreign::{self, Damage, Touch};
 use crate::scope::{Decision, content};
-use crate::session::shared::Shared;
 use crate::session::{Ended, Note};
 
 /// Values held to be put back. Of further keys the primary is asked when it is their turn.
 const KEPT_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-impl Shared {
+impl RepairHandler<'_> {
     /// Somebody else changed a mirrored key.
     pub(in crate::session) fn on_foreign_edit(&mut self, change: ForeignChange) -> Result<(), Ended> {
         let ForeignChange { key, revision, previous, now: Some(now) } = change else { return Ok(()) };
@@ -38,7 +38,7 @@ impl Shared {
         if let (Some(resource), Some(wanted)) = (content::crd_name(&self.ctx.scope, &key), &wanted)
             && let Some(newer) = foreign::upgraded(&self.ctx.config.keyring, &key, wanted, &now.value)
         {
-            self.schema.pause_kind(&mut self.out, resource, Pause::NewerDefinition { kept: newer.versions.into() })?;
+            self.schema.pause_kind(self.out, resource, Pause::NewerDefinition { kept: newer.versions.into() })?;
         }
         // A definition that stays is the operator's to change: that is how its reason is taken away.
         let is_own = |touch| touch == Touch::Edited && self.schema.skew.paused.keeps_definition(&self.ctx.scope, &key);

@@ -5,6 +5,7 @@
 //! compares the revision of the foreign change, so that whatever came after it stands, and is judged when its own event comes.
 
 mod found;
+pub(super) mod handler;
 mod put_back;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::handler::RepairHandler;
 use super::{Damaged, State};
 use crate::etcd::kv::Revision;
 use crate::etcd::request::{Compare, Page};
@@ -12,7 +13,6 @@ use crate::session::commit::Changes;
 use crate::session::examine::Verdict;
 use crate::session::flight::Purpose;
 use crate::session::output::ReadFor;
-use crate::session::shared::Shared;
 use crate::session::{Ended, ReadFailure};
 
 /// Keys in one transaction: each has a compare of its own beside the fence, and perhaps an entry of the record.
@@ -24,10 +24,10 @@ const READS_MAX: usize = 32;
 /// When a key is read again whose answer was of no use.
 const READ_AGAIN_MS: u64 = 1_000;
 
-impl Shared {
-    /// Sends what is due to be put back; true when something was sent. Only while nothing is under way. The standby's history is known up
-    /// to `seen`.
-    pub(in crate::session) fn try_heal(&mut self, seen: Revision) -> bool {
+impl RepairHandler<'_> {
+    /// Takes the repairs that are due, for one transaction. Requires that no commit is in flight. The standby's history
+    /// is known up to `seen`.
+    pub(in crate::session) fn next_changes(&mut self, seen: Revision) -> Option<Changes> {
         for (_, key) in
             self.standby.healing.overtaken.extract_if(.., |(revision, _)| *revision <= seen).collect::<Vec<_>>()
         {
@@ -54,7 +54,7 @@ impl Shared {
                 damaged.state = State::Reading(Sides::default());
                 self.standby.healing.reading += 1;
                 self.standby.healing.order.pop_first();
-                self.out.read_both(&self.ctx, &key, ReadFor::Damage);
+                self.out.read_both(self.ctx, &key, ReadFor::Damage);
                 continue;
             };
             bytes += key.len() + value.len();
@@ -65,18 +65,12 @@ impl Shared {
             damaged.state = State::Sent(damaged.changed_at);
             changes.compares.push(Compare::ModRevision { key: key.clone(), revision: damaged.changed_at });
             self.standby.healing.order.pop_first();
-            let write = Write::Put { key, value };
-            changes.ops.extend(self.standby.ops(&self.ctx, &write));
-            changes.writes.push(write);
+            changes.writes.push(Write::Put { key, value });
             if is_alone {
                 break;
             }
         }
-        if changes.writes.is_empty() {
-            return false;
-        }
-        self.committer().commit(changes);
-        true
+        (!changes.writes.is_empty()).then_some(changes)
     }
 
     /// A transaction was applied at `written_at` of the standby: damage of its keys is gone, but what came later.

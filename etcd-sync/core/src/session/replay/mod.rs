@@ -185,11 +185,10 @@ impl Replay {
         round.on_value(shared, side, key, kvs.into_iter().next(), revision)
     }
 
-    /// Sends the next transaction of a round whose answers are there. True when something was sent. Only while nothing is
-    /// under way.
-    pub(super) fn try_commit(&mut self, shared: &mut Shared) -> bool {
+    /// Takes the next transaction of a round whose reads are answered. Requires that no commit is in flight.
+    pub(super) fn next_changes(&mut self, shared: &mut Shared) -> Option<Changes> {
         if self.round.as_ref().is_none_or(|round| round.reads_due > 0) {
-            return false;
+            return None;
         }
         if self.round.as_ref().is_some_and(|round| round.txns.is_none()) {
             let txns = self.decide_round(shared);
@@ -201,16 +200,14 @@ impl Replay {
         let Some(steps) = next.and_then(|txns| std::iter::from_fn(|| txns.pop_front()).find(|steps| !steps.is_empty()))
         else {
             self.round = None;
-            return false;
+            return None;
         };
         let mut changes = Changes { purpose: Purpose::Replay, ..Changes::default() };
         for Step { write, expected } in steps {
             changes.compares.push(Compare::ModRevision { key: write.key().clone(), revision: expected });
-            changes.ops.extend(shared.standby.ops(&shared.ctx, &write));
             changes.writes.push(write);
         }
-        shared.committer().commit(changes);
-        true
+        Some(changes)
     }
 
     /// A transaction of a round was applied. What it deleted stays lost until it is put back.

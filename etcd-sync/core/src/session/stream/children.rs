@@ -189,23 +189,22 @@ impl Children {
         Side::BOTH.into_iter().for_each(|side| read(shared, side, range.clone()));
     }
 
-    /// Removes what was made here, if the primary's children are there. True when something was sent. Only while nothing is under way.
-    pub(super) fn try_commit(&mut self, shared: &mut Shared) -> bool {
-        let Some(family) = self.family.take_if(|family| family.reads_due == 0) else { return false };
+    /// Takes the transaction that removes local children, once the primary's are there. Requires that no commit is in flight.
+    pub(super) fn next_changes(&mut self, shared: &mut Shared) -> Option<Changes> {
+        let family = self.family.take_if(|family| family.reads_due == 0)?;
         if family.owner.is_empty() {
-            return false;
+            return None;
         }
         let changes = decide(shared, &family.found);
-        if changes.ops.is_empty() {
-            return false;
+        if changes.writes.is_empty() {
+            return None;
         }
         self.done.retain(|_, done| shared.ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
         for write in changes.writes.iter().filter(|write| matches!(write, Write::Delete { .. })) {
             let done = self.done.entry(Bytes::copy_from_slice(write.key())).or_insert(Done { times: 0, last_ms: 0 });
             *done = Done { times: done.times + 1, last_ms: shared.ctx.now.ms };
         }
-        shared.committer().commit(changes);
-        true
+        Some(changes)
     }
 }
 
@@ -253,6 +252,5 @@ fn decide(shared: &Shared, found: &Sides<Vec<KeyValue>>) -> Changes {
             changes.writes.push(Write::Put { key: kv.key.clone(), value: kv.value.clone() });
         }
     }
-    changes.ops.extend(changes.writes.iter().flat_map(|write| shared.standby.ops(&shared.ctx, write)));
     changes
 }

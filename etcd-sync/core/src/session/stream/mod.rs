@@ -265,7 +265,7 @@ impl Streaming {
             return Ok(());
         }
         if change.now.is_some() {
-            return shared.on_foreign_edit(change);
+            return shared.repair().on_foreign_edit(change);
         }
         if let Some(kv) = &change.previous
             && let Some(finished) = Finished::of(&shared.ctx.scope, &shared.ctx.config.keyring, &kv.key, &kv.value)
@@ -277,7 +277,7 @@ impl Streaming {
             return self.replay.add_lost(&change.key, shared.ctx.now.ms);
         }
         let times = self.replay.times(&change.key, shared.ctx.now.ms);
-        shared.on_foreign_deletion(&change.key, change.revision, times);
+        shared.repair().on_foreign_deletion(&change.key, change.revision, times);
         self.replay.add_lost(&change.key, shared.ctx.now.ms)
     }
 

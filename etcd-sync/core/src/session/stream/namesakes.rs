@@ -173,11 +173,9 @@ impl Namesakes {
         let mut changes = Changes { purpose: Purpose::Clear, ..Changes::default() };
         for (key, revision) in self.found.drain(..) {
             changes.compares.push(Compare::CreateRevision { key: key.clone(), revision });
-            let write = Write::Delete { key };
-            changes.ops.extend(shared.standby.ops(&shared.ctx, &write));
-            changes.writes.push(write);
+            changes.writes.push(Write::Delete { key });
         }
-        shared.committer().commit(changes);
+        shared.committer().commit_writes(changes);
         Way::Clearing
     }
 

@@ -37,15 +37,21 @@ impl Streaming {
             return;
         }
         self.drained_ms = shared.ctx.now.ms;
-        if (self.namesakes.is_clearing()
-            || !(shared.try_heal(self.tracker.seen())
-                || self.replay.try_commit(shared)
-                || self.children.try_commit(shared)))
+        if (self.namesakes.is_clearing() || !self.try_commit_repair(shared))
             && !self.try_commit_batch(shared)
             && !self.brake.try_drop_answer(shared)
         {
             self.try_move_checkpoint(shared);
         }
+    }
+
+    /// Commits the next repair, if one is due: of edited keys first, then of lost keys, then of local children.
+    fn try_commit_repair(&mut self, shared: &mut Shared) -> bool {
+        let edits = shared.repair().next_changes(self.tracker.seen());
+        let changes = edits.or_else(|| self.replay.next_changes(shared)).or_else(|| self.children.next_changes(shared));
+        let Some(changes) = changes else { return false };
+        shared.committer().commit_writes(changes);
+        true
     }
 
     /// Sends the next transaction's worth of changes and ledger entries, if there is any.
