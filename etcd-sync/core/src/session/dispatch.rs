@@ -88,7 +88,7 @@ impl Session {
                 let mut streaming = Streaming::resume(&mut shared, witness_recognized, counted, keys.is_some());
                 shared.schema.read_kinds(&shared.ctx, &mut shared.out);
                 if audit {
-                    streaming.begin_audit(&shared);
+                    streaming.begin_audit(&shared.ctx, &shared.standby);
                 }
                 for key in lost {
                     // Fewer than the limit were carried over.
@@ -160,7 +160,7 @@ impl Session {
                     self.shared.out.watch(&self.shared.ctx, Side::Primary, self.shared.out.stats.received_revision + 1);
                 }
                 (Stage::Streaming(streaming), Side::Primary) => {
-                    streaming.on_watch_broke(&self.shared);
+                    streaming.on_watch_broke(&self.shared.out.stats);
                     return Err(Ended::WATCH_BROKE);
                 }
                 _ => return Err(Ended::WATCH_BROKE),
@@ -181,7 +181,7 @@ impl Session {
     /// Whether changes of that side may be given now. While not, leave them in the stream.
     pub fn wants(&self, side: Side) -> bool {
         match (side, &self.stage) {
-            (Side::Standby, Stage::Streaming(streaming)) => streaming.wants_standby_events(&self.shared),
+            (Side::Standby, Stage::Streaming(streaming)) => streaming.wants_standby_events(&self.shared.standby),
             // It waits in the stream.
             (Side::Standby, _) => false,
             (Side::Primary, Stage::Copying(copying)) => copying.wants_events(),
@@ -201,7 +201,7 @@ impl Session {
             Stage::Streaming(streaming) => Unfinished {
                 lost: streaming.lost(),
                 audit: streaming.is_audit_due(),
-                brake: streaming.counted(&self.shared),
+                brake: streaming.counted(&self.shared.ctx.scope),
             },
             Stage::Sweeping(sweeping) => Unfinished { audit: sweeping.is_audit_due(), ..Unfinished::default() },
             Stage::Opening { unfinished, .. } => (**unfinished).clone(),
@@ -212,7 +212,7 @@ impl Session {
             _ => self.shared.pacing.page_budget,
         };
         let catch_up = match &self.stage {
-            Stage::Streaming(streaming) => streaming.catch_up(&self.shared),
+            Stage::Streaming(streaming) => streaming.catch_up(&self.shared.feed),
             _ => self.shared.feed.catch_up,
         };
         Carried {
@@ -278,13 +278,17 @@ impl Session {
                 shared.schema.on_kinds(&shared.ctx, &mut shared.out, ranges, result);
                 Ok(())
             }
-            (Stage::Streaming(streaming), ReadFor::Audit(ask)) => streaming.on_audit_page(shared, ask, result),
-            (Stage::Streaming(streaming), ReadFor::Replay(side, key)) => {
-                streaming.replay.on_read(shared, side, key, result)
+            (Stage::Streaming(streaming), ReadFor::Audit(ask)) => {
+                streaming.on_audit_page(&shared.ctx, &shared.standby, ask, result)
             }
-            (Stage::Streaming(streaming), ReadFor::Namesake(key)) => streaming.namesakes.on_read(shared, &key, result),
+            (Stage::Streaming(streaming), ReadFor::Replay(side, key)) => {
+                streaming.replay.on_read(&mut shared.classifier(), side, key, result)
+            }
+            (Stage::Streaming(streaming), ReadFor::Namesake(key)) => {
+                streaming.namesakes.on_read(&shared.ctx, &mut shared.out, &key, result)
+            }
             (Stage::Streaming(streaming), ReadFor::Child(of)) => {
-                streaming.children.on_read(shared, of, result);
+                streaming.children.on_read(&mut shared.repair(), of, result);
                 Ok(())
             }
             (Stage::Streaming(streaming), ReadFor::Damage(side, key)) => {
@@ -321,7 +325,7 @@ impl Session {
     fn on_primary_opened(&mut self) {
         match &mut self.stage {
             Stage::Copying(copying) => copying.on_opened(),
-            Stage::Streaming(streaming) => streaming.on_opened(&mut self.shared),
+            Stage::Streaming(streaming) => streaming.on_opened(&self.shared.standby, &mut self.shared.out),
             // The copy's watch broke, and stands again after the copy has ended.
             Stage::Sweeping(_) => {}
             stage => debug_assert!(false, "the primary is not watched while {}", stage.name()),

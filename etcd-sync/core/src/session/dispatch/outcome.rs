@@ -44,7 +44,9 @@ impl Session {
                 shared.standby.on_applied(&shared.ctx.scope, &writes, reply.revision);
                 shared.out.count_writes(&shared.ctx, &writes, checkpoint.revision);
                 match (&mut self.stage, purpose) {
-                    (Stage::Streaming(streaming), Purpose::Replay) => streaming.replay.on_committed(shared, &writes),
+                    (Stage::Streaming(streaming), Purpose::Replay) => {
+                        streaming.replay.on_committed(&shared.ctx, &mut shared.out, &writes)
+                    }
                     (Stage::Streaming(streaming), Purpose::Guarded) => streaming.namesakes.on_applied(),
                     (_, Purpose::Healing) => shared.repair().on_healed(&writes),
                     _ => {}
@@ -93,13 +95,13 @@ impl Session {
                 Ok(())
             }
             (Fenced::Checkpoint, Stage::Streaming(streaming), Some(Purpose::Guarded)) => {
-                streaming.on_batch_refused(&mut self.shared);
+                streaming.on_batch_refused(&self.shared.ctx, &mut self.shared.out);
                 Ok(())
             }
             // They have changed since they were read: their turn comes again.
             (Fenced::Checkpoint, Stage::Streaming(_), Some(Purpose::Children)) => Ok(()),
             (Fenced::Checkpoint, Stage::Streaming(streaming), Some(Purpose::Clear)) => {
-                streaming.namesakes.look_again(&mut self.shared);
+                streaming.namesakes.look_again(&self.shared.ctx, &mut self.shared.out);
                 Ok(())
             }
             (Fenced::Checkpoint, _, _) => Err(Ended::CHECKPOINT_MOVED),

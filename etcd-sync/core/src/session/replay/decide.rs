@@ -11,8 +11,11 @@ use crate::object::{Header, Owner};
 use crate::scope::content;
 use crate::session::Note;
 use crate::session::batch::{BatchLimits, Live, Write};
+use crate::session::context::Context;
 use crate::session::families::{Member, owners_first};
-use crate::session::shared::Shared;
+use crate::session::foreign::handler::RepairHandler;
+use crate::session::output::Output;
+use crate::session::standby::StandbyState;
 
 /// Keys in one transaction: each has a compare of its own beside the fence, and perhaps an entry of the ledger.
 const TXN_KEYS_MAX: usize = 60;
@@ -20,63 +23,65 @@ const TXN_KEYS_MAX: usize = 60;
 impl Replay {
     /// What to write for the keys of a round: those deleted that somebody made again under another UID, then everything put
     /// back, owners first. What has to wait for its owners stays lost for now.
-    pub(super) fn decide_round(&mut self, shared: &mut Shared) -> VecDeque<Vec<Step>> {
+    pub(super) fn decide_round(&mut self, repair: &mut RepairHandler<'_>) -> VecDeque<Vec<Step>> {
         let keys = self.round.as_mut().map(|round| std::mem::take(&mut round.keys)).unwrap_or_default();
         let owned: HashSet<Bytes> =
             keys.iter().filter(|(_, found)| found.is_owned()).map(|(key, _)| key.clone()).collect();
-        let Missing { members, headers, mut made_again, mut waiting, mut puts } = self.missing(shared, keys);
+        let Missing { members, headers, mut made_again, mut waiting, mut puts } = self.missing(repair, keys);
         let (mut deletes, mut putting) = (Vec::new(), HashSet::new());
         for member in owners_first(members) {
             let Member { key, value, owners, .. } = member;
             let owner_keys =
-                owners.iter().flat_map(|owner| shared.schema.kinds.keys_of(&shared.ctx.scope, owner, &key));
-            let is_new = |owner: &Bytes| putting.contains(owner) || self.is_fresh(owner, shared.ctx.now.ms);
+                owners.iter().flat_map(|owner| repair.schema.kinds.keys_of(&repair.ctx.scope, owner, &key));
+            let is_new = |owner: &Bytes| putting.contains(owner) || self.is_fresh(owner, repair.ctx.now.ms);
             let fresh = |owner: &Bytes| owned.contains(owner) && is_new(owner);
             if owner_keys.into_iter().any(|owner| waiting.contains(&owner) || fresh(&owner)) {
-                let due = shared.ctx.now.ms + GENERATION_MS;
+                let due = repair.ctx.now.ms + GENERATION_MS;
                 self.next_due_ms = self.next_due_ms.min(due);
                 self.lost.insert(key.clone(), due);
                 waiting.insert(key);
                 continue;
             }
-            self.note_if_vanishing(shared, &key, headers.get(&key).map(|header| &**header));
+            self.note_if_vanishing(repair.ctx.now.ms, repair.out, &key, headers.get(&key).map(|header| &**header));
             if let Some(expected) = made_again.remove(&key) {
-                deletes.push(Step { write: shared.standby.deletion(&shared.ctx, key.clone()), expected });
+                deletes.push(Step { write: repair.standby.deletion(repair.ctx, key.clone()), expected });
             }
             putting.insert(key.clone());
             puts.push(Step { write: Write::Put { key, value }, expected: 0 });
         }
-        transactions(&deletes, puts, shared.ctx.config.limits)
+        transactions(&deletes, puts, repair.ctx.config.limits)
     }
 
     /// Which keys of a round the standby really lacks: what is there is not lost any more.
-    fn missing(&mut self, shared: &mut Shared, keys: BTreeMap<Bytes, Found>) -> Missing {
+    fn missing(&mut self, repair: &mut RepairHandler<'_>, keys: BTreeMap<Bytes, Found>) -> Missing {
         let mut missing = Missing::default();
         for (key, Found { values, header, waits, .. }) in keys {
-            if let Some(KeyValue { value, .. }) = waits.filter(|kv| may_wait_now(shared, kv, values.standby.as_ref())) {
+            if let Some(KeyValue { value, .. }) =
+                waits.filter(|kv| may_wait_now(repair.standby, kv, values.standby.as_ref()))
+            {
                 missing.puts.push(Step { write: Write::Wait { key, value, live: Live::Stays }, expected: 0 });
                 continue;
             }
             // Not on the primary, or not ours to put: what is still to come from there decides.
             let Some(primary) = values.primary else {
-                shared.standby.drop_damage(&key);
+                repair.standby.drop_damage(&key);
                 self.lost.remove(&key);
                 continue;
             };
-            let is_another = |standby: &&KeyValue| is_another(shared, header.as_deref(), standby);
+            let is_another = |standby: &&KeyValue| is_another(repair.ctx, header.as_deref(), standby);
             if let Some(standby) = values.standby.as_ref().filter(|standby| !is_another(standby)) {
                 // Also one that an abandoned transaction of ours made, and that looked foreign. What the stream is still to bring says nothing of it.
-                if primary.mod_revision <= shared.standby.checkpoint.applied() {
-                    shared.standby.ledger.remove(key.clone(), 0);
+                if primary.mod_revision <= repair.standby.checkpoint.applied() {
+                    repair.standby.ledger.remove(key.clone(), 0);
                 }
-                shared.standby.drop_damage(&key);
+                repair.standby.drop_damage(&key);
                 if standby.value != primary.value {
-                    shared.standby.healing.suspect(&key, standby.mod_revision, shared.ctx.now.ms);
+                    repair.standby.healing.suspect(&key, standby.mod_revision, repair.ctx.now.ms);
                 }
                 self.lost.remove(&key);
                 continue;
             }
-            if primary.mod_revision > shared.standby.checkpoint.applied() {
+            if primary.mod_revision > repair.standby.checkpoint.applied() {
                 // The stream brings it, and its dependents come after it.
                 missing.waiting.insert(key);
                 continue;
@@ -90,17 +95,17 @@ impl Replay {
             missing.headers.extend(header.map(|header| (key.clone(), header)));
             missing.members.push(Member { key, value: primary.value, revision: primary.mod_revision, uid, owners });
         }
-        self.leave_let_go(shared, &mut missing);
+        self.leave_let_go(repair.ctx.now.ms, repair.out, &mut missing);
         missing
     }
 
     /// What the primary is deleting, and the standby has let go once more, is not put back, unless it owns what is: the garbage collector
     /// would take that with it.
-    fn leave_let_go(&mut self, shared: &mut Shared, missing: &mut Missing) {
+    fn leave_let_go(&mut self, now_ms: u64, out: &mut Output, missing: &mut Missing) {
         let Missing { members, headers, made_again, .. } = missing;
         let is_deleting = |key: &Bytes| headers.get(key).is_some_and(|header| header.deleting);
         let is_let_go = |Member { key, .. }: &Member| {
-            is_deleting(key) && !made_again.contains_key(key) && self.times(key, shared.ctx.now.ms) > 0
+            is_deleting(key) && !made_again.contains_key(key) && self.times(key, now_ms) > 0
         };
         let (mut left, mut kept): (Vec<Member>, Vec<Member>) = std::mem::take(members).into_iter().partition(is_let_go);
         loop {
@@ -112,7 +117,7 @@ impl Replay {
             if needed.is_empty() {
                 break;
             }
-            needed.iter().for_each(|Member { key, .. }| shared.out.note(Note::NeededHere { key: key.clone() }));
+            needed.iter().for_each(|Member { key, .. }| out.note(Note::NeededHere { key: key.clone() }));
             kept.extend(needed);
         }
         for Member { key, .. } in left {
@@ -121,8 +126,8 @@ impl Replay {
         *members = kept;
     }
 
-    fn note_if_vanishing(&self, shared: &mut Shared, key: &Bytes, header: Option<&Header>) {
-        let times = self.times(key, shared.ctx.now.ms);
+    fn note_if_vanishing(&self, now_ms: u64, out: &mut Output, key: &Bytes, header: Option<&Header>) {
+        let times = self.times(key, now_ms);
         if times < VANISHING_TIMES {
             return;
         }
@@ -135,7 +140,7 @@ impl Replay {
                 "somebody or some controller on the standby deletes it: the API server's audit log shows who".to_owned()
             }
         };
-        shared.out.note(Note::KeepsVanishing { key: key.clone(), times, cause });
+        out.note(Note::KeepsVanishing { key: key.clone(), times, cause });
     }
 }
 
@@ -172,13 +177,13 @@ fn transactions(deletes: &[Step], puts: Vec<Step>, limits: BatchLimits) -> VecDe
 }
 
 /// Whether a value of the primary that cannot be live now is to wait, and does not yet.
-fn may_wait_now(shared: &Shared, primary: &KeyValue, standby: Option<&KeyValue>) -> bool {
-    let is_there = shared.standby.waiting.get(&primary.key).is_some_and(|entry| entry.is(&primary.value));
-    standby.is_none() && !is_there && primary.mod_revision <= shared.standby.checkpoint.applied()
+fn may_wait_now(state: &StandbyState, primary: &KeyValue, standby: Option<&KeyValue>) -> bool {
+    let is_there = state.waiting.get(&primary.key).is_some_and(|entry| entry.is(&primary.value));
+    standby.is_none() && !is_there && primary.mod_revision <= state.checkpoint.applied()
 }
 
 /// Whether the standby's key holds another object than the primary's: one that was made there after the loss.
-fn is_another(shared: &Shared, primary: Option<&Header>, standby: &KeyValue) -> bool {
-    let found = content::header(&shared.ctx.config.keyring, standby);
+fn is_another(ctx: &Context, primary: Option<&Header>, standby: &KeyValue) -> bool {
+    let found = content::header(&ctx.config.keyring, standby);
     primary.zip(found).is_some_and(|(primary, found)| primary.uid != found.uid)
 }

@@ -17,9 +17,12 @@ use bytes::Bytes;
 
 use self::round::{Round, Step};
 use super::commit::Changes;
+use super::context::Context;
+use super::examine::Classifier;
 use super::flight::Purpose;
+use super::foreign::handler::RepairHandler;
+use super::output::Output;
 use super::rounds::Rounds;
-use super::shared::Shared;
 use super::{Ended, ReadFailure};
 use crate::etcd::request::{Compare, Page};
 use crate::link::side::Side;
@@ -137,8 +140,8 @@ impl Replay {
     }
 
     /// Reads both sides of the keys that are due.
-    pub(super) fn try_begin_round(&mut self, shared: &mut Shared) {
-        let now = shared.ctx.now.ms;
+    pub(super) fn try_begin_round(&mut self, ctx: &Context, out: &mut Output) {
+        let now = ctx.now.ms;
         if self.round.is_some() || self.lost.is_empty() || now < self.next_due_ms {
             return;
         }
@@ -159,14 +162,14 @@ impl Replay {
         }
         let round = self.round.insert(Round::default());
         for key in keys {
-            round.try_add(shared, key);
+            round.try_add(ctx, out, key);
         }
     }
 
     /// One side of a lost key has come; the owners it names come into the round too.
     pub(super) fn on_read(
         &mut self,
-        shared: &mut Shared,
+        classifier: &mut Classifier<'_>,
         side: Side,
         key: Bytes,
         result: Result<Page, ReadFailure>,
@@ -182,16 +185,16 @@ impl Replay {
             return Ok(());
         };
         let Page { kvs, revision, .. } = page;
-        round.on_value(shared, side, key, kvs.into_iter().next(), revision)
+        round.on_value(classifier, side, key, kvs.into_iter().next(), revision)
     }
 
     /// Takes the next transaction of a round whose reads are answered. Requires that no commit is in flight.
-    pub(super) fn next_changes(&mut self, shared: &mut Shared) -> Option<Changes> {
+    pub(super) fn next_changes(&mut self, repair: &mut RepairHandler<'_>) -> Option<Changes> {
         if self.round.as_ref().is_none_or(|round| round.reads_due > 0) {
             return None;
         }
         if self.round.as_ref().is_some_and(|round| round.txns.is_none()) {
-            let txns = self.decide_round(shared);
+            let txns = self.decide_round(repair);
             if let Some(round) = &mut self.round {
                 round.txns = Some(txns);
             }
@@ -211,11 +214,11 @@ impl Replay {
     }
 
     /// A transaction of a round was applied. What it deleted stays lost until it is put back.
-    pub(super) fn on_committed(&mut self, shared: &mut Shared, writes: &[Write]) {
+    pub(super) fn on_committed(&mut self, ctx: &Context, out: &mut Output, writes: &[Write]) {
         for write in writes {
             match write {
                 Write::Delete { key } | Write::Clear { key } => {
-                    self.lost.entry(key.clone()).or_insert(shared.ctx.now.ms);
+                    self.lost.entry(key.clone()).or_insert(ctx.now.ms);
                 }
                 Write::Wait { key, .. } => {
                     self.lost.remove(key);
@@ -227,10 +230,10 @@ impl Replay {
         let keys: Vec<Bytes> = puts.map(|write| write.key().clone()).collect();
         for key in &keys {
             self.lost.remove(key);
-            self.done.count(key, shared.ctx.now.ms);
+            self.done.count(key, ctx.now.ms);
         }
-        shared.out.stats.replays += keys.len() as u64;
-        shared.out.telling.add(&shared.ctx.scope, &keys, true);
+        out.stats.replays += keys.len() as u64;
+        out.telling.add(&ctx.scope, &keys, true);
     }
 
     /// The standby has changed since it was read: what is still lost comes up again.

@@ -11,9 +11,9 @@ use crate::object::Header;
 use crate::scope::content;
 use crate::session::Ended;
 use crate::session::batch::Write;
-use crate::session::examine::Verdict;
-use crate::session::output::ReadFor;
-use crate::session::shared::Shared;
+use crate::session::context::Context;
+use crate::session::examine::{Classifier, Verdict};
+use crate::session::output::{Output, ReadFor};
 
 /// Owners of owners are followed so far in one round.
 const ROUND_WITH_OWNERS_MAX: usize = 128;
@@ -63,7 +63,7 @@ pub(super) struct Step {
 
 impl Round {
     /// Reads both sides of a key; false when the round is full.
-    pub(super) fn try_add(&mut self, shared: &mut Shared, key: Bytes) -> bool {
+    pub(super) fn try_add(&mut self, ctx: &Context, out: &mut Output, key: Bytes) -> bool {
         if self.keys.contains_key(&key) {
             return true;
         }
@@ -72,14 +72,14 @@ impl Round {
         }
         self.keys.insert(key.clone(), Found::default());
         self.reads_due += 2;
-        shared.out.read_both(&shared.ctx, &key, ReadFor::Replay);
+        out.read_both(ctx, &key, ReadFor::Replay);
         true
     }
 
     /// One side of a key has come, and it is of that revision.
     pub(super) fn on_value(
         &mut self,
-        shared: &mut Shared,
+        classifier: &mut Classifier<'_>,
         side: Side,
         key: Bytes,
         kv: Option<KeyValue>,
@@ -95,14 +95,14 @@ impl Round {
         }
         // Until it is known that it may be put back.
         (found.values.primary, found.waits) = (None, None);
-        kv.map_or(Ok(()), |kv| self.on_primary_value(shared, key, kv))
+        kv.map_or(Ok(()), |kv| self.on_primary_value(classifier, key, kv))
     }
 
     /// The primary's value has come, with the owners it names.
-    fn on_primary_value(&mut self, shared: &mut Shared, key: Bytes, kv: KeyValue) -> Result<(), Ended> {
-        let header = match shared.classifier().examine(&kv)? {
+    fn on_primary_value(&mut self, classifier: &mut Classifier<'_>, key: Bytes, kv: KeyValue) -> Result<(), Ended> {
+        let header = match classifier.examine(&kv)? {
             Verdict::Write(header) => Some(header),
-            Verdict::Waits if kind_of(&shared.ctx.scope, &key).is_none() => None,
+            Verdict::Waits if kind_of(&classifier.ctx.scope, &key).is_none() => None,
             _ => return Ok(()),
         };
         let Some(header) = header else {
@@ -112,8 +112,9 @@ impl Round {
         let owners = header.as_deref().map(content::owners).unwrap_or_default();
         let mut all = true;
         for owner in owners {
-            for candidate in shared.schema.kinds.keys_of(&shared.ctx.scope, &owner, &key) {
-                all &= !shared.ctx.scope.in_scope(&candidate) || self.try_add(shared, candidate);
+            for candidate in classifier.schema.kinds.keys_of(&classifier.ctx.scope, &owner, &key) {
+                all &= !classifier.ctx.scope.in_scope(&candidate)
+                    || self.try_add(classifier.ctx, classifier.out, candidate);
             }
         }
         if !all {

@@ -5,8 +5,9 @@ use super::Streaming;
 use crate::etcd::request::Page;
 use crate::link::side::Side;
 use crate::scope::{Decision, Scope};
-use crate::session::output::ReadFor;
-use crate::session::shared::Shared;
+use crate::session::context::Context;
+use crate::session::output::{Output, ReadFor};
+use crate::session::standby::StandbyState;
 use crate::session::walk::{Ask, Chunk, Joined, Walk, WalkOptions, join};
 use crate::session::{Ended, Note, ReadFailure};
 
@@ -32,10 +33,10 @@ const AUDIT_INTERVAL_MS: u64 = 10 * 60_000;
 const LOST_WAITING_MAX: usize = 1_000;
 
 impl Audit {
-    fn new(shared: &Shared) -> Self {
+    fn new(scope: &Scope, standby: &StandbyState) -> Self {
         // The standby is read after the primary: what was written in between is there.
         let options = WalkOptions { keys_only: true, ..WalkOptions::new(Side::Primary) };
-        Audit { walk: Walk::new(&shared.standby.ranges(&shared.ctx.scope), options), compared: 0, missed: 0 }
+        Audit { walk: Walk::new(&standby.ranges(scope), options), compared: 0, missed: 0 }
     }
 
     /// The chunk that a page completes, if any.
@@ -60,9 +61,9 @@ impl Audit {
 
 impl Streaming {
     /// Begins the comparison.
-    pub(in crate::session) fn begin_audit(&mut self, shared: &Shared) {
-        self.audits = Schedule { wanted: false, began_ms: Some(shared.ctx.now.ms) };
-        self.audit = Some(Audit::new(shared));
+    pub(in crate::session) fn begin_audit(&mut self, ctx: &Context, standby: &StandbyState) {
+        self.audits = Schedule { wanted: false, began_ms: Some(ctx.now.ms) };
+        self.audit = Some(Audit::new(&ctx.scope, standby));
     }
 
     /// A comparison is wanted: now, or some time after the last one began.
@@ -78,7 +79,8 @@ impl Streaming {
     /// A page of the comparison has come.
     pub(in crate::session) fn on_audit_page(
         &mut self,
-        shared: &Shared,
+        ctx: &Context,
+        state: &StandbyState,
         ask: Ask,
         result: Result<Page, ReadFailure>,
     ) -> Result<(), Ended> {
@@ -86,25 +88,23 @@ impl Streaming {
             debug_assert!(false, "an audit ends when all its pages have come");
             return Ok(());
         };
-        let Some(chunk) = audit.take_page(&shared.ctx.scope, ask, result) else { return Ok(()) };
-        chunk.follow.iter().for_each(|kv| self.brake.learn(&shared.ctx.scope, &kv.key));
+        let Some(chunk) = audit.take_page(&ctx.scope, ask, result) else { return Ok(()) };
+        chunk.follow.iter().for_each(|kv| self.brake.learn(&ctx.scope, &kv.key));
         for joined in join(chunk) {
             match joined {
-                Joined::Lead(kv) if shared.standby.waiting.holds(&kv.key) => audit.compared += 1,
+                Joined::Lead(kv) if state.waiting.holds(&kv.key) => audit.compared += 1,
                 // What is newer is on its way.
-                Joined::Lead(kv) if shared.standby.finished.contains_key(&kv.key) => audit.compared += 1,
-                Joined::Lead(kv) if kv.mod_revision <= shared.standby.checkpoint.revision => {
+                Joined::Lead(kv) if state.finished.contains_key(&kv.key) => audit.compared += 1,
+                Joined::Lead(kv) if kv.mod_revision <= state.checkpoint.revision => {
                     audit.compared += 1;
                     audit.missed += 1;
-                    self.replay.add_lost(&kv.key, shared.ctx.now.ms)?;
+                    self.replay.add_lost(&kv.key, ctx.now.ms)?;
                 }
                 Joined::Both(kv, standby) => {
                     audit.compared += 1;
                     // Somebody else made it again, as it seems.
-                    if kv.mod_revision <= shared.standby.checkpoint.revision
-                        && shared.standby.ledger.holds(&standby.key)
-                    {
-                        self.replay.add_lost(&standby.key, shared.ctx.now.ms)?;
+                    if kv.mod_revision <= state.checkpoint.revision && state.ledger.holds(&standby.key) {
+                        self.replay.add_lost(&standby.key, ctx.now.ms)?;
                     }
                 }
                 Joined::Lead(_) => audit.compared += 1,
@@ -115,10 +115,10 @@ impl Streaming {
     }
 
     /// Reads the next pages, or reports the result.
-    pub(in crate::session) fn advance_audit(&mut self, shared: &mut Shared) {
-        let is_late = |began: u64| shared.ctx.now.ms >= began + AUDIT_INTERVAL_MS;
+    pub(in crate::session) fn advance_audit(&mut self, ctx: &Context, standby: &StandbyState, out: &mut Output) {
+        let is_late = |began: u64| ctx.now.ms >= began + AUDIT_INTERVAL_MS;
         if self.audits.wanted && self.audit.is_none() && self.audits.began_ms.is_none_or(is_late) {
-            self.begin_audit(shared);
+            self.begin_audit(ctx, standby);
         }
         // Of what others did before the session it is not known yet what was lost and what is local.
         if self.tracker.seen() < self.known_from {
@@ -127,7 +127,7 @@ impl Streaming {
         while let Some(audit) = &mut self.audit {
             if audit.walk.finished() {
                 let Audit { compared, missed, .. } = *audit;
-                shared.out.note(Note::Audited { compared, missed });
+                out.note(Note::Audited { compared, missed });
                 self.audit = None;
                 self.brake.on_audited();
                 return;
@@ -136,7 +136,7 @@ impl Streaming {
                 return;
             }
             let Some((ask, request)) = audit.walk.next_read() else { return };
-            shared.out.read(&shared.ctx, ask.side, request, ReadFor::Audit(ask));
+            out.read(ctx, ask.side, request, ReadFor::Audit(ask));
         }
     }
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use crate::etcd::kv::{Event, KeyRange, KeyValue, successor};
 use crate::etcd::request::{Compare, Page, ReadRange};
+use crate::link::ledger::Ledger;
 use crate::link::side::{Side, Sides};
 use crate::object::Owner;
 use crate::object::foreign::{Touch, header, judge};
@@ -15,9 +16,11 @@ use crate::object::object_key::ObjectKey;
 use crate::scope::{Decision, Scope};
 use crate::session::batch::Write;
 use crate::session::commit::Changes;
+use crate::session::context::Context;
 use crate::session::flight::Purpose;
-use crate::session::output::ReadFor;
-use crate::session::shared::Shared;
+use crate::session::foreign::handler::RepairHandler;
+use crate::session::output::{Output, ReadFor};
+use crate::session::standby::StandbyState;
 use crate::session::{Note, ReadFailure};
 
 /// What controllers make for an owner, and name after it and after a hash of what they believe it asks for.
@@ -76,29 +79,29 @@ fn is_child(scope: &Scope, key: &[u8]) -> bool {
 }
 
 /// The managing controller of a value, if nothing holds the object.
-fn controller(shared: &Shared, kv: &KeyValue) -> Option<Owner> {
-    let header = header(&shared.ctx.config.keyring, &kv.key, &kv.value)?;
+fn controller(ctx: &Context, kv: &KeyValue) -> Option<Owner> {
+    let header = header(&ctx.config.keyring, &kv.key, &kv.value)?;
     let is_free = header.finalizers.is_empty() && !header.deleting;
     header.owners.into_iter().find(|owner| owner.controller && is_free)
 }
 
 impl Children {
     /// Takes up what is on record as made here.
-    pub(super) fn new(shared: &Shared) -> Self {
+    pub(super) fn new(ctx: &Context, ledger: &Ledger) -> Self {
         let mut children = Children::default();
-        let known = shared.standby.ledger.keys().filter(|key| is_child(&shared.ctx.scope, key));
-        known.for_each(|key| children.add(key, shared.ctx.now.ms));
+        let known = ledger.keys().filter(|key| is_child(&ctx.scope, key));
+        known.for_each(|key| children.add(key, ctx.now.ms));
         children
     }
 
     /// Changes of the standby have come. Whose creations they are is known when their turn comes.
-    pub(super) fn on_standby_events(&mut self, shared: &Shared, events: &[Event]) {
+    pub(super) fn on_standby_events(&mut self, ctx: &Context, events: &[Event]) {
         for event in events {
             if let Event::Put(kv) = event
                 && kv.create_revision == kv.mod_revision
-                && is_child(&shared.ctx.scope, &kv.key)
+                && is_child(&ctx.scope, &kv.key)
             {
-                self.add(&kv.key, shared.ctx.now.ms);
+                self.add(&kv.key, ctx.now.ms);
             }
         }
     }
@@ -112,20 +115,20 @@ impl Children {
     }
 
     /// Reads the next child that is due.
-    pub(super) fn try_begin(&mut self, shared: &mut Shared) {
-        let now_ms = shared.ctx.now.ms;
+    pub(super) fn try_begin(&mut self, ctx: &Context, ledger: &Ledger, out: &mut Output) {
+        let now_ms = ctx.now.ms;
         if self.family.is_some() || self.suspects.is_empty() || now_ms < self.next_due_ms {
             return;
         }
         // Ours by now, or gone.
-        self.suspects.retain(|key, suspect| now_ms < suspect.due_ms || shared.standby.ledger.holds(key));
+        self.suspects.retain(|key, suspect| now_ms < suspect.due_ms || ledger.holds(key));
         let due = self.suspects.iter_mut().find(|(_, suspect)| suspect.due_ms <= now_ms);
         if let Some((key, suspect)) = due {
             suspect.pause_ms = (suspect.pause_ms * 2).min(PAUSE_MOST_MS);
             suspect.due_ms = now_ms + suspect.pause_ms;
             let (suspect, found) = (key.clone(), Sides::default());
             let request = ReadRange::single(suspect.clone(), false, 0);
-            shared.out.read(&shared.ctx, Side::Standby, request, ReadFor::Child(None));
+            out.read(ctx, Side::Standby, request, ReadFor::Child(None));
             self.family = Some(Family { suspect, owner: String::new(), found, reads_due: 1 });
         }
         self.next_due_ms = self.suspects.values().map(|suspect| suspect.due_ms).min().unwrap_or(u64::MAX);
@@ -134,14 +137,14 @@ impl Children {
     /// An answer has come.
     pub(in crate::session) fn on_read(
         &mut self,
-        shared: &mut Shared,
+        repair: &mut RepairHandler<'_>,
         of: Option<(Side, KeyRange)>,
         result: Result<Page, ReadFailure>,
     ) {
         let Some(family) = &mut self.family else { return };
         family.reads_due -= 1;
         let page = match (of, result) {
-            (None, Ok(page)) => return self.on_suspect(shared, page.kvs.into_iter().next()),
+            (None, Ok(page)) => return self.on_suspect(repair, page.kvs.into_iter().next()),
             (Some((side, range)), Ok(page)) => (side, range, page),
             (_, Err(_)) => {
                 // Its turn comes again.
@@ -152,65 +155,65 @@ impl Children {
         let (side, range, Page { kvs, more, .. }) = page;
         if let (true, Some(last)) = (more, kvs.last()) {
             family.reads_due += 1;
-            read(shared, side, range.from(successor(&last.key)));
+            read(repair.ctx, repair.out, side, range.from(successor(&last.key)));
         }
         let is_of_family = |kv: &KeyValue| {
-            let uid = header(&shared.ctx.config.keyring, &kv.key, &kv.value)
+            let uid = header(&repair.ctx.config.keyring, &kv.key, &kv.value)
                 .and_then(|header| header.owners.into_iter().find(|owner| owner.controller))
                 .map(|owner| owner.uid);
-            shared.ctx.scope.decide_kv(kv) == Decision::InScope && uid.as_ref() == Some(&family.owner)
+            repair.ctx.scope.decide_kv(kv) == Decision::InScope && uid.as_ref() == Some(&family.owner)
         };
         let kvs: Vec<KeyValue> = kvs.into_iter().filter(is_of_family).collect();
         family.found.get_mut(side).extend(kvs);
     }
 
     /// The child itself: its owner tells where to look for the others.
-    fn on_suspect(&mut self, shared: &mut Shared, kv: Option<KeyValue>) {
+    fn on_suspect(&mut self, repair: &mut RepairHandler<'_>, kv: Option<KeyValue>) {
         let Some(family) = &mut self.family else { return };
-        let owner = kv.as_ref().and_then(|kv| controller(shared, kv));
+        let owner = kv.as_ref().and_then(|kv| controller(repair.ctx, kv));
         let range = owner.as_ref().and_then(|owner| range_of(&family.suspect, owner));
         let (Some(owner), Some(range)) = (owner, range) else {
             self.suspects.remove(&family.suspect);
             return;
         };
-        let owners = shared.schema.kinds.keys_of(&shared.ctx.scope, &owner, &family.suspect);
-        let times = self.done.get(&family.suspect).filter(|done| shared.ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
+        let owners = repair.schema.kinds.keys_of(&repair.ctx.scope, &owner, &family.suspect);
+        let times = self.done.get(&family.suspect).filter(|done| repair.ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
         let is_contested = times.is_some_and(|done| done.times >= ROUNDS_MAX);
         // What was made here altogether is nobody's namesake.
-        if is_contested || owners.iter().any(|key| shared.standby.ledger.holds(key)) {
+        if is_contested || owners.iter().any(|key| repair.standby.ledger.holds(key)) {
             if is_contested {
-                shared.out.note(Note::KeepsChild { key: family.suspect.clone() });
+                repair.out.note(Note::KeepsChild { key: family.suspect.clone() });
             }
             self.suspects.remove(&family.suspect);
             return;
         }
         family.owner = owner.uid;
         family.reads_due = 2;
-        Side::BOTH.into_iter().for_each(|side| read(shared, side, range.clone()));
+        Side::BOTH.into_iter().for_each(|side| read(repair.ctx, repair.out, side, range.clone()));
     }
 
     /// Takes the transaction that removes local children, once the primary's are there. Requires that no commit is in flight.
-    pub(super) fn next_changes(&mut self, shared: &mut Shared) -> Option<Changes> {
+    pub(super) fn next_changes(&mut self, ctx: &Context, standby: &StandbyState) -> Option<Changes> {
         let family = self.family.take_if(|family| family.reads_due == 0)?;
         if family.owner.is_empty() {
             return None;
         }
-        let changes = decide(shared, &family.found);
+        let changes = decide(ctx, standby, &family.found);
         if changes.writes.is_empty() {
             return None;
         }
-        self.done.retain(|_, done| shared.ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
+        self.done.retain(|_, done| ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
         for write in changes.writes.iter().filter(|write| matches!(write, Write::Delete { .. })) {
             let done = self.done.entry(Bytes::copy_from_slice(write.key())).or_insert(Done { times: 0, last_ms: 0 });
-            *done = Done { times: done.times + 1, last_ms: shared.ctx.now.ms };
+            *done = Done { times: done.times + 1, last_ms: ctx.now.ms };
         }
         Some(changes)
     }
 }
 
-fn read(shared: &mut Shared, side: Side, range: KeyRange) {
+fn read(ctx: &Context, out: &mut Output, side: Side, range: KeyRange) {
     let request = ReadRange { range: range.clone(), limit: PAGE, keys_only: false, revision: 0 };
-    shared.out.read(&shared.ctx, side, request, ReadFor::Child(Some((side, range))));
+    out.read(ctx, side, request, ReadFor::Child(Some((side, range))));
 }
 
 /// Where the children of an owner are, `child` among them; `None` when that is not named after it.
@@ -221,20 +224,20 @@ fn range_of(child: &Bytes, owner: &Owner) -> Option<KeyRange> {
 }
 
 /// Nothing, unless all that the primary has is there.
-fn decide(shared: &Shared, found: &Sides<Vec<KeyValue>>) -> Changes {
+fn decide(ctx: &Context, standby: &StandbyState, found: &Sides<Vec<KeyValue>>) -> Changes {
     let mut changes = Changes { purpose: Purpose::Children, ..Changes::default() };
     let here: HashMap<&Bytes, &KeyValue> = found.standby.iter().map(|kv| (&kv.key, kv)).collect();
     let mut wanted = HashMap::new();
     for kv in &found.primary {
         match here.get(&kv.key) {
-            Some(copy) if !shared.standby.ledger.holds(&kv.key) => wanted.insert(&kv.key, (kv, *copy)),
+            Some(copy) if !standby.ledger.holds(&kv.key) => wanted.insert(&kv.key, (kv, *copy)),
             // It is still to come.
             _ => return changes,
         };
     }
     let is_ours = |kv: &&KeyValue| wanted.contains_key(&kv.key);
-    let made_here = found.standby.iter().filter(|kv| !is_ours(kv) && shared.standby.ledger.holds(&kv.key));
-    let made_here = made_here.filter(|kv| controller(shared, kv).is_some());
+    let made_here = found.standby.iter().filter(|kv| !is_ours(kv) && standby.ledger.holds(&kv.key));
+    let made_here = made_here.filter(|kv| controller(ctx, kv).is_some());
     for KeyValue { key, create_revision, .. } in made_here.take(TXN_KEYS_MAX) {
         changes.compares.push(Compare::CreateRevision { key: key.clone(), revision: *create_revision });
         changes.writes.push(Write::Delete { key: key.clone() });
@@ -244,10 +247,10 @@ fn decide(shared: &Shared, found: &Sides<Vec<KeyValue>>) -> Changes {
     }
     for (kv, copy) in found.primary.iter().filter_map(|kv| wanted.get(&kv.key)).take(TXN_KEYS_MAX) {
         // Also its size, which counts as a status elsewhere.
-        let is_same = judge(&shared.ctx.config.keyring, &kv.key, &kv.value, Some(&copy.value)) != Some(Touch::Replaced);
+        let is_same = judge(&ctx.config.keyring, &kv.key, &kv.value, Some(&copy.value)) != Some(Touch::Replaced);
         let is_edited = is_same && kv.value != copy.value;
         // What is newer than the record comes by itself.
-        if is_edited && kv.mod_revision <= shared.standby.checkpoint.applied() {
+        if is_edited && kv.mod_revision <= standby.checkpoint.applied() {
             changes.compares.push(Compare::ModRevision { key: kv.key.clone(), revision: copy.mod_revision });
             changes.writes.push(Write::Put { key: kv.key.clone(), value: kv.value.clone() });
         }

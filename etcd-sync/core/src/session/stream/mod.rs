@@ -21,15 +21,18 @@ use crate::link::format;
 use crate::link::provenance::{ForeignChange, Tracker};
 use crate::link::question::Topic;
 use crate::link::side::Side;
-use crate::scope::Decision;
+use crate::scope::{Decision, Scope};
 use crate::session::batch::{Batch, Write};
 use crate::session::brake::{BrakeLimits, Counted};
 use crate::session::catch_up::{Backlog, CatchUp};
 use crate::session::examine::{Change, decide, is_key_in_scope};
+use crate::session::feed::PrimaryFeed;
+use crate::session::foreign::handler::RepairHandler;
+use crate::session::output::Output;
 use crate::session::replay::Replay;
 use crate::session::shared::Shared;
-use crate::session::standby::wait;
-use crate::session::{Ended, Note, QUEUED_EVENTS_MAX, Refusal, Start};
+use crate::session::standby::{StandbyState, wait};
+use crate::session::{Ended, Note, QUEUED_EVENTS_MAX, Refusal, Start, Stats};
 
 /// The stage of live updates. It follows both watches.
 #[derive(Debug)]
@@ -66,9 +69,9 @@ impl Streaming {
             let _ = replay.add_lost(&key, shared.ctx.now.ms);
         }
         Streaming {
-            brake: Brake::new(shared, counted),
+            brake: Brake::new(shared.ctx.now.ms, counted),
             namesakes: Namesakes::new(shared.feed.batcher.revision()),
-            children: Children::new(shared),
+            children: Children::new(&shared.ctx, &shared.standby.ledger),
             tracker: Tracker::new(shared.standby.checkpoint.seen),
             replay,
             audit: None,
@@ -114,7 +117,7 @@ impl Streaming {
         let mut streaming = Streaming::new(shared, Counted::default());
         shared.schema.kinds_known = true;
         if audit_due {
-            streaming.begin_audit(shared);
+            streaming.begin_audit(&shared.ctx, &shared.standby);
         }
         if !watching {
             shared.out.watch(&shared.ctx, Side::Standby, shared.standby.checkpoint.seen + 1);
@@ -130,27 +133,27 @@ impl Streaming {
     }
 
     /// What the brake has counted.
-    pub(super) fn counted(&self, shared: &Shared) -> Counted {
-        self.brake.counted(&shared.ctx.scope)
+    pub(super) fn counted(&self, scope: &Scope) -> Counted {
+        self.brake.counted(scope)
     }
 
     /// What was learnt about following a backlog.
-    pub(super) fn catch_up(&self, shared: &Shared) -> CatchUp {
-        self.backlog.as_ref().map_or(shared.feed.catch_up, Backlog::known)
+    pub(super) fn catch_up(&self, feed: &PrimaryFeed) -> CatchUp {
+        self.backlog.as_ref().map_or(feed.catch_up, Backlog::known)
     }
 
     /// The primary's watch broke.
-    pub(super) fn on_watch_broke(&mut self, shared: &Shared) {
+    pub(super) fn on_watch_broke(&mut self, stats: &Stats) {
         if let Some(backlog) = &mut self.backlog {
-            backlog.on_watch_broke(shared.out.stats.received_revision);
+            backlog.on_watch_broke(stats.received_revision);
         }
     }
 
     /// Whether more changes of the standby may be given now.
-    pub(super) fn wants_standby_events(&self, shared: &Shared) -> bool {
+    pub(super) fn wants_standby_events(&self, standby: &StandbyState) -> bool {
         // What waits for more of the standby's history must not keep that history away.
-        (shared.standby.ledger.unwritten() < QUEUED_EVENTS_MAX && shared.standby.edited.unwritten() < QUEUED_EVENTS_MAX)
-            || !shared.standby.ledger.is_settled(self.tracker.seen())
+        (standby.ledger.unwritten() < QUEUED_EVENTS_MAX && standby.edited.unwritten() < QUEUED_EVENTS_MAX)
+            || !standby.ledger.is_settled(self.tracker.seen())
             || self.namesakes.is_clearing()
     }
 
@@ -160,8 +163,8 @@ impl Streaming {
     }
 
     /// The primary's watch stands: only now is it certain that the history behind the record is still there.
-    pub(super) fn on_opened(&self, shared: &mut Shared) {
-        shared.out.note(Note::Streaming { revision: shared.standby.checkpoint.revision });
+    pub(super) fn on_opened(&self, standby: &StandbyState, out: &mut Output) {
+        out.note(Note::Streaming { revision: standby.checkpoint.revision });
     }
 
     /// Changes of the primary have come.
@@ -172,7 +175,7 @@ impl Streaming {
         }
         let scope = Arc::clone(&shared.ctx.scope);
         let committed = shared.pipeline.last_commit_revision;
-        self.brake.on_events_begin(shared);
+        self.brake.on_events_begin(&shared.ctx);
         for event in events {
             let (revision, decision) = (event.revision(), decide(&scope, &event));
             if revision <= self.resumed_at {
@@ -186,14 +189,14 @@ impl Streaming {
             }
             let write = match shared.classifier().classify_change(event, decision)? {
                 Change::Put(kv, header) => {
-                    self.brake.on_put(shared, &kv, header.as_deref());
+                    self.brake.on_put(&shared.loss_policy(), &kv, header.as_deref());
                     if kv.create_revision == kv.mod_revision {
                         self.namesakes.on_created(&scope, &kv.key, revision);
                     }
                     Some(Write::Put { key: kv.key, value: kv.value })
                 }
                 Change::Wait(kv) => {
-                    self.brake.on_put(shared, &kv, None);
+                    self.brake.on_put(&shared.loss_policy(), &kv, None);
                     Some(wait(kv))
                 }
                 Change::Delete(key) => Some(Write::Delete { key }),
@@ -208,7 +211,7 @@ impl Streaming {
                 shared.feed.filtered_at = revision;
             }
             if let Some(Write::Delete { key }) = &write {
-                self.brake.on_delete(shared, key, revision);
+                self.brake.on_delete(&shared.loss_policy(), key, revision);
             }
             shared.feed.batcher.push(revision, write);
         }
@@ -236,12 +239,12 @@ impl Streaming {
                 return Err(Ended::Fenced(Fenced::Role { found }));
             }
         }
-        self.children.on_standby_events(shared, events);
+        self.children.on_standby_events(&shared.ctx, events);
         let committed = shared.pipeline.last_commit_revision;
         let previous = previous.into_iter().chain(std::iter::repeat(None));
         let (scope, ledger) = (&shared.ctx.scope, &mut shared.standby.ledger);
         for change in self.tracker.observe(events.iter().zip(previous), complete, scope, keys, ledger, committed) {
-            self.on_foreign(shared, change)?;
+            self.on_foreign(&mut shared.repair(), change)?;
         }
         for (key, revision) in self.tracker.take_repaired() {
             shared.standby.drop_damage(&key);
@@ -259,26 +262,26 @@ impl Streaming {
     }
 
     /// Somebody else did something to a key in scope.
-    fn on_foreign(&mut self, shared: &mut Shared, change: ForeignChange) -> Result<(), Ended> {
+    fn on_foreign(&mut self, repair: &mut RepairHandler<'_>, change: ForeignChange) -> Result<(), Ended> {
         // What is live where a value waits is the standby's own.
-        if change.is_creation() || shared.standby.waiting.holds(&change.key) {
+        if change.is_creation() || repair.standby.waiting.holds(&change.key) {
             return Ok(());
         }
         if change.now.is_some() {
-            return shared.repair().on_foreign_edit(change);
+            return repair.on_foreign_edit(change);
         }
         if let Some(kv) = &change.previous
-            && let Some(finished) = Finished::of(&shared.ctx.scope, &shared.ctx.config.keyring, &kv.key, &kv.value)
+            && let Some(finished) = Finished::of(&repair.ctx.scope, &repair.ctx.config.keyring, &kv.key, &kv.value)
         {
             // Put back, it would run again: it waits for the promotion.
-            shared.standby.drop_damage(&change.key);
-            shared.standby.finished.insert(Bytes::copy_from_slice(&change.key), finished);
-            shared.standby.edited.add_edited_again(change.key.clone(), change.revision);
-            return self.replay.add_lost(&change.key, shared.ctx.now.ms);
+            repair.standby.drop_damage(&change.key);
+            repair.standby.finished.insert(Bytes::copy_from_slice(&change.key), finished);
+            repair.standby.edited.add_edited_again(change.key.clone(), change.revision);
+            return self.replay.add_lost(&change.key, repair.ctx.now.ms);
         }
-        let times = self.replay.times(&change.key, shared.ctx.now.ms);
-        shared.repair().on_foreign_deletion(&change.key, change.revision, times);
-        self.replay.add_lost(&change.key, shared.ctx.now.ms)
+        let times = self.replay.times(&change.key, repair.ctx.now.ms);
+        repair.on_foreign_deletion(&change.key, change.revision, times);
+        self.replay.add_lost(&change.key, repair.ctx.now.ms)
     }
 
     /// The standby's watch is complete up to `revision`.

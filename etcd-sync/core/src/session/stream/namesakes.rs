@@ -8,16 +8,18 @@ use bytes::Bytes;
 
 use crate::etcd::kv::Revision;
 use crate::etcd::request::{Compare, Page, ReadRange};
+use crate::link::ledger::Ledger;
 use crate::link::side::Side;
 use crate::object::Header;
 use crate::object::foreign::header;
 use crate::object::object_key::ObjectKey;
 use crate::scope::Scope;
 use crate::session::batch::{Batch, Write};
-use crate::session::commit::Changes;
+use crate::session::commit::{Changes, Committer};
+use crate::session::context::Context;
 use crate::session::flight::Purpose;
-use crate::session::output::ReadFor;
-use crate::session::shared::Shared;
+use crate::session::output::{Output, ReadFor};
+use crate::session::standby::StandbyState;
 use crate::session::{Ended, Note, ReadFailure};
 
 /// What controllers make, and what owns pods. Never anything that contains other objects: CRDs, namespaces.
@@ -86,8 +88,8 @@ impl Namesakes {
     }
 
     /// Whether no change that waits for its batch creates such a key.
-    pub(super) fn expects_none(&self, shared: &Shared) -> bool {
-        self.born.is_empty() && shared.standby.checkpoint.revision > self.unknown_until
+    pub(super) fn expects_none(&self, standby: &StandbyState) -> bool {
+        self.born.is_empty() && standby.checkpoint.revision > self.unknown_until
     }
 
     /// Whether something is being taken out of the way, and the batch follows at once.
@@ -96,7 +98,7 @@ impl Namesakes {
     }
 
     /// The next batch was taken from the queue: what of it must find no other object.
-    pub(super) fn on_taken(&mut self, shared: &mut Shared, batch: &Batch) {
+    pub(super) fn on_taken(&mut self, ctx: &Context, ledger: &Ledger, out: &mut Output, batch: &Batch) {
         self.guarded.clear();
         let mut born = HashSet::new();
         while self.born.front().is_some_and(|(revision, _)| *revision <= batch.revision) {
@@ -105,12 +107,12 @@ impl Namesakes {
         let mut suspects = Vec::new();
         for write in &batch.writes {
             let Write::Put { key, value } = write else { continue };
-            let is_suspect = shared.standby.ledger.holds(key) || batch.revision <= self.unknown_until;
-            let must_look = is_suspect && has_namesakes(&shared.ctx.scope, key);
+            let is_suspect = ledger.holds(key) || batch.revision <= self.unknown_until;
+            let must_look = is_suspect && has_namesakes(&ctx.scope, key);
             if !(born.remove(key) || must_look) || self.guarded.len() == GUARDED_MAX {
                 continue;
             }
-            let Some(Header { uid, .. }) = header(&shared.ctx.config.keyring, key, value) else { continue };
+            let Some(Header { uid, .. }) = header(&ctx.config.keyring, key, value) else { continue };
             self.guarded.insert(key.clone(), Guarded { uid, times: 0 });
             suspects.extend(must_look.then(|| key.clone()));
         }
@@ -118,23 +120,24 @@ impl Namesakes {
             // The rest of that revision is still to come.
             born.into_iter().for_each(|key| self.born.push_front((batch.revision, key)));
         }
-        self.look_at(shared, suspects);
+        self.look_at(ctx, out, suspects);
     }
 
     /// Reads what the standby has under these keys.
-    fn look_at(&mut self, shared: &mut Shared, keys: Vec<Bytes>) {
+    fn look_at(&mut self, ctx: &Context, out: &mut Output, keys: Vec<Bytes>) {
         self.reads_due += keys.len();
         self.is_clearing = !keys.is_empty();
         for key in keys {
             let request = ReadRange::single(key.clone(), false, 0);
-            shared.out.read(&shared.ctx, Side::Standby, request, ReadFor::Namesake(key));
+            out.read(ctx, Side::Standby, request, ReadFor::Namesake(key));
         }
     }
 
     /// What the standby has under a guarded key.
     pub(in crate::session) fn on_read(
         &mut self,
-        shared: &mut Shared,
+        ctx: &Context,
+        out: &mut Output,
         key: &Bytes,
         result: Result<Page, ReadFailure>,
     ) -> Result<(), Ended> {
@@ -142,8 +145,7 @@ impl Namesakes {
         let found = result.ok().and_then(|page| page.kvs.into_iter().next());
         if let (Some(found), Some(guarded)) = (found, self.guarded.get_mut(key)) {
             self.is_unexplained = false;
-            let other =
-                header(&shared.ctx.config.keyring, key, &found.value).filter(|header| header.uid != guarded.uid);
+            let other = header(&ctx.config.keyring, key, &found.value).filter(|header| header.uid != guarded.uid);
             let is_free = other.as_ref().is_some_and(|header| header.finalizers.is_empty());
             if is_free && guarded.times < ROUNDS_MAX {
                 guarded.times += 1;
@@ -151,7 +153,7 @@ impl Namesakes {
             } else {
                 // Ours already, or it is put over what is there.
                 if other.is_some() {
-                    shared.out.note(Note::OverwroteNamesake { key: key.clone() });
+                    out.note(Note::OverwroteNamesake { key: key.clone() });
                 }
                 self.guarded.remove(key);
             }
@@ -163,7 +165,7 @@ impl Namesakes {
     }
 
     /// Takes out of the way what is in it. Only while nothing is under way.
-    pub(super) fn clear(&mut self, shared: &mut Shared) -> Way {
+    pub(super) fn clear(&mut self, committer: &mut Committer<'_>) -> Way {
         if self.reads_due > 0 {
             return Way::Asked;
         }
@@ -175,7 +177,7 @@ impl Namesakes {
             changes.compares.push(Compare::CreateRevision { key: key.clone(), revision });
             changes.writes.push(Write::Delete { key });
         }
-        shared.committer().commit_writes(changes);
+        committer.commit_writes(changes);
         Way::Clearing
     }
 
@@ -189,16 +191,16 @@ impl Namesakes {
     }
 
     /// The batch under way was refused, as it seems because something is there by now: it is given back.
-    pub(super) fn on_refused(&mut self, shared: &mut Shared) -> Option<Batch> {
+    pub(super) fn on_refused(&mut self, ctx: &Context, out: &mut Output) -> Option<Batch> {
         self.is_unexplained = true;
-        self.look_again(shared);
+        self.look_again(ctx, out);
         self.sent.take()
     }
 
     /// What was to be deleted has changed meanwhile, or gone.
-    pub(in crate::session) fn look_again(&mut self, shared: &mut Shared) {
+    pub(in crate::session) fn look_again(&mut self, ctx: &Context, out: &mut Output) {
         let keys = self.guarded.keys().cloned().collect();
-        self.look_at(shared, keys);
+        self.look_at(ctx, out, keys);
     }
 
     /// The batch was applied.

@@ -7,8 +7,11 @@ use crate::link::history::Witness;
 use crate::link::state::Checkpoint;
 use crate::session::batch::{Batch, Write};
 use crate::session::commit::Changes;
+use crate::session::context::Context;
+use crate::session::output::Output;
 use crate::session::pipeline::are_plain;
 use crate::session::shared::Shared;
+use crate::session::standby::StandbyState;
 
 /// How often the record follows the standby's own life when the primary is quiet.
 const SEEN_INTERVAL_MS: u64 = 60_000;
@@ -23,10 +26,10 @@ impl Streaming {
             self.replay.look_again(&key, shared.ctx.now.ms);
         }
         if shared.schema.kinds_known {
-            self.replay.try_begin_round(shared);
-            self.children.try_begin(shared);
+            self.replay.try_begin_round(&shared.ctx, &mut shared.out);
+            self.children.try_begin(&shared.ctx, &shared.standby.ledger, &mut shared.out);
         }
-        self.advance_audit(shared);
+        self.advance_audit(&shared.ctx, &shared.standby, &mut shared.out);
         if !shared.pipeline.in_flight.is_empty() {
             if shared.ctx.now.ms < self.drained_ms + DRAIN_INTERVAL_MS
                 && self.deferred.is_none()
@@ -48,7 +51,9 @@ impl Streaming {
     /// Commits the next repair, if one is due: of edited keys first, then of lost keys, then of local children.
     fn try_commit_repair(&mut self, shared: &mut Shared) -> bool {
         let edits = shared.repair().next_changes(self.tracker.seen());
-        let changes = edits.or_else(|| self.replay.next_changes(shared)).or_else(|| self.children.next_changes(shared));
+        let changes = edits
+            .or_else(|| self.replay.next_changes(&mut shared.repair()))
+            .or_else(|| self.children.next_changes(&shared.ctx, &shared.standby));
         let Some(changes) = changes else { return false };
         shared.committer().commit_writes(changes);
         true
@@ -65,14 +70,19 @@ impl Streaming {
             },
         };
         let is_early = !shared.pipeline.in_flight.is_empty();
-        if self.brake.holds(shared)
+        if self.brake.holds(&shared.feed)
             || (is_early
-                && !(self.namesakes.expects_none(shared) && are_plain(&shared.standby, shared.feed.batcher.writes())))
+                && !(self.namesakes.expects_none(&shared.standby)
+                    && are_plain(&shared.standby, shared.feed.batcher.writes())))
         {
             return false;
         }
         let Some(mut batch) = self.deferred.take().or_else(|| self.take_batch(shared)) else { return false };
-        let way = if self.must_wait_for_tracker(shared, &batch) { Way::Asked } else { self.namesakes.clear(shared) };
+        let way = if self.must_wait_for_tracker(shared, &batch) {
+            Way::Asked
+        } else {
+            self.namesakes.clear(&mut shared.committer())
+        };
         if way != Way::Free {
             self.deferred = Some(batch);
             return way == Way::Clearing;
@@ -105,13 +115,13 @@ impl Streaming {
             .feed
             .next_batch(&shared.ctx, &shared.standby)
             .filter(|batch| !batch.writes.is_empty() || batch.offset + shared.standby.checkpoint.offset > 0)?;
-        self.namesakes.on_taken(shared, &batch);
+        self.namesakes.on_taken(&shared.ctx, &shared.standby.ledger, &mut shared.out, &batch);
         Some(batch)
     }
 
     /// A batch that must find some keys absent was refused: it waits until it is known what is there.
-    pub(in crate::session) fn on_batch_refused(&mut self, shared: &mut Shared) {
-        self.deferred = self.namesakes.on_refused(shared);
+    pub(in crate::session) fn on_batch_refused(&mut self, ctx: &Context, out: &mut Output) {
+        self.deferred = self.namesakes.on_refused(ctx, out);
     }
 
     /// Moves the checkpoint without data, now and then.
@@ -122,7 +132,7 @@ impl Streaming {
             && shared.ctx.now.ms - self.moved_ms >= shared.ctx.config.checkpoint_interval_ms;
         // Our own last write is no reason for another: a quiet pair must come to rest.
         let standby_moved = (seen > shared.pipeline.last_commit_revision && idle_ms >= SEEN_INTERVAL_MS)
-            || (self.is_record_behind(shared) && idle_ms >= shared.ctx.config.checkpoint_interval_ms);
+            || (self.is_record_behind(&shared.standby) && idle_ms >= shared.ctx.config.checkpoint_interval_ms);
         let unwritten = shared.standby.ledger.unwritten() + shared.standby.edited.unwritten();
         let is_idle = shared.is_idle() && self.is_idle() && unwritten == 0;
         if is_idle && (primary_moved || standby_moved) {
@@ -144,8 +154,8 @@ impl Streaming {
 
     /// Whether the record of a copy does not say yet how far the standby is known by now: a session that resumes from it would
     /// need history that may soon be gone.
-    fn is_record_behind(&self, shared: &Shared) -> bool {
-        self.is_after_copy && shared.standby.checkpoint.seen < self.known_from && self.tracker.seen() >= self.known_from
+    fn is_record_behind(&self, standby: &StandbyState) -> bool {
+        self.is_after_copy && standby.checkpoint.seen < self.known_from && self.tracker.seen() >= self.known_from
     }
 
     /// Whether a deletion depends on the record of local keys while our own last writes are not seen in it yet.

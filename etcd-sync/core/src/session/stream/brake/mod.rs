@@ -25,6 +25,9 @@ use crate::scope::Scope;
 use crate::scope::content::NAMESPACES;
 use crate::session::brake::{BrakeLimits, Counted, Query, WINDOW_MS, container_of_crd, directory_of};
 use crate::session::commit::Changes;
+use crate::session::context::Context;
+use crate::session::feed::PrimaryFeed;
+use crate::session::losses::LossPolicy;
 use crate::session::shared::Shared;
 use crate::session::{Ended, Refusal, Start};
 
@@ -60,10 +63,10 @@ struct Size {
 
 impl Brake {
     /// Goes on counting; from the beginning if it had stopped, for then the operator has answered.
-    pub(super) fn new(shared: &Shared, counted: Counted) -> Self {
+    pub(super) fn new(now_ms: u64, counted: Counted) -> Self {
         Brake {
             counted: if counted.stopped.is_some() { counted.answered() } else { counted },
-            accepted_last: (shared.ctx.now.ms, 0),
+            accepted_last: (now_ms, 0),
             ..Brake::default()
         }
     }
@@ -106,49 +109,49 @@ impl Brake {
     }
 
     /// A change of the primary puts a key.
-    pub(super) fn on_put(&mut self, shared: &Shared, kv: &KeyValue, header: Option<&Header>) {
-        if shared.ctx.config.brake.is_off() {
+    pub(super) fn on_put(&mut self, policy: &LossPolicy<'_>, kv: &KeyValue, header: Option<&Header>) {
+        if policy.ctx.config.brake.is_off() {
             return;
         }
-        self.counted.learn(&shared.ctx.scope, &kv.key);
+        self.counted.learn(&policy.ctx.scope, &kv.key);
         if header.is_some_and(|header| header.deleting) {
-            if self.counted.mark(&kv.key) && !shared.standby.ledger.holds(&kv.key) {
-                self.lose(shared, &kv.key, kv.mod_revision, true);
+            if self.counted.mark(&kv.key) && !policy.standby.ledger.holds(&kv.key) {
+                self.lose(policy, &kv.key, kv.mod_revision, true);
             }
             return;
         }
         if self.counted.unmark(&kv.key) {
-            self.counted.window.forget(&kv.key, &shared.ctx.scope);
+            self.counted.window.forget(&kv.key, &policy.ctx.scope);
         }
         if kv.create_revision == kv.mod_revision {
             self.counted.remove_going(&kv.key);
-            container_of_crd(&shared.ctx.scope, &kv.key)
+            container_of_crd(&policy.ctx.scope, &kv.key)
                 .iter()
                 .for_each(|container| self.counted.remove_going(container));
-            self.counted.window.create(&kv.key, shared.ctx.now.ms, &shared.ctx.scope);
+            self.counted.window.create(&kv.key, policy.ctx.now.ms, &policy.ctx.scope);
         }
     }
 
     /// A change of the primary deletes a key.
-    pub(super) fn on_delete(&mut self, shared: &Shared, key: &Bytes, revision: Revision) {
+    pub(super) fn on_delete(&mut self, policy: &LossPolicy<'_>, key: &Bytes, revision: Revision) {
         // What is local stays.
-        if shared.ctx.config.brake.is_off() || shared.standby.ledger.holds(key) {
+        if policy.ctx.config.brake.is_off() || policy.standby.ledger.holds(key) {
             return;
         }
         let was_marked = self.counted.unmark(key);
-        if is_namespace(&shared.ctx.scope, key) && !self.containers.iter().any(|container| container.key == *key) {
+        if is_namespace(&policy.ctx.scope, key) && !self.containers.iter().any(|container| container.key == *key) {
             self.counted.remove_going(key);
         }
         if was_marked {
-            self.touch_accepted(shared, key, revision);
+            self.touch_accepted(policy, key, revision);
         } else {
-            self.lose(shared, key, revision, false);
+            self.lose(policy, key, revision, false);
         }
     }
 
     /// The standby is to lose a key.
-    fn lose(&mut self, shared: &Shared, key: &Bytes, revision: Revision, is_mark: bool) {
-        let scope = &shared.ctx.scope;
+    fn lose(&mut self, policy: &LossPolicy<'_>, key: &Bytes, revision: Revision, is_mark: bool) {
+        let scope = &policy.ctx.scope;
         let directory = directory_of(scope, key);
         if let Some(directory) = directory
             && self.survivors.get(directory) == Some(key)
@@ -157,10 +160,10 @@ impl Brake {
         }
         (self.is_new, self.in_revision) = (true, true);
         let is_going = self.counted.is_going(scope, key, |_| false);
-        match (self.touch_accepted(shared, key, revision), is_going) {
-            (true, _) => self.counted.window.accept(key, shared.ctx.now.ms, scope),
+        match (self.touch_accepted(policy, key, revision), is_going) {
+            (true, _) => self.counted.window.accept(key, policy.ctx.now.ms, scope),
             (false, true) => {}
-            (false, false) => self.counted.window.lose(key, revision, shared.ctx.now.ms, scope),
+            (false, false) => self.counted.window.lose(key, revision, policy.ctx.now.ms, scope),
         }
         let going = match container_of_crd(scope, key) {
             Some(directory) => Some(directory),
@@ -173,11 +176,11 @@ impl Brake {
     }
 
     /// Whether the operator's answer covers that this key goes.
-    fn touch_accepted(&mut self, shared: &Shared, key: &[u8], revision: Revision) -> bool {
-        let answer = shared.history.acceptance.as_ref().filter(|answer| answer.topic == Topic::Brake);
-        let is_accepted = answer.is_some_and(|answer| answer.covers(&shared.ctx.scope, key));
+    fn touch_accepted(&mut self, policy: &LossPolicy<'_>, key: &[u8], revision: Revision) -> bool {
+        let answer = policy.history.acceptance.as_ref().filter(|answer| answer.topic == Topic::Brake);
+        let is_accepted = answer.is_some_and(|answer| answer.covers(&policy.ctx.scope, key));
         if is_accepted {
-            self.accepted_last = (shared.ctx.now.ms, revision);
+            self.accepted_last = (policy.ctx.now.ms, revision);
         }
         is_accepted
     }
@@ -193,13 +196,13 @@ impl Brake {
     }
 
     /// Changes are about to come.
-    pub(super) fn on_events_begin(&mut self, shared: &Shared) {
-        self.counted.window.expire(shared.ctx.now.ms, &shared.ctx.scope);
+    pub(super) fn on_events_begin(&mut self, ctx: &Context) {
+        self.counted.window.expire(ctx.now.ms, &ctx.scope);
     }
 
     /// All changes of a message have come.
     pub(super) fn on_events_end(&mut self, shared: &mut Shared) -> Result<(), Ended> {
-        if self.is_new && self.may_judge(shared) {
+        if self.is_new && self.may_judge(&shared.feed) {
             self.judge(shared)?;
         }
         self.in_revision &= !shared.feed.revision_complete;
@@ -208,16 +211,16 @@ impl Brake {
 
     /// Whether nothing may be written now. A revision that takes something away is written when all of it was counted, as far as
     /// it fits into memory.
-    pub(super) fn holds(&self, shared: &Shared) -> bool {
-        self.is_asking() || (self.in_revision && !self.may_judge(shared))
+    pub(super) fn holds(&self, feed: &PrimaryFeed) -> bool {
+        self.is_asking() || (self.in_revision && !self.may_judge(feed))
     }
 
     fn is_asking(&self) -> bool {
         self.under_way > 0 || !self.queries.is_empty() || !self.containers.is_empty()
     }
 
-    fn may_judge(&self, shared: &Shared) -> bool {
-        shared.feed.revision_complete || !shared.feed.has_room()
+    fn may_judge(&self, feed: &PrimaryFeed) -> bool {
+        feed.revision_complete || !feed.has_room()
     }
 
     /// Takes the operator's answer off the record: when nothing that it covers has come for a minute and all of that is applied,

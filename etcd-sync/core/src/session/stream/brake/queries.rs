@@ -8,8 +8,11 @@ use crate::etcd::kv::{KeyRange, KeyValue, Revision, prefix_end, successor};
 use crate::etcd::request::{Page, ReadRange};
 use crate::link::side::Side;
 use crate::object;
+use crate::scope::Scope;
 use crate::session::brake::{About, Contents, Query, container_of_crd, directory_of};
-use crate::session::output::ReadFor;
+use crate::session::context::Context;
+use crate::session::losses::LossPolicy;
+use crate::session::output::{Output, ReadFor};
 use crate::session::shared::Shared;
 use crate::session::{Ended, ReadFailure};
 
@@ -48,7 +51,7 @@ impl Container {
 
 impl Brake {
     /// Begins to count the contents of the first container that waits.
-    pub(super) fn count_next_container(&mut self, shared: &Shared) {
+    pub(super) fn count_next_container(&mut self, scope: &Scope) {
         let Some(container) = self.containers.front_mut().filter(|one| matches!(one.progress, Progress::New)) else {
             return;
         };
@@ -57,28 +60,28 @@ impl Brake {
             let request = ReadRange::single(container.key.clone(), false, 0);
             self.queries.push_back(Query { about: About::Container, request });
         } else {
-            self.ask_contents(shared);
+            self.ask_contents(scope);
         }
     }
 
     /// Asks for the contents of the first container; for the resources that there are before, if they are not known.
-    fn ask_contents(&mut self, shared: &Shared) {
+    fn ask_contents(&mut self, scope: &Scope) {
         let Some(container) = self.containers.front_mut() else { return };
-        let ranges: Vec<KeyRange> = if container_of_crd(&shared.ctx.scope, &container.key).is_some() {
+        let ranges: Vec<KeyRange> = if container_of_crd(scope, &container.key).is_some() {
             vec![KeyRange::prefix(&container.going)]
         } else {
             if !self.counted.resources_known {
                 // A namespace has a key below one.
-                if let Some(prefix) = shared.ctx.scope.kubernetes_prefixes().next() {
+                if let Some(prefix) = scope.kubernetes_prefixes().next() {
                     self.ask_resources(KeyRange::prefix(prefix.as_bytes()), 1);
                 }
                 return;
             }
-            let name = directory_of(&shared.ctx.scope, &container.key)
-                .map_or(&b""[..], |directory| &container.key[directory.len()..]);
+            let name =
+                directory_of(scope, &container.key).map_or(&b""[..], |directory| &container.key[directory.len()..]);
             let inside = |directory: &Bytes| [directory, name, b"/"].concat();
             // What belongs to one cluster, as pods do, is not counted, however much it is.
-            let is_synchronized = |folder: &Vec<u8>| shared.ctx.scope.in_scope(&[folder, &b"any"[..]].concat());
+            let is_synchronized = |folder: &Vec<u8>| scope.in_scope(&[folder, &b"any"[..]].concat());
             self.counted
                 .resources
                 .iter()
@@ -103,24 +106,24 @@ impl Brake {
         self.queries.push_back(keys(About::Rest(directory), range));
     }
 
-    pub(super) fn ask_size(&mut self, shared: &Shared) {
+    pub(super) fn ask_size(&mut self, scope: &Scope) {
         if self.size.answers_due > 0 {
             return;
         }
         self.size.keys = 0;
-        for range in shared.ctx.scope.ranges() {
+        for range in scope.ranges() {
             self.size.answers_due += 1;
             let request = ReadRange { range: range.clone(), limit: 1, keys_only: true, revision: 0 };
             self.queries.push_back(Query { about: About::Size, request });
         }
     }
 
-    pub(super) fn send_queries(&mut self, shared: &mut Shared) {
+    pub(super) fn send_queries(&mut self, ctx: &Context, out: &mut Output) {
         while self.under_way < QUERIES_MAX
             && let Some(query) = self.queries.pop_front()
         {
             self.under_way += 1;
-            shared.out.read(&shared.ctx, Side::Standby, query.request.clone(), ReadFor::Brake(query));
+            out.read(ctx, Side::Standby, query.request.clone(), ReadFor::Brake(query));
         }
     }
 
@@ -134,13 +137,15 @@ impl Brake {
         self.under_way -= 1;
         let Query { about, request } = query;
         match (result, about) {
-            (Ok(page), About::Container) => self.on_container(shared, page.kvs.first()),
-            (Ok(page), About::Resources) => self.on_resources(shared, &request.range, &page),
-            (Ok(page), About::Contents) => self.on_contents(shared, request.range, &page)?,
-            (Ok(page), About::Rest(directory)) => self.on_rest(shared, directory, request.range, &page)?,
-            (Ok(page), About::Size) => self.on_size(shared, page.count),
+            (Ok(page), About::Container) => self.on_container(&shared.ctx, page.kvs.first()),
+            (Ok(page), About::Resources) => self.on_resources(&shared.ctx.scope, &request.range, &page),
+            (Ok(page), About::Contents) => self.on_contents(&shared.loss_policy(), request.range, &page)?,
+            (Ok(page), About::Rest(directory)) => {
+                self.on_rest(&shared.loss_policy(), directory, request.range, &page)?
+            }
+            (Ok(page), About::Size) => self.on_size(&shared.loss_policy(), page.count),
             // One value that is too large to be read: it counts as not marked yet.
-            (Err(_), About::Container) => self.on_container(shared, None),
+            (Err(_), About::Container) => self.on_container(&shared.ctx, None),
             (Err(_), about) => {
                 let request = ReadRange { limit: (request.limit / 4).max(1), ..request };
                 self.queries.push_back(Query { about, request });
@@ -150,46 +155,46 @@ impl Brake {
     }
 
     /// The container as the standby has it.
-    fn on_container(&mut self, shared: &Shared, found: Option<&KeyValue>) {
-        let plain = found.and_then(|kv| shared.ctx.config.keyring.decrypt(&kv.key, &kv.value).ok());
+    fn on_container(&mut self, ctx: &Context, found: Option<&KeyValue>) {
+        let plain = found.and_then(|kv| ctx.config.keyring.decrypt(&kv.key, &kv.value).ok());
         let is_known = plain.and_then(|plain| object::header(&plain).ok()).is_some_and(|header| header.deleting);
         if is_known {
             // A change of one that is going already, perhaps since long ago.
             if let Some(container) = self.containers.pop_front() {
-                self.counted.window.forget(&container.key, &shared.ctx.scope);
+                self.counted.window.forget(&container.key, &ctx.scope);
             }
         } else {
-            self.ask_contents(shared);
+            self.ask_contents(&ctx.scope);
         }
     }
 
     /// The first keys behind the resources that are known.
-    fn on_resources(&mut self, shared: &Shared, range: &KeyRange, page: &Page) {
-        page.kvs.iter().for_each(|kv| self.counted.learn(&shared.ctx.scope, &kv.key));
+    fn on_resources(&mut self, scope: &Scope, range: &KeyRange, page: &Page) {
+        page.kvs.iter().for_each(|kv| self.counted.learn(scope, &kv.key));
         if let Some(last) = page.kvs.last() {
-            match directory_of(&shared.ctx.scope, &last.key) {
+            match directory_of(scope, &last.key) {
                 Some(directory) => self.ask_resources(range.from(prefix_end(directory)), 1),
                 // Others than API servers may keep many keys there.
                 None => self.ask_resources(range.from(successor(&last.key)), PAGE_KEYS),
             }
             return;
         }
-        let prefixes = shared.ctx.scope.kubernetes_prefixes().map(|prefix| KeyRange::prefix(prefix.as_bytes()));
+        let prefixes = scope.kubernetes_prefixes().map(|prefix| KeyRange::prefix(prefix.as_bytes()));
         match prefixes.skip_while(|prefix| prefix.end != range.end).nth(1) {
             Some(range) => self.ask_resources(range, 1),
             None => {
                 self.counted.resources_known = true;
-                self.ask_contents(shared);
+                self.ask_contents(scope);
             }
         }
     }
 
     /// Some keys of the first container.
-    fn on_contents(&mut self, shared: &Shared, range: KeyRange, page: &Page) -> Result<(), Ended> {
+    fn on_contents(&mut self, policy: &LossPolicy<'_>, range: KeyRange, page: &Page) -> Result<(), Ended> {
         // Of two that wait and overlap, the first one counts what lies in both.
         let waits = |container: &[u8]| self.containers.iter().any(|one| one.going == container);
         let stay: Vec<&Bytes> =
-            page.kvs.iter().map(|kv| &kv.key).filter(|key| self.stays(shared, key, waits)).collect();
+            page.kvs.iter().map(|kv| &kv.key).filter(|key| self.stays(policy, key, waits)).collect();
         let Some(Container { key, going, revision, progress: Progress::Counting(due, mut contents), is_mark }) =
             self.containers.pop_front()
         else {
@@ -197,8 +202,8 @@ impl Brake {
             return Ok(());
         };
         for key in stay {
-            if !self.touch_accepted(shared, key, revision) {
-                contents.add(&shared.ctx.scope, key);
+            if !self.touch_accepted(policy, key, revision) {
+                contents.add(&policy.ctx.scope, key);
             }
         }
         let due = match page.rest(range) {
@@ -214,17 +219,23 @@ impl Brake {
             return Ok(());
         }
         let (is_crd, objects) = (key != going, contents.losses.count());
-        self.counted.window.lose_contents(contents, revision, shared.ctx.now.ms);
-        if is_crd && objects > 0 && shared.ctx.config.brake.crd {
-            return Err(self.stop_for_crd(shared, &key, objects));
+        self.counted.window.lose_contents(contents, revision, policy.ctx.now.ms);
+        if is_crd && objects > 0 && policy.ctx.config.brake.crd {
+            return Err(self.stop_for_crd(policy, &key, objects));
         }
         Ok(())
     }
 
     /// Some keys of a resource that may have lost everything.
-    fn on_rest(&mut self, shared: &Shared, directory: Bytes, range: KeyRange, page: &Page) -> Result<(), Ended> {
+    fn on_rest(
+        &mut self,
+        policy: &LossPolicy<'_>,
+        directory: Bytes,
+        range: KeyRange,
+        page: &Page,
+    ) -> Result<(), Ended> {
         // Not the first, which in a deletion by key is the next one to go.
-        if let Some(kv) = page.kvs.iter().rev().find(|kv| self.stays(shared, &kv.key, |_| false)) {
+        if let Some(kv) = page.kvs.iter().rev().find(|kv| self.stays(policy, &kv.key, |_| false)) {
             self.searched.remove(&directory);
             self.survivors.insert(directory, Bytes::copy_from_slice(&kv.key));
             return Ok(());
@@ -236,28 +247,28 @@ impl Brake {
             }
             None => {
                 self.searched.remove(&directory);
-                self.judge_resource(shared, &directory)
+                self.judge_resource(policy, &directory)
             }
         }
     }
 
-    fn on_size(&mut self, shared: &Shared, count: i64) {
+    fn on_size(&mut self, policy: &LossPolicy<'_>, count: i64) {
         self.size.keys += u64::try_from(count).unwrap_or(0);
         self.size.answers_due -= 1;
         if self.size.answers_due == 0 {
             // As it was when the window began.
-            self.size.keys += self.counted.window.gone(not_applied_from(shared));
-            self.size.at_ms = Some(shared.ctx.now.ms);
+            self.size.keys += self.counted.window.gone(not_applied_from(policy.standby));
+            self.size.at_ms = Some(policy.ctx.now.ms);
         }
     }
 
     /// Whether a key that the standby has is mirrored, was there when the window began, and is not to go; what lies in a container
     /// of `except` is not to go by that.
-    pub(super) fn stays(&self, shared: &Shared, key: &Bytes, except: impl Fn(&[u8]) -> bool) -> bool {
-        shared.ctx.scope.in_scope(key)
-            && !shared.standby.ledger.holds(key)
+    pub(super) fn stays(&self, policy: &LossPolicy<'_>, key: &Bytes, except: impl Fn(&[u8]) -> bool) -> bool {
+        policy.ctx.scope.in_scope(key)
+            && !policy.standby.ledger.holds(key)
             && self.counted.window.knows_nothing_of(key)
-            && !self.counted.is_going(&shared.ctx.scope, key, except)
+            && !self.counted.is_going(&policy.ctx.scope, key, except)
     }
 }
 
