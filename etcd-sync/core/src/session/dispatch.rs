@@ -155,7 +155,9 @@ impl Session {
             Input::WatchCompacted { side: Side::Standby } => return Err(Ended::STANDBY_COMPACTED),
             Input::WatchClosed { side } => match (&mut self.stage, side) {
                 (Stage::Copying(copying), Side::Primary) => copying.on_watch_closed(&mut self.shared)?,
-                (Stage::Sweeping(sweeping), Side::Standby) => sweeping.watch_standby(&mut self.shared),
+                (Stage::Sweeping(sweeping), Side::Standby) => {
+                    sweeping.watch_standby(&self.shared.ctx, &mut self.shared.out)
+                }
                 (Stage::Sweeping(_), Side::Primary) if self.shared.feed.revision_complete => {
                     self.shared.out.watch(&self.shared.ctx, Side::Primary, self.shared.out.stats.received_revision + 1);
                 }
@@ -185,7 +187,9 @@ impl Session {
             // It waits in the stream.
             (Side::Standby, _) => false,
             (Side::Primary, Stage::Copying(copying)) => copying.wants_events(),
-            (Side::Primary, Stage::Sweeping(sweeping)) => sweeping.wants_events(&self.shared),
+            (Side::Primary, Stage::Sweeping(sweeping)) => {
+                sweeping.wants_events(&self.shared.feed, &self.shared.out.stats)
+            }
             (Side::Primary, _) => self.shared.feed.has_room(),
         }
     }
@@ -372,7 +376,7 @@ impl Session {
         }
         self.stage = match next {
             Next::Stay => return,
-            Next::Plan => Stage::Planning(Box::new(Planning::new(shared))),
+            Next::Plan => Stage::Planning(Box::new(Planning::new(&shared.loss_policy()))),
             Next::Copy => Stage::Copying(Box::new(Copying::begin(shared))),
             Next::Sweep(trail) => {
                 Stage::Sweeping(Box::new(Sweeping::new(&shared.standby.ranges(&shared.ctx.scope), trail)))

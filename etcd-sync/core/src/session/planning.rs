@@ -5,9 +5,10 @@ use bytes::Bytes;
 
 use super::copy;
 use super::examine::take_page;
-use super::losses::SAVED_KEYS_MAX;
+use super::losses::{LossPolicy, SAVED_KEYS_MAX};
 use super::output::ReadFor;
 use super::shared::Shared;
+use super::standby::StandbyState;
 use super::trail::Next;
 use super::{Ended, Note, ReadFailure};
 use crate::etcd::kv::{KeyValue, Revision};
@@ -15,7 +16,8 @@ use crate::etcd::request::Page;
 use crate::link::provenance::Origin;
 use crate::link::question::Losses;
 use crate::link::side::Side;
-use crate::scope::content;
+use crate::scope::content::Kinds;
+use crate::scope::{Scope, content};
 use crate::session::sweep;
 use crate::session::walk::{Ask, Chunk, Joined, Walk, WalkOptions, join};
 
@@ -34,10 +36,14 @@ pub(super) struct Planning {
 }
 
 impl Planning {
-    pub(super) fn new(shared: &Shared) -> Self {
+    pub(super) fn new(policy: &LossPolicy<'_>) -> Self {
         // What is proved up to some revision is compared by the copy itself: an ordinary long outage is read once.
-        let deep = shared.history.trust.proved == 0;
-        let walk = if deep { deep_walk(shared) } else { sweep::walk(&shared.standby.ranges(&shared.ctx.scope)) };
+        let deep = policy.history.trust.proved == 0;
+        let walk = if deep {
+            deep_walk(&policy.ctx.scope, policy.standby)
+        } else {
+            sweep::walk(&policy.standby.ranges(&policy.ctx.scope))
+        };
         Planning { walk, deep, losses: Losses::default(), to_save: (0, 0), mirrored: 0, newest_page: 0 }
     }
 
@@ -56,14 +62,15 @@ impl Planning {
     fn count(&mut self, shared: &mut Shared, chunk: Chunk) -> Result<(), Ended> {
         self.newest_page = self.newest_page.max(chunk.follow_revision);
         for (key, _, changed) in shared.standby.surplus_waiting(&chunk.range, &chunk.follow) {
-            self.count_deletion(shared, &key, changed, 0);
+            self.count_deletion(&shared.loss_policy(), &key, changed, 0);
         }
         for joined in join(chunk) {
             match joined {
                 Joined::Both(standby, primary) => {
                     self.mirrored += 1;
                     if self.deep {
-                        self.compare(shared, &standby, &primary)?;
+                        shared.schema.learn_kind(&shared.ctx, &primary);
+                        self.compare(&shared.loss_policy(), &shared.schema.kinds, &standby, &primary)?;
                     }
                 }
                 Joined::Lead(kv) => {
@@ -73,7 +80,7 @@ impl Planning {
                     {
                         continue;
                     }
-                    self.count_deletion(shared, &kv.key, kv.mod_revision, kv.value.len());
+                    self.count_deletion(&shared.loss_policy(), &kv.key, kv.mod_revision, kv.value.len());
                 }
                 Joined::Follow(primary) if self.deep => shared.schema.learn_kind(&shared.ctx, &primary),
                 Joined::Follow(_) => {}
@@ -82,28 +89,34 @@ impl Planning {
         Ok(())
     }
 
-    fn compare(&mut self, shared: &mut Shared, standby: &KeyValue, primary: &KeyValue) -> Result<(), Ended> {
-        shared.schema.learn_kind(&shared.ctx, primary);
-        if !shared.loss_policy().is_older(primary) || standby.value == primary.value || is_filtered(shared, primary) {
+    fn compare(
+        &mut self,
+        policy: &LossPolicy<'_>,
+        kinds: &Kinds,
+        standby: &KeyValue,
+        primary: &KeyValue,
+    ) -> Result<(), Ended> {
+        let is_filtered = || content::is_filtered(&policy.ctx.scope, kinds, &policy.ctx.config.keyring, primary);
+        if !policy.is_older(primary) || standby.value == primary.value || is_filtered() {
             return Ok(());
         }
-        shared.loss_policy().judge_older(primary, standby)?;
-        if shared.loss_policy().loses_when_overwritten(standby) {
-            self.losses.add_overwrite(&shared.ctx.scope, &standby.key);
+        policy.judge_older(primary, standby)?;
+        if policy.loses_when_overwritten(standby) {
+            self.losses.add_overwrite(&policy.ctx.scope, &standby.key);
         }
-        if shared.loss_policy().must_save(&standby.key, standby.mod_revision) {
+        if policy.must_save(&standby.key, standby.mod_revision) {
             self.add_to_save(standby.value.len());
         }
         Ok(())
     }
 
     /// The standby is to lose a mirrored key.
-    fn count_deletion(&mut self, shared: &Shared, key: &Bytes, changed: Revision, value_bytes: usize) {
+    fn count_deletion(&mut self, policy: &LossPolicy<'_>, key: &Bytes, changed: Revision, value_bytes: usize) {
         self.mirrored += 1;
-        if !shared.loss_policy().is_covered(key) {
-            self.losses.add_deletion(&shared.ctx.scope, key);
+        if !policy.is_covered(key) {
+            self.losses.add_deletion(&policy.ctx.scope, key);
         }
-        if shared.loss_policy().must_save(key, changed) {
+        if policy.must_save(key, changed) {
             self.add_to_save(value_bytes);
         }
     }
@@ -134,11 +147,7 @@ impl Planning {
 }
 
 /// With values, and what defines kinds before what is of them, as the copy itself.
-fn deep_walk(shared: &Shared) -> Walk {
-    let (ranges, alone) = copy::ranges(shared);
+fn deep_walk(scope: &Scope, standby: &StandbyState) -> Walk {
+    let (ranges, alone) = copy::ranges(scope, standby);
     Walk::new(&ranges, WalkOptions { alone, ..WalkOptions::new(Side::Standby) })
-}
-
-fn is_filtered(shared: &Shared, primary: &KeyValue) -> bool {
-    content::is_filtered(&shared.ctx.scope, &shared.schema.kinds, &shared.ctx.config.keyring, primary)
 }

@@ -14,17 +14,21 @@ use bytes::Bytes;
 use self::history::read_marks;
 use self::live::LiveKeys;
 use super::commit::Changes;
+use super::context::Context;
 use super::examine::{Change, decide, is_key_in_scope, take_page};
+use super::feed::PrimaryFeed;
 use super::flight::Purpose;
-use super::output::ReadFor;
+use super::losses::LossPolicy;
+use super::output::{Output, ReadFor};
 use super::shared::Shared;
+use super::standby::StandbyState;
 use super::trail::Trail;
-use super::{Ended, ReadFailure};
+use super::{Ended, ReadFailure, Stats};
 use crate::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use crate::etcd::request::{Compare, Op, Page};
 use crate::link::provenance::{Origin, Question};
 use crate::link::side::Side;
-use crate::scope::Decision;
+use crate::scope::{Decision, Scope};
 use crate::session::batch::{Live, Write};
 use crate::session::walk::{Ask, Chunk, Joined, Walk, WalkOptions, join};
 
@@ -122,16 +126,16 @@ impl Sweeping {
     }
 
     /// Whether more changes of the primary may be given now.
-    pub(super) fn wants_events(&self, shared: &Shared) -> bool {
+    pub(super) fn wants_events(&self, feed: &PrimaryFeed, stats: &Stats) -> bool {
         // Once everything is received that the pages showed, the rest waits in the stream until the record is written.
-        let is_enough = shared.feed.revision_complete && self.is_ending(shared);
-        !is_enough && shared.feed.has_room()
+        let is_enough = feed.revision_complete && self.is_ending(stats);
+        !is_enough && feed.has_room()
     }
 
     /// Opens the standby's watch, which is read later: a sweep may take longer than the standby keeps its history.
-    pub(super) fn watch_standby(&self, shared: &mut Shared) {
+    pub(super) fn watch_standby(&self, ctx: &Context, out: &mut Output) {
         if let Some(seen) = self.seen {
-            shared.out.watch(&shared.ctx, Side::Standby, seen + 1);
+            out.watch(ctx, Side::Standby, seen + 1);
         }
     }
 
@@ -146,8 +150,8 @@ impl Sweeping {
     }
 
     /// A transaction of this session was applied.
-    pub(super) fn on_committed(&mut self, shared: &Shared, writes: &[Write], revision: Revision) {
-        self.live.on_applied(shared, writes, revision);
+    pub(super) fn on_committed(&mut self, scope: &Scope, standby: &StandbyState, writes: &[Write], revision: Revision) {
+        self.live.on_applied(scope, standby, writes, revision);
     }
 
     /// Changes of the primary have come.
@@ -237,9 +241,9 @@ impl Sweeping {
     }
 
     /// Whether only what was received by now must be applied before the next step: deletions, or the last record.
-    fn is_ending(&self, shared: &Shared) -> bool {
+    fn is_ending(&self, stats: &Stats) -> bool {
         let read = self.walk.finished() || (self.walk.at_rest() && self.to_go() >= DELETES_QUEUED_MAX);
-        read && self.questions.is_empty() && shared.out.stats.received_revision >= self.newest_page
+        read && self.questions.is_empty() && stats.received_revision >= self.newest_page
     }
 
     pub(super) fn on_page(
@@ -249,7 +253,7 @@ impl Sweeping {
         result: Result<Page, ReadFailure>,
     ) -> Result<(), Ended> {
         if let (Side::Standby, Ok(page)) = (ask.side, &result) {
-            record_leased(shared, &page.kvs);
+            record_leased(&shared.ctx.scope, &mut shared.standby, &page.kvs);
         }
         let alike = |range: &KeyRange, standby: &[KeyValue]| {
             let in_scope = standby.iter().filter(|kv| shared.ctx.scope.decide_kv(kv) == Decision::InScope);
@@ -264,24 +268,26 @@ impl Sweeping {
     fn on_chunk(&mut self, shared: &mut Shared, chunk: Chunk) -> Result<(), Ended> {
         if self.seen.is_none() {
             self.seen = Some(chunk.lead_revision);
-            self.watch_standby(shared);
+            self.watch_standby(&shared.ctx, &mut shared.out);
         }
         self.newest_page = self.newest_page.max(chunk.follow_revision);
         // A change of a surplus key that was received before its page, but is not applied yet, decides as a later one does.
         let waiting = shared.feed.batcher.keys();
         for (key, created, changed) in shared.standby.surplus_waiting(&chunk.range, &chunk.follow) {
             if !waiting.contains(&key) {
-                self.doom(shared, shared.ctx.fence.keys.waiting_entry(&key), created, changed);
+                self.doom(&shared.loss_policy(), shared.ctx.fence.keys.waiting_entry(&key), created, changed);
             }
         }
         for joined in join(chunk) {
             match joined {
                 // The standby's key may be its own although the primary has one of that name: it left the scope, or its value waits.
                 Joined::Both(kv, _) if self.trail.leaving_scope.contains(&kv.key) => self.judge_surplus(shared, kv),
-                Joined::Both(kv, _) if shared.standby.waiting.holds(&kv.key) => self.live.add(shared, &kv),
+                Joined::Both(kv, _) if shared.standby.waiting.holds(&kv.key) => {
+                    self.live.add(&shared.ctx.scope, &shared.standby, &kv)
+                }
                 Joined::Both(standby, _) => {
                     shared.losses.mirrored += 1;
-                    self.live.add(shared, &standby);
+                    self.live.add(&shared.ctx.scope, &shared.standby, &standby);
                     if shared.standby.origins.is_made_meanwhile(&standby) {
                         shared.standby.ledger.add(standby.key, 0, 0);
                         self.trail.audit_due = true;
@@ -293,7 +299,7 @@ impl Sweeping {
                 Joined::Follow(primary) if shared.standby.waiting.holds(&primary.key) => {}
                 // Perhaps written by this copy, and taken away since.
                 Joined::Follow(_) => self.trail.audit_due = true,
-                Joined::Lead(kv) if waiting.contains(&kv.key) => self.live.add(shared, &kv),
+                Joined::Lead(kv) if waiting.contains(&kv.key) => self.live.add(&shared.ctx.scope, &shared.standby, &kv),
                 Joined::Lead(kv) => self.judge_surplus(shared, kv),
             }
         }
@@ -312,16 +318,17 @@ impl Sweeping {
         let KeyValue { key, create_revision, mod_revision, .. } = kv;
         match shared.standby.origins.moments.origin(shared.standby.ledger.holds(&key), create_revision, mod_revision) {
             Origin::Local => shared.standby.ledger.add(key, 0, 0),
-            Origin::Mirrored => self.doom(shared, key, create_revision, mod_revision),
-            Origin::AskHistory => {
-                self.ask(shared, shared.standby.origins.moments.question(key, create_revision, mod_revision))
-            }
+            Origin::Mirrored => self.doom(&shared.loss_policy(), key, create_revision, mod_revision),
+            Origin::AskHistory => self.ask(
+                &shared.loss_policy(),
+                shared.standby.origins.moments.question(key, create_revision, mod_revision),
+            ),
         }
     }
 
     /// A mirrored key that goes, with or without its value saved first.
-    fn doom(&mut self, shared: &Shared, key: Bytes, create_revision: Revision, mod_revision: Revision) {
-        if shared.loss_policy().must_save(&shared.ctx.object_key(&key), mod_revision) {
+    fn doom(&mut self, policy: &LossPolicy<'_>, key: Bytes, create_revision: Revision, mod_revision: Revision) {
+        if policy.must_save(&policy.ctx.object_key(&key), mod_revision) {
             self.unproved.insert(key, Saving::Wanted);
         } else {
             self.deletes.insert(key, create_revision);
@@ -340,7 +347,7 @@ impl Sweeping {
         }
         if let Some(&revision) = self.questions.keys().next() {
             if shared.out.reads.is_empty() {
-                read_marks(shared, revision);
+                read_marks(&shared.ctx, &mut shared.out, revision);
             }
             return Ok(());
         }
@@ -348,7 +355,7 @@ impl Sweeping {
         if self.walk.at_rest() {
             // A few batches, then a page: neither blocks the other forever.
             self.batches += 1;
-            let page_next = self.batches > BATCHES_BETWEEN_PAGES && !self.is_ending(shared);
+            let page_next = self.batches > BATCHES_BETWEEN_PAGES && !self.is_ending(&shared.out.stats);
             if !page_next && shared.try_commit_batch() {
                 return Ok(());
             }
@@ -406,12 +413,12 @@ impl Sweeping {
 }
 
 /// Puts what others have made under a lease on record: it is out of scope today, and would look mirrored when it loses the lease.
-fn record_leased(shared: &mut Shared, standby: &[KeyValue]) {
+fn record_leased(scope: &Scope, state: &mut StandbyState, standby: &[KeyValue]) {
     for kv in standby.iter().filter(|kv| kv.lease != 0) {
-        let is_mirrored = shared.standby.origins.own.holds(kv.create_revision)
-            || shared.standby.origins.moments.origin(false, kv.create_revision, kv.mod_revision) == Origin::Mirrored;
-        if !is_mirrored && shared.ctx.scope.in_scope(&kv.key) {
-            shared.standby.ledger.add(kv.key.clone(), 0, 0);
+        let is_mirrored = state.origins.own.holds(kv.create_revision)
+            || state.origins.moments.origin(false, kv.create_revision, kv.mod_revision) == Origin::Mirrored;
+        if !is_mirrored && scope.in_scope(&kv.key) {
+            state.ledger.add(kv.key.clone(), 0, 0);
         }
     }
 }

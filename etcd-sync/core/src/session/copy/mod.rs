@@ -13,7 +13,9 @@ mod release;
 mod send;
 mod settle;
 
+use super::context::Context;
 use super::output::ReadFor;
+use super::standby::StandbyState;
 use bytes::Bytes;
 
 use self::kept::KeptChanges;
@@ -24,7 +26,7 @@ use self::send::Outbox;
 use super::examine::{Verdict, member, take_page};
 use super::shared::Shared;
 use super::trail::{Next, Trail};
-use super::{Ended, ReadFailure};
+use super::{Ended, ReadFailure, SessionConfig};
 use crate::etcd::kv::{Event, KeyValue, Revision};
 use crate::etcd::request::Page;
 use crate::link::history::Recent;
@@ -83,7 +85,7 @@ impl Copying {
         shared.feed.batcher = Batcher::resume(from - 1, 0);
         shared.out.stats.received_revision = from - 1;
         shared.out.watch(&shared.ctx, Side::Primary, from);
-        let (ranges, alone) = ranges(shared);
+        let (ranges, alone) = ranges(&shared.ctx.scope, &shared.standby);
         let options = WalkOptions {
             prefetch: true,
             lanes: LANES,
@@ -183,7 +185,7 @@ impl Copying {
                     shared.out.stats.equal += 1;
                     shared.schema.learn_kind(&shared.ctx, &primary);
                 }
-                Joined::Follow(standby) => self.take_volume(shared, &standby),
+                Joined::Follow(standby) => self.take_volume(&shared.ctx, &shared.standby, &standby),
             }
         }
         if is_barrier {
@@ -191,7 +193,7 @@ impl Copying {
             // A CRD or namespace with an owner: what lies in it comes after it.
             self.release_due |= !self.families.is_empty();
         }
-        self.release_settled(shared);
+        self.release_settled(&shared.ctx, &shared.schema.kinds, &shared.standby.ledger);
         Ok(())
     }
 
@@ -260,9 +262,9 @@ impl Copying {
 
     /// A live volume that only the standby has, mirrored once: it waits until the sweep has decided about it. Were it live when its claim
     /// goes, the standby's driver would destroy what may be in use.
-    fn take_volume(&mut self, shared: &Shared, standby: &KeyValue) {
-        let is_volume = kind_of(&shared.ctx.scope, &standby.key).is_some_and(|kind| kind.until == Until::Promotion);
-        if is_volume && shared.standby.is_mirrored(&shared.ctx, None, standby) {
+    fn take_volume(&mut self, ctx: &Context, state: &StandbyState, standby: &KeyValue) {
+        let is_volume = kind_of(&ctx.scope, &standby.key).is_some_and(|kind| kind.until == Until::Promotion);
+        if is_volume && state.is_mirrored(ctx, None, standby) {
             self.enqueue_waiting(standby, Live::Goes);
         }
     }
@@ -274,7 +276,8 @@ impl Copying {
 
     /// Applies changes when it is time, reads on, sends what is queued.
     pub(super) fn advance(&mut self, shared: &mut Shared) -> Result<Next, Ended> {
-        let must_settle = self.kept.must_settle(shared.ctx.now.ms) || self.is_full(shared) || self.release_due;
+        let must_settle =
+            self.kept.must_settle(shared.ctx.now.ms) || self.is_full(&shared.ctx.config) || self.release_due;
         let walk = &mut self.walk;
         shared.out.stats.copied = walk.progress();
         if must_settle {
@@ -295,8 +298,8 @@ impl Copying {
     }
 
     /// Whether as much is buffered as may be.
-    fn is_full(&self, shared: &Shared) -> bool {
-        self.families.bytes() >= shared.ctx.config.buffered_bytes_max
+    fn is_full(&self, config: &SessionConfig) -> bool {
+        self.families.bytes() >= config.buffered_bytes_max
     }
 
     fn read_ahead(&mut self, shared: &mut Shared) {

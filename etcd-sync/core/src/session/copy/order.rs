@@ -4,7 +4,7 @@ use crate::etcd::kv::KeyRange;
 use crate::link::waiting::VOLUMES;
 use crate::scope::Scope;
 use crate::scope::content::{CRDS, NAMESPACES};
-use crate::session::shared::Shared;
+use crate::session::standby::StandbyState;
 
 /// CRDs, then namespaces, of each Kubernetes prefix: everything else comes after them. Volumes come before all: none may be live
 /// when its claim changes.
@@ -14,8 +14,8 @@ pub(super) fn barriers(scope: &Scope) -> Vec<KeyRange> {
 }
 
 /// The ranges in the order of a copy, and how many of them come first and alone: the [`barriers`].
-pub(in crate::session) fn ranges(shared: &Shared) -> (Vec<KeyRange>, usize) {
-    let first = barriers(&shared.ctx.scope);
-    let rest = shared.standby.ranges(&shared.ctx.scope).into_iter().flat_map(|range| range.without(&first));
+pub(in crate::session) fn ranges(scope: &Scope, standby: &StandbyState) -> (Vec<KeyRange>, usize) {
+    let first = barriers(scope);
+    let rest = standby.ranges(scope).into_iter().flat_map(|range| range.without(&first));
     (first.iter().cloned().chain(rest).collect(), first.len())
 }

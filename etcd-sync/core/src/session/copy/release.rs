@@ -8,13 +8,16 @@ use bytes::Bytes;
 use super::Copying;
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::Page;
+use crate::link::ledger::Ledger;
 use crate::link::side::{Side, Sides};
 use crate::object::Owner;
-use crate::scope::content;
+use crate::scope::content::Kinds;
+use crate::scope::{Scope, content};
 use crate::session::batch::Write;
+use crate::session::context::Context;
 use crate::session::examine::{Verdict, member_of};
 use crate::session::families::{Member, Step, UnbufferedOwner, steps};
-use crate::session::output::ReadFor;
+use crate::session::output::{Output, ReadFor};
 use crate::session::shared::Shared;
 use crate::session::walk::{Chunk, Walk};
 use crate::session::{Ended, ReadFailure};
@@ -51,11 +54,11 @@ impl OwnerReads {
     }
 
     /// Adds the keys where those owners may be whose page is still to come, and that were not read yet; gives them.
-    fn add_unread(&mut self, shared: &Shared, walk: &Walk, owners: Vec<UnbufferedOwner>) -> Vec<Bytes> {
+    fn add_unread(&mut self, scope: &Scope, kinds: &Kinds, walk: &Walk, owners: Vec<UnbufferedOwner>) -> Vec<Bytes> {
         let mut keys = Vec::new();
         for unbuffered in owners {
             let UnbufferedOwner { ref owner, revision, .. } = unbuffered;
-            for key in keys_ahead(shared, walk, &unbuffered) {
+            for key in keys_ahead(scope, kinds, walk, &unbuffered) {
                 let before = self.by_key.get(&key);
                 let is_new = before.is_none_or(|read| read.answers == 2 && read.uid != owner.uid && read.at < revision);
                 if is_new {
@@ -84,24 +87,23 @@ impl Copying {
 
     /// Makes room while pages are under way, with families that need nothing of those pages or of the changes that wait. An owner is older than
     /// its dependent: where both that and the owner's page are settled, the owner is buffered, or queued already, or gone.
-    pub(super) fn release_settled(&mut self, shared: &Shared) {
+    pub(super) fn release_settled(&mut self, ctx: &Context, kinds: &Kinds, ledger: &Ledger) {
         if self.release_due || !self.owners.is_empty() {
             return;
         }
         let is_read = |key: &Bytes| self.pages.read_at(key).is_some_and(|read_at| read_at <= self.settled);
         let is_settled = |member: &Member, unbuffered: &[&Owner]| {
-            let mut keys =
-                unbuffered.iter().flat_map(|owner| shared.schema.kinds.keys_of(&shared.ctx.scope, owner, &member.key));
-            member.revision <= self.settled && keys.all(|key| is_read(&key) || !shared.ctx.scope.in_scope(&key))
+            let mut keys = unbuffered.iter().flat_map(|owner| kinds.keys_of(&ctx.scope, owner, &member.key));
+            member.revision <= self.settled && keys.all(|key| is_read(&key) || !ctx.scope.in_scope(&key))
         };
         // None is passed over: a younger one is more likely to have dependents that are still to come.
         let mut families = Vec::new();
-        while self.is_full(shared)
+        while self.is_full(&ctx.config)
             && let Some(family) = self.families.take_oldest_if(is_settled)
         {
             families.push(family);
         }
-        self.enqueue_families(shared, families);
+        self.enqueue_families(ctx, ledger, families);
     }
 
     /// Queues the families buffered longest, until at most `left` bytes are buffered. An owner that is neither buffered nor
@@ -113,20 +115,22 @@ impl Copying {
         let mut families = Vec::new();
         while self.families.bytes() > left {
             let has_room = self.families.bytes() <= left + left / 2;
-            if (has_room && self.awaits_owner(shared)) || self.read_missing_owners(shared) {
+            if (has_room && self.awaits_owner(&shared.ctx.scope, &shared.schema.kinds))
+                || self.read_missing_owners(&shared.ctx, &shared.schema.kinds, &mut shared.out)
+            {
                 break;
             }
             families.extend(self.families.take_oldest());
         }
-        self.enqueue_families(shared, families);
+        self.enqueue_families(&shared.ctx, &shared.standby.ledger, families);
     }
 
-    fn enqueue_families(&mut self, shared: &Shared, families: Vec<Vec<Member>>) {
+    fn enqueue_families(&mut self, ctx: &Context, ledger: &Ledger, families: Vec<Vec<Member>>) {
         // What is queued already may own what comes now.
         if families.iter().flatten().any(|member| !member.owners.is_empty()) {
             self.outbox.enqueue_wait();
         }
-        let (limits, ledger) = (shared.ctx.config.limits, &shared.standby.ledger);
+        let (limits, ledger) = (ctx.config.limits, ledger);
         let fits = |members: &[Member]| {
             let cost: usize = members.iter().map(|member| ledger.put_ops(&member.key)).sum();
             let bytes: usize = members.iter().map(|member| put(member).size_bytes()).sum();
@@ -141,20 +145,28 @@ impl Copying {
     }
 
     /// Whether the page of an owner of the family buffered longest is still to come.
-    fn awaits_owner(&self, shared: &Shared) -> bool {
+    fn awaits_owner(&self, scope: &Scope, kinds: &Kinds) -> bool {
         let walk = &self.walk;
-        self.families.unbuffered_owners_of_oldest(0).iter().any(|owner| !keys_ahead(shared, walk, owner).is_empty())
+        self.families
+            .unbuffered_owners_of_oldest(0)
+            .iter()
+            .any(|owner| !keys_ahead(scope, kinds, walk, owner).is_empty())
     }
 
     /// Reads those owners of the family buffered longest whose page is still to come; false when there is none.
-    fn read_missing_owners(&mut self, shared: &mut Shared) -> bool {
+    fn read_missing_owners(&mut self, ctx: &Context, kinds: &Kinds, out: &mut Output) -> bool {
         let walk = &self.walk;
-        let mut keys = self.owners.add_unread(shared, walk, self.families.unbuffered_owners_of_oldest(0));
+        let mut keys = self.owners.add_unread(&ctx.scope, kinds, walk, self.families.unbuffered_owners_of_oldest(0));
         if !keys.is_empty() {
-            keys.extend(self.owners.add_unread(shared, walk, self.families.unbuffered_owners_of_oldest(OWNERS_AHEAD)));
+            keys.extend(self.owners.add_unread(
+                &ctx.scope,
+                kinds,
+                walk,
+                self.families.unbuffered_owners_of_oldest(OWNERS_AHEAD),
+            ));
         }
         for key in &keys {
-            shared.out.read_both(&shared.ctx, key, ReadFor::Owner);
+            out.read_both(ctx, key, ReadFor::Owner);
         }
         !keys.is_empty()
     }
@@ -199,9 +211,14 @@ impl Copying {
 }
 
 /// Where an owner may be, in the pages that are still to come.
-fn keys_ahead(shared: &Shared, walk: &Walk, UnbufferedOwner { owner, dependent, .. }: &UnbufferedOwner) -> Vec<Bytes> {
-    let candidates = shared.schema.kinds.keys_of(&shared.ctx.scope, owner, dependent);
-    candidates.into_iter().filter(|key| walk.is_ahead(key) && shared.ctx.scope.in_scope(key)).collect()
+fn keys_ahead(
+    scope: &Scope,
+    kinds: &Kinds,
+    walk: &Walk,
+    UnbufferedOwner { owner, dependent, .. }: &UnbufferedOwner,
+) -> Vec<Bytes> {
+    let candidates = kinds.keys_of(scope, owner, dependent);
+    candidates.into_iter().filter(|key| walk.is_ahead(key) && scope.in_scope(key)).collect()
 }
 
 fn put(member: &Member) -> Write {

@@ -9,9 +9,11 @@ use crate::etcd::kv::KeyValue;
 use crate::etcd::request::Op;
 use crate::session::batch::{BatchLimits, Write};
 use crate::session::commit::Changes;
+use crate::session::context::Context;
 use crate::session::flight::{Flight, Puts};
-use crate::session::losses::save_op;
+use crate::session::losses::{LossTally, save_op};
 use crate::session::shared::Shared;
+use crate::session::standby::StandbyState;
 
 /// No further transaction is sent while so much is under way: each is in memory twice, and the standby has enough to do.
 const IN_FLIGHT_BYTES_MAX: usize = 3 * 1024 * 1024;
@@ -100,14 +102,20 @@ impl Outbox {
     }
 
     /// Takes what fits one transaction: its operations on data and on the ledger, and what they are for.
-    fn take(&mut self, shared: &mut Shared) -> (Vec<Op>, Puts) {
-        let limits = shared.ctx.config.limits;
-        let ops_max = shared.pacing.writes.step(limits.ops);
-        let mut puts = Puts { sent_ms: shared.ctx.now.ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
+    fn take(
+        &mut self,
+        ctx: &Context,
+        standby: &StandbyState,
+        losses: &mut LossTally,
+        ops_max: usize,
+    ) -> (Vec<Op>, Puts) {
+        let limits = ctx.config.limits;
+
+        let mut puts = Puts { sent_ms: ctx.now.ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
         let (mut ops, mut bytes) = (Vec::with_capacity(ops_max + 1), 0);
         while let Some(Queued::Together(next)) = self.queue.front_mut() {
-            let cost = |write: &Write| shared.standby.ops_most(write) + shared.losses.save_cost(write.key()).0;
-            let size = |write: &Write| write.size_bytes() + shared.losses.save_cost(write.key()).1;
+            let cost = |write: &Write| standby.ops_most(write) + losses.save_cost(write.key()).0;
+            let size = |write: &Write| write.size_bytes() + losses.save_cost(write.key()).1;
             let unit_ops: usize = next.iter().map(cost).sum();
             let unit_bytes: usize = next.iter().map(size).sum();
             if !puts.writes.is_empty() && (ops.len() + unit_ops > ops_max || bytes + unit_bytes > limits.bytes) {
@@ -115,13 +123,13 @@ impl Outbox {
             }
             let rest = if unit_ops > limits.ops { next.split_off(fitting(next, limits.ops, cost)) } else { Vec::new() };
             for write in next.drain(..) {
-                bytes += write.size_bytes() + shared.losses.save_cost(write.key()).1;
+                bytes += write.size_bytes() + losses.save_cost(write.key()).1;
                 self.bytes -= write.size_bytes();
-                if let Some(value) = shared.losses.saves.remove(write.key()) {
-                    ops.push(save_op(&shared.ctx, write.key(), value.clone()));
+                if let Some(value) = losses.saves.remove(write.key()) {
+                    ops.push(save_op(ctx, write.key(), value.clone()));
                     puts.saves.push((write.key().clone(), value));
                 }
-                ops.extend(shared.standby.ops(&shared.ctx, &write));
+                ops.extend(standby.ops(ctx, &write));
                 puts.writes.push(write);
             }
             self.queue.pop_front();
@@ -161,7 +169,7 @@ impl Copying {
 
     /// Sends what is queued, in full transactions while more pages are coming.
     pub(super) fn commit_puts(&mut self, shared: &mut Shared) {
-        let is_full = self.is_full(shared);
+        let is_full = self.is_full(&shared.ctx.config);
         let walk = &self.walk;
         if shared.pipeline.moves_checkpoint() || (self.late_puts && !shared.pipeline.in_flight.is_empty()) {
             return;
@@ -179,7 +187,8 @@ impl Copying {
                 return;
             }
             // One operation of each transaction is the mark; a put of a local key takes one more for the ledger.
-            let (mut ops, puts) = self.outbox.take(shared);
+            let ops_max = shared.pacing.writes.step(shared.ctx.config.limits.ops);
+            let (mut ops, puts) = self.outbox.take(&shared.ctx, &shared.standby, &mut shared.losses, ops_max);
             let (done, total) = walk.progress();
             let mark = format!("{{\"done\":{done},\"total\":{total},\"at_ms\":{}}}", shared.ctx.now.unix_ms);
             ops.push(Op::Put { key: shared.ctx.fence.keys.copied.clone(), value: mark.into(), lease: 0 });

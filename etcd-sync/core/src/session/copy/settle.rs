@@ -41,7 +41,7 @@ impl Copying {
         // No page may come by while an owner that it holds is read or written, nor while too much is buffered.
         if !self.owners.are_due()
             && (self.owners.is_empty() || self.outbox.is_empty())
-            && !self.is_full(shared)
+            && !self.is_full(&shared.ctx.config)
             && !self.release_due
         {
             self.walk.resume();
@@ -61,7 +61,7 @@ impl Copying {
                 self.release_due = false;
                 self.outbox.enqueue_wait();
             }
-        } else if self.is_full(shared) {
+        } else if self.is_full(&shared.ctx.config) {
             self.release_families(shared, shared.ctx.config.buffered_bytes_max / 2);
         }
     }

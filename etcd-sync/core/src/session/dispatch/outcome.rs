@@ -28,7 +28,7 @@ impl Session {
         shared.standby.origins.own.add(reply.revision);
         shared.out.stats.transactions += 1;
         if let Stage::Sweeping(sweeping) = &mut self.stage {
-            sweeping.on_committed(shared, flight.writes(), reply.revision);
+            sweeping.on_committed(&shared.ctx.scope, &shared.standby, flight.writes(), reply.revision);
         }
         match flight {
             Flight::Puts(puts) => {

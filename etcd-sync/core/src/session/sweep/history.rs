@@ -7,15 +7,17 @@ use crate::etcd::kv::{KeyRange, Revision, successor};
 use crate::etcd::request::{Page, ReadRange};
 use crate::link::provenance::{Question, revision_is_ours};
 use crate::link::side::Side;
-use crate::session::output::ReadFor;
+use crate::session::context::Context;
+use crate::session::losses::LossPolicy;
+use crate::session::output::{Output, ReadFor};
 use crate::session::shared::Shared;
 use crate::session::{Note, ReadFailure};
 
 impl Sweeping {
     /// The checkpoint knows our last revisions also when they are compacted; the others are read.
-    pub(super) fn ask(&mut self, shared: &Shared, question: Question) {
-        if question.ask.iter().any(|&revision| shared.standby.origins.own.holds(revision)) {
-            self.doom(shared, question.key, question.create_revision, question.mod_revision);
+    pub(super) fn ask(&mut self, policy: &LossPolicy<'_>, question: Question) {
+        if question.ask.iter().any(|&revision| policy.standby.origins.own.holds(revision)) {
+            self.doom(policy, question.key, question.create_revision, question.mod_revision);
         } else {
             self.queue(question);
         }
@@ -43,7 +45,7 @@ impl Sweeping {
             question.compacted |= result.is_err();
             if ours {
                 let Question { key, create_revision, mod_revision, .. } = question;
-                self.doom(shared, key, create_revision, mod_revision);
+                self.doom(&shared.loss_policy(), key, create_revision, mod_revision);
             } else if let Some(question) = self.queue(question) {
                 if question.compacted {
                     shared.out.stats.unknown_origin += 1;
@@ -58,10 +60,10 @@ impl Sweeping {
 }
 
 /// Reads our marks as they were at a revision of the standby.
-pub(super) fn read_marks(shared: &mut Shared, revision: Revision) {
-    let (checkpoint, copied) = (shared.ctx.fence.keys.checkpoint.clone(), shared.ctx.fence.keys.copied.clone());
+pub(super) fn read_marks(ctx: &Context, out: &mut Output, revision: Revision) {
+    let (checkpoint, copied) = (ctx.fence.keys.checkpoint.clone(), ctx.fence.keys.copied.clone());
     let (first, last) = if checkpoint < copied { (checkpoint, copied) } else { (copied, checkpoint) };
     let range = KeyRange { start: first, end: successor(&last) };
     let request = ReadRange { range, limit: 0, keys_only: true, revision };
-    shared.out.read(&shared.ctx, Side::Standby, request, ReadFor::Marks(revision));
+    out.read(ctx, Side::Standby, request, ReadFor::Marks(revision));
 }

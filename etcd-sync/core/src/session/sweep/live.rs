@@ -6,8 +6,9 @@ use bytes::Bytes;
 
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::link::waiting::kind_of;
+use crate::scope::Scope;
 use crate::session::batch::Write;
-use crate::session::shared::Shared;
+use crate::session::standby::StandbyState;
 
 /// Live keys of kinds whose objects may wait.
 #[derive(Debug, Default)]
@@ -20,18 +21,18 @@ pub(super) struct LiveKeys {
 
 impl LiveKeys {
     /// A page showed it, and the primary decides about it.
-    pub(super) fn add(&mut self, shared: &Shared, standby: &KeyValue) {
-        if kind_of(&shared.ctx.scope, &standby.key).is_some() {
+    pub(super) fn add(&mut self, scope: &Scope, state: &StandbyState, standby: &KeyValue) {
+        if kind_of(scope, &standby.key).is_some() {
             self.found.insert(standby.key.clone(), standby.clone());
-            if shared.standby.waiting.holds(&standby.key) {
+            if state.waiting.holds(&standby.key) {
                 self.doubtful.insert(standby.key.clone());
             }
         }
     }
 
     /// Writes were applied at a revision of the standby; they are not counted yet.
-    pub(super) fn on_applied(&mut self, shared: &Shared, writes: &[Write], revision: Revision) {
-        for write in writes.iter().filter(|write| kind_of(&shared.ctx.scope, write.key()).is_some()) {
+    pub(super) fn on_applied(&mut self, scope: &Scope, standby: &StandbyState, writes: &[Write], revision: Revision) {
+        for write in writes.iter().filter(|write| kind_of(scope, write.key()).is_some()) {
             let key = write.key();
             match write {
                 Write::Put { .. } => {
@@ -47,7 +48,7 @@ impl LiveKeys {
                     self.found.insert(key.clone(), written);
                 }
                 Write::Wait { .. } if self.found.contains_key(key) => drop(self.doubtful.insert(key.clone())),
-                _ if shared.standby.changes_live(write) => drop(self.found.remove(key)),
+                _ if standby.changes_live(write) => drop(self.found.remove(key)),
                 _ => {}
             }
         }
