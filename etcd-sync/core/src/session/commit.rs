@@ -1,4 +1,4 @@
-//! Transactions of a session: what is sent, what is under way, and what its outcome means for the record.
+//! Building and sending the transactions of a session.
 
 use super::context::Context;
 use super::flight::{self, Behind, Flight, Purpose, Sent};
@@ -112,10 +112,8 @@ impl Committer<'_> {
         for key in patch.keys() {
             self.standby.origins.unknown.remove(key);
         }
-        self.commit_checkpoint(
-            Checkpoint { seen, ..self.standby.checkpoint.clone() },
-            Changes { ops, ..Changes::default() },
-        );
+        let checkpoint = Checkpoint { seen, ..self.standby.checkpoint.clone() };
+        self.commit_checkpoint(checkpoint, Changes { ops, ..Changes::default() });
         None
     }
 

@@ -131,22 +131,21 @@ impl Session {
     }
 
     fn on_input(&mut self, input: Input) -> Result<(), Ended> {
+        let shared = &mut self.shared;
         match input {
             Input::Read { id, result } => self.on_read(id, result)?,
             Input::Opened { side: Side::Primary } => self.on_primary_opened(),
             Input::Opened { side: Side::Standby } => {}
-            Input::Pause { resource, pause } => {
-                self.shared.schema.pause_kind(&mut self.shared.out, &resource, pause)?
-            }
+            Input::Pause { resource, pause } => shared.schema.pause_kind(&mut shared.out, &resource, pause)?,
             Input::Tick => self.on_tick(),
             Input::Events { side: Side::Primary, events, complete, .. } => self.on_primary_events(events, complete)?,
             Input::Events { side: Side::Standby, events, previous, complete } => match &mut self.stage {
                 Stage::Streaming(streaming) => {
-                    streaming.on_standby_events(&mut self.shared, &events, previous, complete)?;
+                    streaming.on_standby_events(shared, &events, previous, complete)?;
                 }
                 stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
             },
-            Input::Progress { side: Side::Primary, revision } => self.shared.out.update_received(revision),
+            Input::Progress { side: Side::Primary, revision } => shared.out.update_received(revision),
             Input::Progress { side: Side::Standby, revision } => match &mut self.stage {
                 Stage::Streaming(streaming) => streaming.on_standby_progress(revision),
                 stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
@@ -154,22 +153,20 @@ impl Session {
             Input::WatchCompacted { side: Side::Primary } => return Err(Ended::PRIMARY_COMPACTED),
             Input::WatchCompacted { side: Side::Standby } => return Err(Ended::STANDBY_COMPACTED),
             Input::WatchClosed { side } => match (&mut self.stage, side) {
-                (Stage::Copying(copying), Side::Primary) => copying.on_watch_closed(&mut self.shared)?,
-                (Stage::Sweeping(sweeping), Side::Standby) => {
-                    sweeping.watch_standby(&self.shared.ctx, &mut self.shared.out)
-                }
-                (Stage::Sweeping(_), Side::Primary) if self.shared.feed.revision_complete => {
-                    self.shared.out.watch(&self.shared.ctx, Side::Primary, self.shared.out.stats.received_revision + 1);
+                (Stage::Copying(copying), Side::Primary) => copying.on_watch_closed(shared)?,
+                (Stage::Sweeping(sweeping), Side::Standby) => sweeping.watch_standby(&shared.ctx, &mut shared.out),
+                (Stage::Sweeping(_), Side::Primary) if shared.feed.revision_complete => {
+                    shared.out.watch(&shared.ctx, Side::Primary, shared.out.stats.received_revision + 1);
                 }
                 (Stage::Streaming(streaming), Side::Primary) => {
-                    streaming.on_watch_broke(&self.shared.out.stats);
+                    streaming.on_watch_broke(&shared.out.stats);
                     return Err(Ended::WATCH_BROKE);
                 }
                 _ => return Err(Ended::WATCH_BROKE),
             },
             Input::Committed { id, reply } => self.on_committed(id, &reply)?,
             Input::CommitTooLarge { id } => self.on_commit_too_large(id)?,
-            Input::Raft { side, reading } => self.shared.history.on_raft(side, &reading)?,
+            Input::Raft { side, reading } => shared.history.on_raft(side, &reading)?,
             Input::CommitFailed { id, unknown } => self.on_commit_failed(id, unknown),
         }
         Ok(())
@@ -374,13 +371,12 @@ impl Session {
         if let (Stage::Copying(copying), Next::Sweep(_)) = (&self.stage, &next) {
             shared.pacing.page_budget = copying.page_budget();
         }
+        let (scope, standby) = (&shared.ctx.scope, &shared.standby);
         self.stage = match next {
             Next::Stay => return,
-            Next::Plan => Stage::Planning(Box::new(Planning::new(&shared.loss_policy()))),
+            Next::Plan => Stage::Planning(Box::new(Planning::new(scope, standby, shared.history.trust))),
             Next::Copy => Stage::Copying(Box::new(Copying::begin(shared))),
-            Next::Sweep(trail) => {
-                Stage::Sweeping(Box::new(Sweeping::new(&shared.standby.ranges(&shared.ctx.scope), trail)))
-            }
+            Next::Sweep(trail) => Stage::Sweeping(Box::new(Sweeping::new(&standby.ranges(scope), trail))),
             Next::Stream { audit_due, watching } => {
                 Stage::Streaming(Box::new(Streaming::after_copy(shared, audit_due, watching)))
             }

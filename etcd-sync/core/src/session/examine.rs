@@ -162,15 +162,12 @@ impl Classifier<'_> {
     /// Whether a value is skipped because its kind is paused. Pauses a kind that the standby does not serve.
     fn is_paused(&mut self, key: &Bytes, object: &ObjectKey<'_>, header: &Header) -> Result<bool, Ended> {
         if !self.schema.skew.paused.covers(&self.ctx.scope, key, header) {
-            if self.schema.skew.served.as_ref().is_none_or(|served| served.reads(object.resource, &header.api_version))
-            {
+            let served = self.schema.skew.served.as_ref();
+            if served.is_none_or(|served| served.reads(object.resource, &header.api_version)) {
                 return Ok(false);
             }
-            self.schema.pause_kind(
-                self.out,
-                &object.resource_name(),
-                Pause::Unserved { stored: header.api_version.clone() },
-            )?;
+            let pause = Pause::Unserved { stored: header.api_version.clone() };
+            self.schema.pause_kind(self.out, &object.resource_name(), pause)?;
         }
         if let Some(kept) = self.schema.skew.paused.0.get_mut(&object.resource_name()).and_then(Pause::kept_mut) {
             kept.lacks_objects = true;

@@ -1,8 +1,8 @@
 //! One leader's work on one link, as a state machine without I/O, clock or threads: feed it what happened with
 //! [`Session::handle`], do what [`Session::poll`] wants done. The daemon and the simulation drive the same machine.
 //!
-//! A session is in one stage at a time. A stage owns its state and its methods, and borrows what all stages need (`Shared`);
-//! only `dispatch` knows which stage it is, and moves from one to the next:
+//! A session is in one stage at a time. A stage owns its state and its methods. State that outlives a stage is in
+//! `Shared`, in groups that are borrowed separately. Only `dispatch` knows the current stage, and moves to the next:
 //!
 //! ```text
 //! opening ── planning ── copying ── sweeping ── streaming        a copy by difference
@@ -32,7 +32,6 @@ mod history;
 mod identity;
 mod key_sets;
 mod losses;
-mod origins;
 mod output;
 mod pipeline;
 mod planning;

@@ -3,7 +3,6 @@
 
 use bytes::Bytes;
 
-use super::copy;
 use super::examine::take_page;
 use super::losses::{LossPolicy, SAVED_KEYS_MAX};
 use super::output::ReadFor;
@@ -11,6 +10,7 @@ use super::shared::Shared;
 use super::standby::StandbyState;
 use super::trail::Next;
 use super::{Ended, Note, ReadFailure};
+use super::{Trust, copy};
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::Page;
 use crate::link::provenance::Origin;
@@ -36,14 +36,10 @@ pub(super) struct Planning {
 }
 
 impl Planning {
-    pub(super) fn new(policy: &LossPolicy<'_>) -> Self {
+    pub(super) fn new(scope: &Scope, standby: &StandbyState, trust: Trust) -> Self {
         // What is proved up to some revision is compared by the copy itself: an ordinary long outage is read once.
-        let deep = policy.history.trust.proved == 0;
-        let walk = if deep {
-            deep_walk(&policy.ctx.scope, policy.standby)
-        } else {
-            sweep::walk(&policy.standby.ranges(&policy.ctx.scope))
-        };
+        let deep = trust.proved == 0;
+        let walk = if deep { deep_walk(scope, standby) } else { sweep::walk(&standby.ranges(scope)) };
         Planning { walk, deep, losses: Losses::default(), to_save: (0, 0), mirrored: 0, newest_page: 0 }
     }
 
@@ -73,13 +69,8 @@ impl Planning {
                         self.compare(&shared.loss_policy(), &shared.schema.kinds, &standby, &primary)?;
                     }
                 }
+                Joined::Lead(kv) if shared.standby.origin(&kv) == Origin::Local => {}
                 Joined::Lead(kv) => {
-                    let is_local = shared.standby.ledger.holds(&kv.key);
-                    if shared.standby.origins.moments.origin(is_local, kv.create_revision, kv.mod_revision)
-                        == Origin::Local
-                    {
-                        continue;
-                    }
                     self.count_deletion(&shared.loss_policy(), &kv.key, kv.mod_revision, kv.value.len());
                 }
                 Joined::Follow(primary) if self.deep => shared.schema.learn_kind(&shared.ctx, &primary),

@@ -9,8 +9,7 @@ use crate::etcd::request::{Page, ReadRange};
 use crate::link::format;
 use crate::link::paused::{Pause, Skew};
 use crate::link::side::Side;
-use crate::scope::content;
-use crate::scope::content::Kinds;
+use crate::scope::content::{self, Kinds};
 
 /// CRDs per read. A CRD can be large.
 const CRDS_AT_ONCE: i64 = 20;

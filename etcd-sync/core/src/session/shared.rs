@@ -1,5 +1,4 @@
-//! What every stage of a session needs: the decisions of the operator, the record as the standby holds it, and the ways to
-//! have something done.
+//! The state that outlives a stage, in groups, and the handlers that borrow several groups for one call.
 
 use std::sync::Arc;
 
@@ -20,7 +19,7 @@ use crate::etcd::kv::Event;
 use crate::link::state::Checkpoint;
 use crate::scope::Scope;
 
-/// State that outlives a stage. Stages borrow it; nothing in it depends on which stage that is.
+/// Owner of the state that all stages share. Nothing in it depends on the current stage.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) ctx: Context,
@@ -47,12 +46,10 @@ impl Shared {
         Shared {
             losses: LossTally { saved: start.history.saved, ..LossTally::default() },
             history,
-
             pipeline: Pipeline::new(start.standby_revision),
             feed: PrimaryFeed::new(&start, &standby.checkpoint),
             pacing: CopyPacing::new(&config, start.carried.page_budget, start.now.ms),
             out: Output::default(),
-
             standby,
             schema: Schema { kinds: start.carried.kinds, kinds_known: start.carried.kinds_known, skew: start.skew },
             ctx: Context { config, scope, fence: start.fence, now: start.now },
@@ -81,7 +78,7 @@ impl Shared {
         RepairHandler { ctx: &self.ctx, standby: &mut self.standby, schema: &mut self.schema, out: &mut self.out }
     }
 
-    /// Changes of the primary have come: how far its watch is now.
+    /// Updates the position of the primary's watch for a message of events.
     pub(super) fn update_received_from(&mut self, events: &[Event], complete: bool) {
         self.out.stats.events += events.len() as u64;
         self.history.identity.on_events(events, complete);
@@ -91,13 +88,13 @@ impl Shared {
         }
     }
 
-    /// Everything received is sent and nothing is under way.
+    /// Whether no change is queued and no commit is in flight.
     pub(super) fn is_idle(&self) -> bool {
         self.pipeline.in_flight.is_empty() && self.feed.batcher.is_empty()
     }
 
-    /// Commits the next ledger entries or queued changes during a copy, and returns whether there were any. Requires that
-    /// no commit is in flight.
+    /// Commits the next ledger entries or queued changes during a copy, and returns whether there were any. Requires
+    /// that no commit is in flight.
     pub(super) fn try_commit_batch(&mut self) -> bool {
         // The record's own claim stands until the sweep has checked everything.
         let known = self.standby.checkpoint.seen;

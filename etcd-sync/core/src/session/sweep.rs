@@ -218,11 +218,10 @@ impl Sweeping {
         self.deletes.remove(&entry);
         self.unproved.remove(&entry);
         // What is live where a value waits is none of the primary's.
-        let will_wait = || match shared.feed.batcher.newest(key) {
+        let Shared { feed, standby, pipeline, .. } = shared;
+        let will_wait = || match feed.batcher.newest(key) {
             Some(newest) => matches!(newest, Write::Wait { .. }),
-            None => {
-                shared.standby.waiting.holds(key) || shared.pipeline.in_flight.values().any(|flight| flight.waits(key))
-            }
+            None => standby.waiting.holds(key) || pipeline.in_flight.values().any(|flight| flight.waits(key)),
         };
         let is_beside = matches!(write, Write::Delete { .. }) && will_wait();
         if is_beside || matches!(write, Write::Wait { .. } | Write::Forget { .. }) {
@@ -315,14 +314,12 @@ impl Sweeping {
     }
 
     fn judge_surplus(&mut self, shared: &mut Shared, kv: KeyValue) {
+        let (origin, moments) = (shared.standby.origin(&kv), &shared.standby.origins.moments);
         let KeyValue { key, create_revision, mod_revision, .. } = kv;
-        match shared.standby.origins.moments.origin(shared.standby.ledger.holds(&key), create_revision, mod_revision) {
+        match origin {
             Origin::Local => shared.standby.ledger.add(key, 0, 0),
             Origin::Mirrored => self.doom(&shared.loss_policy(), key, create_revision, mod_revision),
-            Origin::AskHistory => self.ask(
-                &shared.loss_policy(),
-                shared.standby.origins.moments.question(key, create_revision, mod_revision),
-            ),
+            Origin::AskHistory => self.ask(&shared.loss_policy(), moments.question(key, create_revision, mod_revision)),
         }
     }
 

@@ -13,9 +13,6 @@ mod release;
 mod send;
 mod settle;
 
-use super::context::Context;
-use super::output::ReadFor;
-use super::standby::StandbyState;
 use bytes::Bytes;
 
 use self::kept::KeptChanges;
@@ -23,8 +20,11 @@ pub(super) use self::order::ranges;
 use self::pages::Pages;
 use self::release::OwnerReads;
 use self::send::Outbox;
+use super::context::Context;
 use super::examine::{Verdict, member, take_page};
+use super::output::ReadFor;
 use super::shared::Shared;
+use super::standby::StandbyState;
 use super::trail::{Next, Trail};
 use super::{Ended, ReadFailure, SessionConfig};
 use crate::etcd::kv::{Event, KeyValue, Revision};
@@ -203,6 +203,7 @@ impl Copying {
         if matches!(verdict, Verdict::Filtered | Verdict::LeavesScope) && shared.standby.waiting.holds(&kv.key) {
             self.outbox.enqueue(vec![Write::Forget { key: Bytes::copy_from_slice(&kv.key) }]);
         }
+        let is_mirrored = |standby| shared.standby.is_mirrored(&shared.ctx, Some(&kv), standby);
         let header = match verdict {
             Verdict::Write(_) if standby.is_some_and(|standby| standby.value == kv.value) => {
                 shared.out.stats.equal += 1;
@@ -214,11 +215,7 @@ impl Copying {
                 self.trail.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
                 return Ok(());
             }
-            Verdict::Paused
-                if standby.is_none_or(|standby| shared.standby.is_mirrored(&shared.ctx, Some(&kv), standby)) =>
-            {
-                return Ok(());
-            }
+            Verdict::Paused if standby.is_none_or(is_mirrored) => return Ok(()),
             Verdict::Filtered | Verdict::Paused if standby.is_some() => {
                 // What the primary does to its own must not touch it.
                 shared.standby.ledger.add(kv.key, 0, 0);

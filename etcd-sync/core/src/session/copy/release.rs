@@ -112,17 +112,16 @@ impl Copying {
         if self.owners.are_due() {
             return;
         }
+        let (ctx, kinds, out) = (&shared.ctx, &shared.schema.kinds, &mut shared.out);
         let mut families = Vec::new();
         while self.families.bytes() > left {
             let has_room = self.families.bytes() <= left + left / 2;
-            if (has_room && self.awaits_owner(&shared.ctx.scope, &shared.schema.kinds))
-                || self.read_missing_owners(&shared.ctx, &shared.schema.kinds, &mut shared.out)
-            {
+            if (has_room && self.awaits_owner(&ctx.scope, kinds)) || self.read_missing_owners(ctx, kinds, out) {
                 break;
             }
             families.extend(self.families.take_oldest());
         }
-        self.enqueue_families(&shared.ctx, &shared.standby.ledger, families);
+        self.enqueue_families(ctx, &shared.standby.ledger, families);
     }
 
     fn enqueue_families(&mut self, ctx: &Context, ledger: &Ledger, families: Vec<Vec<Member>>) {
@@ -130,7 +129,7 @@ impl Copying {
         if families.iter().flatten().any(|member| !member.owners.is_empty()) {
             self.outbox.enqueue_wait();
         }
-        let (limits, ledger) = (ctx.config.limits, ledger);
+        let limits = ctx.config.limits;
         let fits = |members: &[Member]| {
             let cost: usize = members.iter().map(|member| ledger.put_ops(&member.key)).sum();
             let bytes: usize = members.iter().map(|member| put(member).size_bytes()).sum();
@@ -146,11 +145,8 @@ impl Copying {
 
     /// Whether the page of an owner of the family buffered longest is still to come.
     fn awaits_owner(&self, scope: &Scope, kinds: &Kinds) -> bool {
-        let walk = &self.walk;
-        self.families
-            .unbuffered_owners_of_oldest(0)
-            .iter()
-            .any(|owner| !keys_ahead(scope, kinds, walk, owner).is_empty())
+        let owners = self.families.unbuffered_owners_of_oldest(0);
+        owners.iter().any(|owner| !keys_ahead(scope, kinds, &self.walk, owner).is_empty())
     }
 
     /// Reads those owners of the family buffered longest whose page is still to come; false when there is none.
@@ -158,12 +154,8 @@ impl Copying {
         let walk = &self.walk;
         let mut keys = self.owners.add_unread(&ctx.scope, kinds, walk, self.families.unbuffered_owners_of_oldest(0));
         if !keys.is_empty() {
-            keys.extend(self.owners.add_unread(
-                &ctx.scope,
-                kinds,
-                walk,
-                self.families.unbuffered_owners_of_oldest(OWNERS_AHEAD),
-            ));
+            let further = self.families.unbuffered_owners_of_oldest(OWNERS_AHEAD);
+            keys.extend(self.owners.add_unread(&ctx.scope, kinds, walk, further));
         }
         for key in &keys {
             out.read_both(ctx, key, ReadFor::Owner);
@@ -211,13 +203,8 @@ impl Copying {
 }
 
 /// Where an owner may be, in the pages that are still to come.
-fn keys_ahead(
-    scope: &Scope,
-    kinds: &Kinds,
-    walk: &Walk,
-    UnbufferedOwner { owner, dependent, .. }: &UnbufferedOwner,
-) -> Vec<Bytes> {
-    let candidates = kinds.keys_of(scope, owner, dependent);
+fn keys_ahead(scope: &Scope, kinds: &Kinds, walk: &Walk, unbuffered: &UnbufferedOwner) -> Vec<Bytes> {
+    let candidates = kinds.keys_of(scope, &unbuffered.owner, &unbuffered.dependent);
     candidates.into_iter().filter(|key| walk.is_ahead(key) && scope.in_scope(key)).collect()
 }
 

@@ -110,7 +110,6 @@ impl Outbox {
         ops_max: usize,
     ) -> (Vec<Op>, Puts) {
         let limits = ctx.config.limits;
-
         let mut puts = Puts { sent_ms: ctx.now.ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
         let (mut ops, mut bytes) = (Vec::with_capacity(ops_max + 1), 0);
         while let Some(Queued::Together(next)) = self.queue.front_mut() {
@@ -179,15 +178,14 @@ impl Copying {
         }
         while !self.outbox.must_wait(!shared.pipeline.in_flight.is_empty()) {
             let due = self.outbox.fills(shared.ctx.config.limits) || walk.at_rest() || self.complete || is_full;
-            let under_way =
-                || shared.pipeline.in_flight.values().flat_map(Flight::writes).map(Write::size_bytes).sum::<usize>();
-            let is_busy =
-                || shared.pipeline.in_flight.len() >= shared.pacing.window.now() || under_way() >= IN_FLIGHT_BYTES_MAX;
+            let in_flight = &shared.pipeline.in_flight;
+            let under_way = || in_flight.values().flat_map(Flight::writes).map(Write::size_bytes).sum::<usize>();
+            let is_busy = || in_flight.len() >= shared.pacing.window.now() || under_way() >= IN_FLIGHT_BYTES_MAX;
             if self.outbox.is_empty() || !due || is_busy() || !shared.pacing.writes.allows(shared.ctx.now.ms) {
                 return;
             }
-            // One operation of each transaction is the mark; a put of a local key takes one more for the ledger.
             let ops_max = shared.pacing.writes.step(shared.ctx.config.limits.ops);
+            // One operation of each transaction is the mark; a put of a local key takes one more for the ledger.
             let (mut ops, puts) = self.outbox.take(&shared.ctx, &shared.standby, &mut shared.losses, ops_max);
             let (done, total) = walk.progress();
             let mark = format!("{{\"done\":{done},\"total\":{total},\"at_ms\":{}}}", shared.ctx.now.unix_ms);

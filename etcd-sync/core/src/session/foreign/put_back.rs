@@ -28,12 +28,11 @@ impl RepairHandler<'_> {
     /// Takes the repairs that are due, for one transaction. Requires that no commit is in flight. The standby's history
     /// is known up to `seen`.
     pub(in crate::session) fn next_changes(&mut self, seen: Revision) -> Option<Changes> {
-        for (_, key) in
-            self.standby.healing.overtaken.extract_if(.., |(revision, _)| *revision <= seen).collect::<Vec<_>>()
-        {
+        let overtaken = self.standby.healing.overtaken.extract_if(.., |(revision, _)| *revision <= seen);
+        for (_, key) in overtaken.collect::<Vec<_>>() {
             // It may have been overtaken once more since.
-            if matches!(self.standby.healing.keys.get(&key), Some(Damaged { state: State::Overtaken(at), .. }) if *at <= seen)
-            {
+            let damaged = self.standby.healing.keys.get(&key);
+            if matches!(damaged, Some(Damaged { state: State::Overtaken(at), .. }) if *at <= seen) {
                 self.standby.drop_damage(&key);
             }
         }

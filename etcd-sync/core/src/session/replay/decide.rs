@@ -56,9 +56,8 @@ impl Replay {
     fn missing(&mut self, repair: &mut RepairHandler<'_>, keys: BTreeMap<Bytes, Found>) -> Missing {
         let mut missing = Missing::default();
         for (key, Found { values, header, waits, .. }) in keys {
-            if let Some(KeyValue { value, .. }) =
-                waits.filter(|kv| may_wait_now(repair.standby, kv, values.standby.as_ref()))
-            {
+            let waits = waits.filter(|kv| may_wait_now(repair.standby, kv, values.standby.as_ref()));
+            if let Some(KeyValue { value, .. }) = waits {
                 missing.puts.push(Step { write: Write::Wait { key, value, live: Live::Stays }, expected: 0 });
                 continue;
             }

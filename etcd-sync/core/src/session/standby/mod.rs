@@ -2,19 +2,7 @@
 
 mod writes;
 
-use super::foreign::Healing;
-use super::origins::Origins;
-use super::{Ended, Refusal, Start};
-use crate::etcd::kv::{KeyRange, KeyValue, Revision};
-use crate::link::finished::Finished;
-use crate::link::ledger::Ledger;
-use crate::link::provenance::{LOCAL_KEYS_MAX, Origin};
-use crate::link::state::{Checkpoint, Phase};
-use crate::link::too_large::TooLarge;
-use crate::link::waiting::{WAITING_KEYS_MAX, Waiting, kind_of, may_wait, volume_of};
-use crate::object::{Header, Owner};
-use crate::scope::content::Kinds;
-use crate::scope::{Scope, content};
+use crate::link::own_revisions::OwnRevisions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
@@ -22,6 +10,18 @@ use bytes::Bytes;
 
 pub(super) use self::writes::wait;
 use super::context::Context;
+use super::foreign::Healing;
+use super::{Ended, Refusal, Start};
+use crate::etcd::kv::{KeyRange, KeyValue, Revision};
+use crate::link::finished::Finished;
+use crate::link::ledger::Ledger;
+use crate::link::provenance::{LOCAL_KEYS_MAX, Moments, Origin};
+use crate::link::state::{Checkpoint, Phase};
+use crate::link::too_large::TooLarge;
+use crate::link::waiting::{WAITING_KEYS_MAX, Waiting, kind_of, may_wait, volume_of};
+use crate::object::{Header, Owner};
+use crate::scope::content::Kinds;
+use crate::scope::{Scope, content};
 
 /// The checkpoint, the ledgers and the waiting values.
 #[derive(Debug)]
@@ -74,8 +74,8 @@ impl StandbyState {
         self.finished.get(key).is_some_and(|finished| finished.finished_uid == uid)
     }
 
-    /// The sorted ranges that a walk reads. Large ranges that are out of scope are skipped, unless a value of an earlier
-    /// scope waits there.
+    /// The sorted ranges that a walk reads. Large ranges that are out of scope are skipped, unless a value of an
+    /// earlier scope waits there.
     pub(super) fn ranges(&self, scope: &Scope) -> Vec<KeyRange> {
         let mut bulk = scope.bulk_out_of_scope();
         bulk.retain(|range| self.waiting.within(range).next().is_none());
@@ -107,18 +107,21 @@ impl StandbyState {
         surplus.map(|(key, entry)| (key.clone(), entry.created, entry.changed)).collect()
     }
 
+    /// Classifies a key on the standby as local or mirrored, by the ledger and its revisions.
+    pub(super) fn origin(&self, kv: &KeyValue) -> Origin {
+        self.origins.moments.origin(self.ledger.holds(&kv.key), kv.create_revision, kv.mod_revision)
+    }
+
     /// Whether a live object is a mirrored copy: by its revisions, or because it is the same object as the primary's.
     pub(super) fn is_mirrored(&self, ctx: &Context, primary: Option<&KeyValue>, standby: &KeyValue) -> bool {
-        let KeyValue { key, create_revision, mod_revision, .. } = standby;
-        if self.ledger.holds(key) {
+        if self.ledger.holds(&standby.key) {
             return false;
         }
         let uid = |kv: &KeyValue| content::header(&ctx.config.keyring, kv).map(|header| header.uid);
         let is_same = |primary: &KeyValue| {
             primary.value == standby.value || uid(primary).is_some_and(|primary| uid(standby) == Some(primary))
         };
-        self.origins.moments.origin(false, *create_revision, *mod_revision) == Origin::Mirrored
-            || primary.is_some_and(is_same)
+        self.origin(standby) == Origin::Mirrored || primary.is_some_and(is_same)
     }
 
     /// Whether the claim is bound to a name that a local volume has. A live claim would bind to that volume, and the
@@ -128,8 +131,8 @@ impl StandbyState {
         volume.is_some_and(|volume| self.ledger.holds(&volume) || self.origins.own_volumes.contains(&volume))
     }
 
-    /// Whether all owners of an object wait, so that the standby's garbage collector would delete it. Applies only while
-    /// streaming: a copy writes the object, and it waits after the collector has deleted it.
+    /// Whether all owners of an object wait, so that the standby's garbage collector would delete it. Applies only
+    /// while streaming: a copy writes the object, and it waits after the collector has deleted it.
     pub(super) fn waits_with_owners(&self, scope: &Scope, kinds: &Kinds, key: &Bytes, header: &Header) -> bool {
         let may_wait = |owner: &Owner| may_wait(&owner.kind) || !self.belongings.is_empty();
         if self.checkpoint.phase != Phase::Streaming || !header.owners.iter().any(may_wait) {
@@ -140,5 +143,38 @@ impl StandbyState {
             candidates.iter().any(|key| self.waiting.holds(key))
         };
         content::owners(header).iter().all(waits)
+    }
+}
+
+/// Revisions and keys that show who wrote what on the standby.
+#[derive(Debug)]
+pub(super) struct Origins {
+    pub(super) moments: Moments,
+    /// Revisions written by this session that the ledger does not cover, and the known ones of earlier sessions.
+    pub(super) own: OwnRevisions,
+    /// Keys of unknown origin whose ledger entries are not written yet.
+    pub(super) unknown: BTreeSet<Bytes>,
+    /// Volumes that are older than the link and have the name of one of the primary. They may not be in the ledger yet.
+    pub(super) own_volumes: BTreeSet<Bytes>,
+}
+
+impl Origins {
+    fn new(start: &Start, checkpoint: &Checkpoint) -> Self {
+        let Checkpoint { base, seen, .. } = *checkpoint;
+        let moments = Moments { base, seen, last_write: start.last_write, began: start.standby_revision };
+        let own = start.own_revisions(checkpoint);
+        Origins { moments, own, unknown: BTreeSet::new(), own_volumes: BTreeSet::new() }
+    }
+
+    /// Whether another writer created the key during this copy: in place of a copied object, or with the name of a
+    /// filtered one.
+    pub(super) fn is_made_meanwhile(&self, standby: &KeyValue) -> bool {
+        let made = standby.create_revision;
+        made > self.moments.began && !self.own.holds(made) && !self.own.holds(standby.mod_revision)
+    }
+
+    /// Whether another writer changed the key during this copy, after it was written or compared.
+    pub(super) fn is_edited_meanwhile(&self, standby: &KeyValue) -> bool {
+        standby.mod_revision > self.moments.began && !self.own.holds(standby.mod_revision)
     }
 }

@@ -192,7 +192,8 @@ impl Children {
         Side::BOTH.into_iter().for_each(|side| read(repair.ctx, repair.out, side, range.clone()));
     }
 
-    /// Takes the transaction that removes local children, once the primary's are there. Requires that no commit is in flight.
+    /// Takes the transaction that removes local children, once the primary's are there. Requires that no commit is in
+    /// flight.
     pub(super) fn next_changes(&mut self, ctx: &Context, standby: &StandbyState) -> Option<Changes> {
         let family = self.family.take_if(|family| family.reads_due == 0)?;
         if family.owner.is_empty() {

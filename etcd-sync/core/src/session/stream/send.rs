@@ -50,10 +50,9 @@ impl Streaming {
 
     /// Commits the next repair, if one is due: of edited keys first, then of lost keys, then of local children.
     fn try_commit_repair(&mut self, shared: &mut Shared) -> bool {
-        let edits = shared.repair().next_changes(self.tracker.seen());
-        let changes = edits
-            .or_else(|| self.replay.next_changes(&mut shared.repair()))
-            .or_else(|| self.children.next_changes(&shared.ctx, &shared.standby));
+        let repair = &mut shared.repair();
+        let changes = repair.next_changes(self.tracker.seen()).or_else(|| self.replay.next_changes(repair));
+        let changes = changes.or_else(|| self.children.next_changes(repair.ctx, repair.standby));
         let Some(changes) = changes else { return false };
         shared.committer().commit_writes(changes);
         true
@@ -70,19 +69,14 @@ impl Streaming {
             },
         };
         let is_early = !shared.pipeline.in_flight.is_empty();
-        if self.brake.holds(&shared.feed)
-            || (is_early
-                && !(self.namesakes.expects_none(&shared.standby)
-                    && are_plain(&shared.standby, shared.feed.batcher.writes())))
-        {
+        let Shared { standby, feed, .. } = &*shared;
+        let is_independent = || self.namesakes.expects_none(standby) && are_plain(standby, feed.batcher.writes());
+        if self.brake.holds(feed) || (is_early && !is_independent()) {
             return false;
         }
         let Some(mut batch) = self.deferred.take().or_else(|| self.take_batch(shared)) else { return false };
-        let way = if self.must_wait_for_tracker(shared, &batch) {
-            Way::Asked
-        } else {
-            self.namesakes.clear(&mut shared.committer())
-        };
+        let must_wait = self.must_wait_for_tracker(shared, &batch);
+        let way = if must_wait { Way::Asked } else { self.namesakes.clear(&mut shared.committer()) };
         if way != Way::Free {
             self.deferred = Some(batch);
             return way == Way::Clearing;
@@ -91,18 +85,18 @@ impl Streaming {
         batch.writes.iter().for_each(|write| self.replay.on_written(write.key()));
         let received = if shared.feed.batcher.is_empty() { shared.out.stats.received_revision } else { Revision::MAX };
         let ahead = shared.pipeline.last_sent().map_or(&shared.standby.checkpoint, |last| &last.checkpoint);
-        let witness =
-            match (batch.offset, shared.history.identity.witness_at(batch.revision, received), batch.last.take()) {
-                (0, Some(last), _) => Some(last.clone()),
-                (_, _, Some((revision, write))) => {
-                    let value = match &write {
-                        Write::Put { value, .. } | Write::Wait { value, .. } => Some(&value[..]),
-                        Write::Delete { .. } | Write::Clear { .. } | Write::Forget { .. } => None,
-                    };
-                    Witness::new(write.key(), revision, value, true).or_else(|| weaker(ahead))
-                }
-                _ => ahead.witness.clone(),
-            };
+        let last_event = shared.history.identity.witness_at(batch.revision, received);
+        let witness = match (batch.offset, last_event, batch.last.take()) {
+            (0, Some(last), _) => Some(last.clone()),
+            (_, _, Some((revision, write))) => {
+                let value = match &write {
+                    Write::Put { value, .. } | Write::Wait { value, .. } => Some(&value[..]),
+                    Write::Delete { .. } | Write::Clear { .. } | Write::Forget { .. } => None,
+                };
+                Witness::new(write.key(), revision, value, true).or_else(|| weaker(ahead))
+            }
+            _ => ahead.witness.clone(),
+        };
         self.moved_ms = shared.ctx.now.ms;
         let witness = shared.feed.unless_filtered(witness);
         shared.committer().commit_batch(batch, witness, seen, compares);
@@ -110,12 +104,11 @@ impl Streaming {
     }
 
     fn take_batch(&mut self, shared: &mut Shared) -> Option<Batch> {
+        let Shared { ctx, standby, feed, out, .. } = shared;
         // Whole revisions without data, as those of Leases and Events, cost the standby one write in an interval.
-        let batch = shared
-            .feed
-            .next_batch(&shared.ctx, &shared.standby)
-            .filter(|batch| !batch.writes.is_empty() || batch.offset + shared.standby.checkpoint.offset > 0)?;
-        self.namesakes.on_taken(&shared.ctx, &shared.standby.ledger, &mut shared.out, &batch);
+        let is_needed = |batch: &Batch| !batch.writes.is_empty() || batch.offset + standby.checkpoint.offset > 0;
+        let batch = feed.next_batch(ctx, standby).filter(is_needed)?;
+        self.namesakes.on_taken(ctx, &standby.ledger, out, &batch);
         Some(batch)
     }
 
@@ -137,13 +130,9 @@ impl Streaming {
         let is_idle = shared.is_idle() && self.is_idle() && unwritten == 0;
         if is_idle && (primary_moved || standby_moved) {
             let revision = received.max(shared.standby.checkpoint.revision);
-            let witness = shared
-                .history
-                .identity
-                .witness_at(revision, received)
-                .or(shared.standby.checkpoint.witness.as_ref())
-                .cloned();
-            let witness = shared.feed.unless_filtered(witness);
+            let last_event = shared.history.identity.witness_at(revision, received);
+            let witness =
+                shared.feed.unless_filtered(last_event.or(shared.standby.checkpoint.witness.as_ref()).cloned());
             self.moved_ms = shared.ctx.now.ms;
             let checkpoint = Checkpoint { revision, offset: 0, seen, witness, ..shared.standby.checkpoint.clone() };
             shared.committer().commit_checkpoint(checkpoint, Changes::default());

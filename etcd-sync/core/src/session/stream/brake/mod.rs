@@ -125,9 +125,7 @@ impl Brake {
         }
         if kv.create_revision == kv.mod_revision {
             self.counted.remove_going(&kv.key);
-            container_of_crd(&policy.ctx.scope, &kv.key)
-                .iter()
-                .for_each(|container| self.counted.remove_going(container));
+            container_of_crd(&policy.ctx.scope, &kv.key).iter().for_each(|going| self.counted.remove_going(going));
             self.counted.window.create(&kv.key, policy.ctx.now.ms, &policy.ctx.scope);
         }
     }

@@ -136,14 +136,13 @@ impl Brake {
     ) -> Result<(), Ended> {
         self.under_way -= 1;
         let Query { about, request } = query;
+        let policy = &shared.loss_policy();
         match (result, about) {
             (Ok(page), About::Container) => self.on_container(&shared.ctx, page.kvs.first()),
             (Ok(page), About::Resources) => self.on_resources(&shared.ctx.scope, &request.range, &page),
-            (Ok(page), About::Contents) => self.on_contents(&shared.loss_policy(), request.range, &page)?,
-            (Ok(page), About::Rest(directory)) => {
-                self.on_rest(&shared.loss_policy(), directory, request.range, &page)?
-            }
-            (Ok(page), About::Size) => self.on_size(&shared.loss_policy(), page.count),
+            (Ok(page), About::Contents) => self.on_contents(policy, request.range, &page)?,
+            (Ok(page), About::Rest(directory)) => self.on_rest(policy, directory, request.range, &page)?,
+            (Ok(page), About::Size) => self.on_size(policy, page.count),
             // One value that is too large to be read: it counts as not marked yet.
             (Err(_), About::Container) => self.on_container(&shared.ctx, None),
             (Err(_), about) => {
