@@ -231,7 +231,7 @@ mod tests {
     use std::time::Duration;
 
     use etcd_sync_compare::check::{Basis, Checked, ComparedAt, Comparison, Difference, SurplusReason, Suspect};
-    use etcd_sync_core::object::drift::Drift;
+    use etcd_sync_core::link::drift::Drift;
     use etcd_sync_core::scope::{Scope, ScopeConfig};
 
     use super::*;

@@ -3,9 +3,7 @@
 mod bound;
 mod cbor;
 pub mod definition;
-pub mod drift;
 pub mod encryption;
-pub mod foreign;
 pub mod job;
 mod json;
 mod loose;

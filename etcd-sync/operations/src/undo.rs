@@ -2,9 +2,9 @@
 
 use common_text::{count, wrap};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
+use etcd_sync_core::link::foreign::{Touch, judge, manager};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::object::foreign::{Touch, judge, manager};
 
 /// Field managers that only carry out what others have asked for.
 const CONTROLLERS: [&str; 6] = [

@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
+use etcd_sync_core::link::drift::Drift;
+use etcd_sync_core::link::too_large::remedy;
+use etcd_sync_core::object::object_key::ObjectKey;
 use serde::Serialize;
 
 use super::{Difference, Finding, SurplusReason};
-use etcd_sync_core::link::too_large::remedy;
-use etcd_sync_core::object::drift::Drift;
-use etcd_sync_core::object::object_key::ObjectKey;
 
 /// Who could repair a difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

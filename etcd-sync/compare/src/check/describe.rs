@@ -54,7 +54,7 @@ pub struct DescribedOwner {
 impl Difference {
     /// The name of its kind.
     pub fn name(self) -> &'static str {
-        use etcd_sync_core::object::drift::Drift::Status;
+        use etcd_sync_core::link::drift::Drift::Status;
         match self {
             Difference::Missed => "missed",
             Difference::Deleting => "being-deleted",

@@ -20,14 +20,15 @@ pub use self::describe::{Described, DescribedOwner};
 pub use self::report::{Basis, Changed, ComparedAt, Report};
 pub use self::standing::{Judged, Standing, Verdict};
 
-use self::counts::Counts;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
+use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::Header;
-use etcd_sync_core::object::drift::Drift;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::session::walk::{Chunk, Joined, join};
+
+use self::counts::Counts;
 
 /// Differences kept of each kind; beyond it they are only counted.
 pub const KEPT_MAX: usize = 100_000;

@@ -2,14 +2,14 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::foreign::{Damage, Touch};
 use etcd_sync_core::link::paused::Paused;
+use etcd_sync_core::link::too_large::remedy;
+use etcd_sync_core::scope::Scope;
 use serde::{Deserialize, Serialize};
 
 use super::{Advice, DESCRIBED_MAX, Described, Finding, Kept, ResourceCount, Situation};
-use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_core::link::too_large::remedy;
-use etcd_sync_core::object::foreign::{Damage, Touch};
-use etcd_sync_core::scope::Scope;
 
 /// What the two sides were read at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

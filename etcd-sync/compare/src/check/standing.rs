@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
+use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::link::waiting::Waiting;
-use etcd_sync_core::object::drift::Drift;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::session::walk::Chunk;
 

@@ -1,9 +1,9 @@
 use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::link::foreign::{Damage, Touch};
+use etcd_sync_core::scope::ScopeConfig;
 
 use super::*;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
-use etcd_sync_core::object::foreign::{Damage, Touch};
-use etcd_sync_core::scope::ScopeConfig;
 
 fn kv(key: &str, value: &str) -> KeyValue {
     let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::copy_from_slice(value.as_bytes()));
@@ -185,7 +185,7 @@ fn commands_are_safe_to_paste() {
     let key = "/registry/a/ns/o'clock; rm -rf $HOME";
     let command = finding(key, surplus).describe(&scope(), Situation::Running).advice.command.unwrap();
     assert_eq!(command, r"etcd-sync prune --key '/registry/a/ns/o'\''clock; rm -rf $HOME'");
-    let mismatched = Difference::Mismatched(etcd_sync_core::object::drift::Drift::Content);
+    let mismatched = Difference::Mismatched(etcd_sync_core::link::drift::Drift::Content);
     let command = finding("/registry/example.com/widgets/ns/w", mismatched)
         .describe(&scope(), Situation::Running)
         .advice
@@ -234,7 +234,7 @@ fn what_is_only_counted_makes_no_list_longer_than_it_is() {
     let mut comparison = Comparison::new(true);
     let scope = scope();
     let suspect = |difference| Suspect { key: "/registry/a/b/c".into(), difference };
-    comparison.unproved(&suspect(Difference::Mismatched(etcd_sync_core::object::drift::Drift::Unknown)), &scope);
+    comparison.unproved(&suspect(Difference::Mismatched(etcd_sync_core::link::drift::Drift::Unknown)), &scope);
     comparison.unproved(&suspect(Difference::Missed), &scope);
     let report = comparison.report(at());
     assert_eq!((report.missed.count, report.mismatched.count, report.unproved), (1, 0, 2));

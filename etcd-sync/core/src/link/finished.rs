@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::link::foreign::header;
 use crate::object::encryption::Keyring;
-use crate::object::foreign::header;
 use crate::object::job;
 use crate::object::object_key::ObjectKey;
 use crate::scope::Scope;

@@ -1,8 +1,10 @@
 //! One link between a primary and a standby: its two sides, its record in the standby, roles, and who wrote what.
 
 pub mod band;
+pub mod drift;
 pub mod fence;
 pub mod finished;
+pub mod foreign;
 pub mod format;
 pub mod history;
 pub mod ledger;

@@ -8,13 +8,13 @@ use etcd_sync_core::etcd::request::{Op, Page, ReadRange, Txn, TxnReply};
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::finished::Finished;
+use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::history::{Found, HistoryRecord, Observer, RaftMark};
 use etcd_sync_core::link::question::{Acceptance, Question};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::object::foreign::Damage;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::session::batch::BatchLimits;
 use etcd_sync_core::session::{

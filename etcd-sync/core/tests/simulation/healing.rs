@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::mark;
+use etcd_sync_core::link::foreign::{Damage, Touch};
 use etcd_sync_core::link::side::Side;
-use etcd_sync_core::object::foreign::{Damage, Touch};
 use etcd_sync_core::session::{BrakeLimits, Input, RequestId};
 
 use crate::daemon::Read;

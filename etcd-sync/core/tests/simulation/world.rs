@@ -7,21 +7,20 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
 use etcd_sync_core::link::fence::{is_standby, mark};
+use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::rejoining::{Rejoining, take_role};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::object::foreign::Damage;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_core::session::{Carried, Input, Now, ReadFailure};
 
 use crate::daemon::{BACKLOGS, Commit, Daemon, Read, Sent};
-use crate::digest;
 use crate::mass::{self, Mass};
 use crate::model::Model;
-use crate::objects;
 use crate::random::Random;
+use crate::{digest, objects};
 
 /// Names of keys the primary writes, local names only the standby uses, and how long the chaos lasts.
 const NAMES: u64 = 40;

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use common_text::{age, ago, count};
 use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::question::{Acceptance, Question};
 use etcd_sync_core::link::read_back::ReadBack;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Condition, Phase};
-use etcd_sync_core::object::foreign::Damage;
 use serde_json::{Value, json};
 
 use super::{ahead, ended, primary_now};
@@ -269,8 +269,8 @@ impl Status {
 
 #[cfg(test)]
 mod tests {
+    use etcd_sync_core::link::foreign::Touch;
     use etcd_sync_core::link::question::Topic;
-    use etcd_sync_core::object::foreign::Touch;
 
     use super::*;
     use crate::fixture::checkpoint;

@@ -10,7 +10,7 @@ use etcd_sync_compare::check::{
     Basis, ComparedAt, Comparison, Difference, KEPT_MAX, Report, Standing, Suspect, Verdict,
 };
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_core::object::drift::Drift;
+use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::session::walk::{Chunk, Walk, WalkOptions};
 use futures_util::stream::{self, StreamExt};

@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::finished::Finished;
+use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::history::{Found, HistoryRecord, Sightings, Witness};
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::paused::Paused;
@@ -17,7 +18,6 @@ use etcd_sync_core::link::read_back::ReadBack;
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, PrimaryContact, StateKeys};
 use etcd_sync_core::link::too_large::TooLarge;
-use etcd_sync_core::object::foreign::Damage;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 /// Entries of the ledger read at once.

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::Event;
-use etcd_sync_core::object::foreign::{Damage, Touch};
+use etcd_sync_core::link::foreign::{Damage, Touch};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::{PATIENCE, single};
 use etcd_sync_harness::link::{Link, await_ready};

@@ -5,9 +5,9 @@ use bytes::Bytes;
 use super::handler::RepairHandler;
 use super::{DAMAGED_MAX, Damaged, State};
 use crate::etcd::kv::Revision;
+use crate::link::foreign::{self, Damage, Touch};
 use crate::link::paused::Pause;
 use crate::link::provenance::ForeignChange;
-use crate::object::foreign::{self, Damage, Touch};
 use crate::scope::{Decision, content};
 use crate::session::{Ended, Note};
 

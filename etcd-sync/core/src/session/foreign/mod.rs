@@ -14,9 +14,9 @@ use bytes::Bytes;
 
 use super::rounds::Rounds;
 use crate::etcd::kv::{KeyValue, Revision};
+use crate::link::foreign::{Damage, Touch};
 use crate::link::ledger::Ledger;
 use crate::link::side::Sides;
-use crate::object::foreign::{Damage, Touch};
 
 /// The first rounds follow at once; the pause of the next one doubles each time.
 const ROUNDS_AT_ONCE: u32 = 2;

@@ -8,10 +8,10 @@ use bytes::Bytes;
 
 use crate::etcd::kv::{Event, KeyRange, KeyValue, successor};
 use crate::etcd::request::{Compare, Page, ReadRange};
+use crate::link::foreign::{Touch, header, judge};
 use crate::link::ledger::Ledger;
 use crate::link::side::{Side, Sides};
 use crate::object::Owner;
-use crate::object::foreign::{Touch, header, judge};
 use crate::object::object_key::ObjectKey;
 use crate::scope::{Decision, Scope};
 use crate::session::batch::Write;

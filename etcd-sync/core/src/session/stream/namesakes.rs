@@ -8,10 +8,10 @@ use bytes::Bytes;
 
 use crate::etcd::kv::Revision;
 use crate::etcd::request::{Compare, Page, ReadRange};
+use crate::link::foreign::header;
 use crate::link::ledger::Ledger;
 use crate::link::side::Side;
 use crate::object::Header;
-use crate::object::foreign::header;
 use crate::object::object_key::ObjectKey;
 use crate::scope::Scope;
 use crate::session::batch::{Batch, Write};

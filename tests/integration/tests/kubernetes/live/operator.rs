@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_core::object::foreign::Damage;
+use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_harness::compare::{Difference, await_until, dump};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::data::Random;

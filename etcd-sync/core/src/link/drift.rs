@@ -4,9 +4,9 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 
-use crate::encryption::Keyring;
-use crate::wire::{Field, fields};
-use crate::{Form, Header, Owner};
+use crate::object::encryption::Keyring;
+use crate::object::wire::{Field, fields};
+use crate::object::{Form, Header, Owner};
 
 /// Built-in kinds with the usual three fields, `metadata = 1, spec = 2, status = 3`, in k8s.io/api's generated.proto.
 const WITH_STATUS: [&str; 18] = [
@@ -84,7 +84,7 @@ impl Drift {
             return Drift::Unknown;
         };
         // What is no object has no status: data of another program, or what somebody has put over an object.
-        let (Ok(header), Ok(other)) = (crate::header(&primary), crate::header(&standby)) else {
+        let (Ok(header), Ok(other)) = (crate::object::header(&primary), crate::object::header(&standby)) else {
             return Drift::Content;
         };
         if header.uid != other.uid {

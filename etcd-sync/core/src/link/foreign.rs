@@ -6,10 +6,10 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::definition::Definition;
-use crate::drift::Drift;
-use crate::encryption::Keyring;
-use crate::{Header, managers};
+use crate::link::drift::Drift;
+use crate::object::definition::Definition;
+use crate::object::encryption::Keyring;
+use crate::object::{Header, managers};
 
 /// What was done to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -119,7 +119,7 @@ fn is_bound_here(wanted: &Header) -> bool {
 
 /// The header of a key's value, where it can be decrypted and decoded.
 pub fn header(keyring: &Keyring, key: &[u8], value: &Bytes) -> Option<Header> {
-    crate::header(&keyring.decrypt(key, value).ok()?).ok()
+    crate::object::header(&keyring.decrypt(key, value).ok()?).ok()
 }
 
 /// The field manager that wrote a value last beside its status, as far as the value tells.
