@@ -52,7 +52,7 @@ soak: export ETCD_SYNC_SOAK = 1
 soak: export ETCD_SYNC_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
 soak: require-tests ## The Rust tests in their long forms, with a random seed and the real Kubernetes 1.34 (hours, as root)
 	scripts/suite --soak
-	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-core --test simulation -- --nocapture
+	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-session --test simulation -- --nocapture
 	PROPTEST_RNG_SEED=$(ETCD_SYNC_SEED) PROPTEST_CASES=20000 cargo test --locked --release -p etcd-sync-core -p etcd-sync-operations --lib
 
 .PHONY: bench

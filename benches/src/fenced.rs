@@ -7,9 +7,9 @@ use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::etcd::request::{Op, ReadRange};
 use etcd_sync_core::link::fence::{Fence, mark};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_core::session::init_role;
 use etcd_sync_harness::client::Client;
 use etcd_sync_harness::link::registry;
+use etcd_sync_session::init_role;
 use etcd_sync_store::Side;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 

@@ -4,18 +4,18 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use etcd_sync_core::link::paused::{Pause, Paused};
-use serde::Serialize;
-
-use crate::conflicts::{Conflicts, Fate, Kind, Limits, Names, Report, ServedVersions, View};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
+use etcd_sync_core::link::paused::{Pause, Paused};
 use etcd_sync_core::link::provenance::{Moments, Origin};
 use etcd_sync_core::link::waiting::{belongs_to_deferred, waits};
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header};
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Reason, Scope};
-use etcd_sync_core::session::walk::{Chunk, Joined, join};
+use etcd_sync_core::walk::{Chunk, Joined, join};
+use serde::Serialize;
+
+use crate::conflicts::{Conflicts, Fate, Kind, Limits, Names, Report, ServedVersions, View};
 
 /// What becomes of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -1,11 +1,10 @@
-//! The pure core of etcd-sync: replication. No I/O, no clock, no async, no etcd or Kubernetes types.
+//! The synchronizer's model: which keys are in scope, the record of a link, and the walk over both clusters. No I/O, clock or async.
 //!
-//! The folders build on each other in this order, and no import runs the other way:
-//! `etcd` <- `scope` <- `link` <- `session`. What an object is to Kubernetes, the crate etcd-sync-object knows.
+//! `etcd` and `object` are the shared crates in whose types this one is written.
 
 pub mod link;
 pub mod scope;
-pub mod session;
+pub mod walk;
 
 pub use common_etcd_core as etcd;
 pub use common_object as object;

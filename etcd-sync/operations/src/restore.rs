@@ -1,26 +1,25 @@
 //! `restore`: which saved keys are put back, together with which others, and the transaction that does it.
 //!
-//! The standby's garbage collector remembers owners that it saw vanish (see [`etcd_sync_core::session`]'s replay): owners that own by
+//! The standby's garbage collector remembers owners that it saw vanish (see [`etcd_sync_session`]'s replay): owners that own by
 //! themselves come in one transaction with what they own, every further generation when the one before has settled.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde::Serialize;
-use serde_json::{Value, json};
-
-use crate::prune::{NotStandby, standby};
-use crate::saved::fingerprint;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
 use etcd_sync_core::link::fence::{is_primary, is_standby};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::object::Header;
-use etcd_sync_core::scope::content;
-use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_core::session::families::generations;
+use etcd_sync_core::scope::{Decision, Scope, content};
+use etcd_sync_session::families::generations;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::prune::{NotStandby, standby};
+use crate::saved::fingerprint;
 
 /// Why nothing is put back. Each text says what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -16,7 +16,7 @@ use etcd_sync_core::link::paused::{Paused, Skew};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Phase, PrimaryContact};
 use etcd_sync_core::scope::content::crd_name;
-use etcd_sync_core::session::{Carried, Effect, Ended, Input, ReadFailure, Refusal, RequestId, Session};
+use etcd_sync_session::{Carried, Effect, Ended, Input, ReadFailure, Refusal, RequestId, Session};
 use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::skew::SkewReader;
 use tokio::task::JoinSet;

@@ -12,7 +12,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::{Fence, other_role};
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_core::session::{Encrypted, Refusal};
+use etcd_sync_session::{Encrypted, Refusal};
 use tokio::time::sleep;
 use tracing::info;
 

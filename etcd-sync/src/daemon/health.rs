@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_core::session::{Session, Stats};
+use etcd_sync_session::{Session, Stats};
 use etcd_sync_store::link::lag::Lag;
 
 /// Shared by everything in the process.

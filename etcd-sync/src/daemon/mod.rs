@@ -42,14 +42,14 @@ use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_core::session::batch::BatchLimits;
-use etcd_sync_core::session::{
-    BACKLOG_LEAST, BUFFERED_BYTES_MAX, Carried, DeletionGuard, Ended, PART_KEYS_MAX, PIPELINE_FROM_MS, Refusal,
-    SessionConfig,
-};
 use etcd_sync_program::certificates::Watched;
 use etcd_sync_program::config::{Config, LeaseConfig, RunConfig};
 use etcd_sync_program::reload;
+use etcd_sync_session::batch::BatchLimits;
+use etcd_sync_session::{
+    BACKLOG_LEAST, BUFFERED_BYTES_MAX, Carried, DeletionGuard, Ended, PART_KEYS_MAX, PIPELINE_FROM_MS, Refusal,
+    SessionConfig,
+};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use common_runtime::logging::DETAIL;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::too_large;
-use etcd_sync_core::session::Note;
+use etcd_sync_session::Note;
 use tracing::{error, info, warn};
 
 /// Keys named in the log for each kind of note.

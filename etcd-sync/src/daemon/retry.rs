@@ -6,7 +6,7 @@ use common_etcd::{Error, Etcd, MAX_ANSWER_BYTES, Watch, WatchError, WriteError};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::side::Side;
-use etcd_sync_core::session::RequestId;
+use etcd_sync_session::RequestId;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 

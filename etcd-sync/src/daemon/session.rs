@@ -8,7 +8,7 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::fence::{Fence, other_role};
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Phase, cluster_id_text};
-use etcd_sync_core::session::{Ended, Refusal, Session};
+use etcd_sync_session::{Ended, Refusal, Session};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::skew::SkewReader;
 use futures_util::future::try_join;

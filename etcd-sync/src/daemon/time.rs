@@ -1,7 +1,7 @@
 //! What time it is, for a session.
 
 use common_runtime::clock::{elapsed_ms, now_ms};
-use etcd_sync_core::session::Now;
+use etcd_sync_session::Now;
 
 /// Both clocks now. Nothing here may wait by the wall clock: NTP or a person may set it back.
 pub(super) fn clocks() -> Now {

@@ -17,7 +17,7 @@ use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_core::session::{BACKLOG_LEAST, Carried, CatchUp, Diverged, Now, Refusal, Start, open};
+use etcd_sync_session::{BACKLOG_LEAST, Carried, CatchUp, Diverged, Now, Refusal, Start, open};
 use etcd_sync_store::Wanted;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, ask_witness, damaged_keys, edited_keys, finished_keys, local_keys};

@@ -9,7 +9,7 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, Kinds, NAMESPACES};
-use etcd_sync_core::session::walk::{Chunk, Joined, Walk, WalkOptions, join};
+use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_operations::accept::{Going, Judge, Loss, Replaced};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, edited_keys, local_keys};

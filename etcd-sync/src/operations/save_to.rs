@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_core::session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
+use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::saved_values;
 

@@ -26,7 +26,7 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_core::session::walk::{Chunk, Joined, join};
+use etcd_sync_core::walk::{Chunk, Joined, join};
 
 use self::counts::Counts;
 

@@ -8,7 +8,7 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_core::session::walk::Chunk;
+use etcd_sync_core::walk::Chunk;
 
 use super::counts::Counts;
 use super::{Checked, Comparison, Difference, Suspect};

@@ -175,7 +175,8 @@ impl Pause {
         Some(kept)
     }
 
-    pub(crate) fn kept_mut(&mut self) -> Option<&mut Kept> {
+    /// As [`Pause::kept`], mutably.
+    pub fn kept_mut(&mut self) -> Option<&mut Kept> {
         let (Pause::NewerDefinition { kept } | Pause::DroppedVersion { kept, .. }) = self else { return None };
         Some(kept)
     }

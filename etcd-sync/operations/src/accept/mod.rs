@@ -16,7 +16,7 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::content::{self, Kinds, NAMESPACES};
 use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_core::session::{container_of_crd, directory_of};
+use etcd_sync_session::{container_of_crd, directory_of};
 
 use crate::prune::{NotStandby, standby};
 

@@ -6,17 +6,15 @@ mod select;
 mod tests;
 
 use bytes::Bytes;
-use serde::Serialize;
-
 use etcd_sync_compare::check::SurplusReason;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
 use etcd_sync_core::link::fence::{is_standby, other_role};
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::object::Header;
-use etcd_sync_core::scope::Scope;
-use etcd_sync_core::scope::content;
-use etcd_sync_core::session::families::generations;
+use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_session::families::generations;
+use serde::Serialize;
 
 pub use report::Outcome;
 pub use select::{Origin, Selection};

@@ -8,7 +8,7 @@ use common_text::{moment, wrap};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::{How, Promotion, Role};
 use etcd_sync_core::link::state::Checkpoint;
-use etcd_sync_core::session::Refusal;
+use etcd_sync_session::Refusal;
 
 /// The first line of a plan that no synchronizer would carry out, at [`common_text::WIDTH`] columns.
 pub fn paused(refusal: &Refusal, role: &Role, promotion: Option<&Promotion>) -> String {

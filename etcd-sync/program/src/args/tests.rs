@@ -7,7 +7,7 @@ use clap::CommandFactory;
 use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
-use etcd_sync_core::session::BrakeLimits;
+use etcd_sync_session::BrakeLimits;
 
 use super::*;
 use crate::SOURCES;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common_runtime::config::Environment;
-use etcd_sync_core::session::BrakeLimits;
+use etcd_sync_session::BrakeLimits;
 
 use super::environment::{console, host, namespace, service_host, variable};
 use crate::args::RunArgs;

@@ -13,7 +13,7 @@ use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::Decision;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
-use etcd_sync_core::session::walk::{Chunk, Joined, Walk, WalkOptions, join};
+use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_operations::rejoin::{self, Divergence, Found, Origin, Plan, Refusal};
 use etcd_sync_operations::saved::{FORMAT, Head, What};
 use etcd_sync_store::link::record::{local_keys, waiting_values};

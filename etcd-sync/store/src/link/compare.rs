@@ -12,7 +12,7 @@ use etcd_sync_compare::check::{
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_core::session::walk::{Chunk, Walk, WalkOptions};
+use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
 use futures_util::stream::{self, StreamExt};
 
 use super::cuts::Cuts;

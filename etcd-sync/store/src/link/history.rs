@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::history::{Contradiction, HistoryRecord, Observer, RaftMark};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::STATE_ROOT;
-use etcd_sync_core::session::{HistoryFacts, RaftFacts};
+use etcd_sync_session::{HistoryFacts, RaftFacts};
 use tokio::time::{Instant, sleep};
 
 use crate::link::record::{Record, saved_values, sight};

@@ -4,7 +4,7 @@ use common_etcd::{Error, Etcd, MAX_ANSWER_BYTES};
 use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_core::session::walk::{Ask, Chunk, Walk};
+use etcd_sync_core::walk::{Ask, Chunk, Walk};
 use tokio::task::JoinSet;
 
 use crate::link::pace::{Paced, Work};

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use common_etcd::{Etcd, WatchMessage};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::session::BACKLOG_LEAST;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::http;
 use etcd_sync_harness::link::{Link, config_keys};
+use etcd_sync_session::BACKLOG_LEAST;
 use etcd_sync_store::Side;
 use futures_util::{StreamExt, TryStreamExt, stream};
 

@@ -5,13 +5,13 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
-use etcd_sync_core::session::SAVED_KEYS_MAX;
 use etcd_sync_harness::compare::{await_true, dump};
 use etcd_sync_harness::data;
 use etcd_sync_harness::exact::{Keys, PATIENCE, delete_all, put_all, single};
 use etcd_sync_harness::link::{Link, await_ready, registry};
 use etcd_sync_harness::load::load;
 use etcd_sync_harness::tools::EtcdVersion;
+use etcd_sync_session::SAVED_KEYS_MAX;
 
 const SYNCED: &str = "Start Sync update";
 const RESYNC: &str = "resync by difference begins";

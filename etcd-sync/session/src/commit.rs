@@ -1,0 +1,167 @@
+//! Building and sending the transactions of a session.
+
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::link::history::Witness;
+use etcd_sync_core::link::paused::Skew;
+use etcd_sync_core::link::state::{Checkpoint, Phase};
+
+use super::context::Context;
+use super::flight::{self, Behind, Flight, Purpose, Sent};
+use super::output::Output;
+use super::pipeline::Pipeline;
+use super::standby::StandbyState;
+use super::throttle::Throttle;
+use super::{Effect, Note};
+use crate::batch::{Batch, Write};
+
+/// Ledger changes written with one transaction at most.
+const LEDGER_OPS_MAX: usize = 32;
+
+/// What a transaction does beside moving the checkpoint.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    /// The data in it, for the counters.
+    pub(super) writes: Vec<Write>,
+    /// The operations on data and on the ledger.
+    pub(super) ops: Vec<Op>,
+    /// What must hold beside the fence.
+    pub(super) compares: Vec<Compare>,
+    pub(super) purpose: Purpose,
+}
+
+/// Builds fenced transactions and sends them.
+pub(super) struct Committer<'a> {
+    pub(super) ctx: &'a Context,
+    pub(super) standby: &'a mut StandbyState,
+    pub(super) pipeline: &'a mut Pipeline,
+    pub(super) skew: &'a mut Skew,
+    pub(super) copy_writes: &'a mut Throttle,
+    pub(super) out: &'a mut Output,
+}
+
+impl Committer<'_> {
+    /// Sends a transaction.
+    pub(super) fn send(&mut self, txn: Txn, flight: Flight) {
+        let id = self.out.next_id();
+        if self.standby.checkpoint.phase != Phase::Streaming {
+            self.copy_writes.spend(flight.writes().len() as u64);
+        }
+        match flight {
+            Flight::Batch(batch) if batch.sent == Sent::Early => {
+                self.pipeline.behind.push_back(Behind { id, batch, outcome: None })
+            }
+            flight => drop(self.pipeline.in_flight.insert(id, flight)),
+        }
+        self.pipeline.last_commit_ms = self.ctx.now.ms;
+        self.out.push(Effect::Commit { id, txn });
+    }
+
+    /// Adds the operations for the writes in `changes`, and commits them.
+    pub(super) fn commit_writes(&mut self, mut changes: Changes) {
+        changes.ops.extend(changes.writes.iter().flat_map(|write| self.standby.ops(self.ctx, write)));
+        self.commit(changes);
+    }
+
+    /// Commits `changes` at the current position of the checkpoint.
+    pub(super) fn commit(&mut self, changes: Changes) {
+        self.commit_checkpoint(self.standby.checkpoint.clone(), changes);
+    }
+
+    /// Sends a transaction that moves the checkpoint.
+    pub(super) fn commit_checkpoint(&mut self, mut checkpoint: Checkpoint, changes: Changes) {
+        debug_assert!(
+            self.pipeline.in_flight.is_empty() || self.pipeline.has_room_behind(self.ctx, self.standby, self.skew),
+            "the checkpoint moves alone"
+        );
+        let (ahead, guard, sent) = match self.pipeline.last_sent() {
+            Some(last) => (&last.checkpoint, Some(&last.value), Sent::Early),
+            None => (&self.standby.checkpoint, self.standby.checkpoint_value.as_ref(), Sent::Once),
+        };
+        checkpoint.format = self.skew.format_needed();
+        checkpoint.epoch = self.ctx.fence.epoch;
+        checkpoint.writes = ahead.writes + 1;
+        checkpoint.at_ms = self.ctx.now.unix_ms;
+        checkpoint.own = self.standby.origins.own.to_record(checkpoint.seen);
+        let value = checkpoint.encode();
+        let Changes { writes, mut ops, compares, purpose } = changes;
+        ops.push(Op::Put { key: self.ctx.fence.keys.checkpoint.clone(), value: value.clone(), lease: 0 });
+        let mut txn = self.ctx.fence.txn(guard, ops);
+        txn.compares.extend(compares);
+        let batch =
+            flight::Batch { checkpoint, value, writes, purpose, txn: txn.clone(), sent, sent_ms: self.ctx.now.ms };
+        self.send(txn, Flight::Batch(Box::new(batch)));
+    }
+
+    /// Sends entries of the ledger, if some wait: `None`. Otherwise gives how far the record then covers the standby's
+    /// history, of which everything up to `known` was seen.
+    pub(super) fn try_commit_ledger(&mut self, known: Revision) -> Option<Revision> {
+        if self.try_commit_paused() {
+            return None;
+        }
+        let ops_max = LEDGER_OPS_MAX.min(self.ctx.config.limits.ops);
+        let (patch, covered) = self.standby.ledger.take(ops_max, known);
+        let (edits, covered_edits) = self.standby.edited.take(ops_max - patch.len(), known);
+        let seen = covered.min(covered_edits).max(self.standby.checkpoint.seen);
+        if patch.is_empty() && edits.is_empty() {
+            return Some(seen);
+        }
+        // On its own, so that a large change of the primary still has the whole transaction for itself.
+        let local = patch.iter().map(|(key, &added)| self.standby.ledger_op(self.ctx, key, added));
+        let ops =
+            local.chain(edits.into_iter().map(|(key, added)| self.standby.edited_op(self.ctx, &key, added))).collect();
+        for key in patch.keys() {
+            self.standby.origins.unknown.remove(key);
+        }
+        let checkpoint = Checkpoint { seen, ..self.standby.checkpoint.clone() };
+        self.commit_checkpoint(checkpoint, Changes { ops, ..Changes::default() });
+        None
+    }
+
+    /// Sends changes of the primary, and the position that the checkpoint takes with them, if `compares` hold.
+    pub(super) fn commit_batch(
+        &mut self,
+        batch: Batch,
+        witness: Option<Witness>,
+        seen: Revision,
+        compares: Vec<Compare>,
+    ) {
+        let (mut writes, mut ops) = (Vec::new(), Vec::new());
+        for write in batch.writes {
+            if let Write::Delete { key } = &write
+                && self.standby.ledger.holds(key)
+                && !self.standby.waiting.holds(key)
+            {
+                self.out.stats.kept_local += 1;
+                // Both clusters make the Endpoints of every Service: that is no news.
+                if !self.ctx.scope.split(key).is_some_and(|(_, relative)| relative.starts_with(b"services/endpoints/"))
+                {
+                    self.out.note(Note::KeptLocal { key: key.clone() });
+                }
+                continue;
+            }
+            ops.extend(self.standby.ops(self.ctx, &write));
+            writes.push(write);
+        }
+        let (revision, offset) = (batch.revision, batch.offset);
+        let checkpoint = Checkpoint { revision, offset, seen, witness, ..self.standby.checkpoint.clone() };
+        let purpose = if compares.is_empty() { Purpose::Changes } else { Purpose::Guarded };
+        self.commit_checkpoint(checkpoint, Changes { writes, ops, compares, purpose });
+    }
+
+    /// Commits the list of paused kinds if it changed, before the checkpoint passes a skipped value. Requires that no
+    /// commit is in flight.
+    fn try_commit_paused(&mut self) -> bool {
+        if self.skew.recorded == self.skew.paused {
+            return false;
+        }
+        self.skew.recorded = self.skew.paused.clone();
+        let key = self.ctx.fence.keys.paused_kinds.clone();
+        let op = match self.skew.paused.is_empty() {
+            true => Op::Delete { key },
+            false => Op::Put { key, value: self.skew.paused.encode(), lease: 0 },
+        };
+        self.commit(Changes { ops: vec![op], ..Changes::default() });
+        true
+    }
+}

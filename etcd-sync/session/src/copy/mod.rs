@@ -1,0 +1,311 @@
+//! The copy: pages of the primary at its newest revision, compared with the standby, only differences written, several
+//! transactions under way; the primary's watch runs beside, from before the first page. A change is applied in order once
+//! the pages before it are written; a change of a key not paged yet is dropped, because its page will be newer. So the
+//! copy converges whatever the primary compacts meanwhile, and no snapshot has to last.
+//!
+//! Volumes are copied first, which only wait, then CRDs, then namespaces, then the rest. What may own something or is owned is buffered ([`Families`])
+//! and written family by family, owners first, when everything is read or too much is buffered.
+
+mod kept;
+mod order;
+mod pages;
+mod release;
+mod send;
+mod settle;
+
+use bytes::Bytes;
+
+use self::kept::KeptChanges;
+pub(super) use self::order::ranges;
+use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
+use etcd_sync_core::etcd::request::Page;
+use etcd_sync_core::link::history::Recent;
+use etcd_sync_core::link::provenance::Origin;
+use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::waiting::{Until, kind_of};
+use etcd_sync_core::walk::{Ask, Chunk, Joined, PageBudget, Walk, WalkOptions, join};
+
+use self::pages::Pages;
+use self::release::OwnerReads;
+use self::send::Outbox;
+use super::context::Context;
+use super::examine::{Verdict, member, take_page};
+use super::output::ReadFor;
+use super::shared::Shared;
+use super::standby::StandbyState;
+use super::trail::{Next, Trail};
+use super::{Ended, ReadFailure, SessionConfig};
+use crate::batch::{Batcher, Live, Write};
+use crate::families::Families;
+
+/// Pages of the primary under way at once, and the size of each: together what a standby takes in while a page is on its way.
+const LANES: usize = 9;
+const PAGE_BYTES: usize = 1024 * 1024;
+
+/// Values read but not sent yet, at most.
+const PUTS_QUEUED_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+/// Objects buffered at most, unless the configuration says otherwise; beyond it the families buffered longest are written.
+pub const BUFFERED_BYTES_MAX: usize = 12 * 1024 * 1024;
+
+/// A range with more keys is copied in parts, unless the configuration says otherwise. So many make one page of the sweep.
+pub const PART_KEYS_MAX: u64 = 5_000;
+
+/// The stage that copies values, the primary's watch running beside.
+#[derive(Debug)]
+pub(super) struct Copying {
+    trail: Trail,
+    walk: Walk,
+    /// The primary's watch has stood. No page waits for that, as none is older than where it begins; the end of the copy does.
+    is_watching: bool,
+    kept: KeptChanges,
+    pages: Pages,
+    /// Ends of the ranges that must be on the standby before the next is begun.
+    barriers: Vec<Bytes>,
+    newest_page: Revision,
+    /// The changes up to here are applied, or buffered.
+    settled: Revision,
+    /// While changes are applied between pages: everything up to here is among them.
+    settling: Option<Revision>,
+    outbox: Outbox,
+    /// The outcome of a transaction is unknown: the record moves before anything else is sent.
+    late_puts: bool,
+    families: Families,
+    owners: OwnerReads,
+    /// Everything buffered must be written before the walk goes on.
+    release_due: bool,
+    /// Everything is read: changes are no longer buffered, their own order is right.
+    complete: bool,
+}
+
+impl Copying {
+    /// Begins at the primary's present: the standby's record of its revision is no start for this watch.
+    pub(super) fn begin(shared: &mut Shared) -> Self {
+        let from = shared.feed.primary_revision + 1;
+        shared.history.identity.recent = Recent::default();
+        shared.feed.batcher = Batcher::resume(from - 1, 0);
+        shared.out.stats.received_revision = from - 1;
+        shared.out.watch(&shared.ctx, Side::Primary, from);
+        let (ranges, alone) = ranges(&shared.ctx.scope, &shared.standby);
+        let options = WalkOptions {
+            prefetch: true,
+            lanes: LANES,
+            part_keys_max: shared.ctx.config.part_keys_max,
+            alone,
+            begin: shared.pacing.page_budget,
+            page_bytes_max: shared.pacing.reads.step(PAGE_BYTES),
+            ..WalkOptions::new(Side::Primary)
+        };
+        Copying {
+            trail: Trail::default(),
+            walk: Walk::new(&ranges, options),
+            is_watching: false,
+            kept: KeptChanges::default(),
+            pages: Pages::default(),
+            barriers: order::barriers(&shared.ctx.scope).into_iter().map(|range| range.end).collect(),
+            newest_page: 0,
+            settled: from - 1,
+            settling: None,
+            outbox: Outbox::default(),
+            late_puts: false,
+            families: Families::default(),
+            owners: OwnerReads::default(),
+            release_due: false,
+            complete: false,
+        }
+    }
+
+    /// Whether more changes of the primary may be given now.
+    pub(super) fn wants_events(&self) -> bool {
+        self.kept.has_room()
+    }
+
+    /// The primary's watch stands, perhaps again after it broke.
+    pub(super) fn on_opened(&mut self) {
+        self.is_watching = true;
+    }
+
+    /// Changes of the primary have come. They wait for the pages before them.
+    pub(super) fn on_events(&mut self, shared: &mut Shared, events: Vec<Event>, complete: bool) {
+        shared.update_received_from(&events, complete);
+        self.kept.keep(events, complete, shared.ctx.now.ms);
+    }
+
+    /// A copy is expensive to repeat, so its watch goes on where it broke, if it can.
+    pub(super) fn on_watch_closed(&mut self, shared: &mut Shared) -> Result<(), Ended> {
+        if !self.kept.forget_partial_revision(shared.feed.batcher.revision()) {
+            return Err(Ended::WATCH_BROKE);
+        }
+        shared.out.watch(&shared.ctx, Side::Primary, shared.out.stats.received_revision + 1);
+        Ok(())
+    }
+
+    /// What its pages have come to.
+    pub(super) fn page_budget(&self) -> PageBudget {
+        self.walk.budget()
+    }
+
+    pub(super) fn on_page(
+        &mut self,
+        shared: &mut Shared,
+        ask: Ask,
+        result: Result<Page, ReadFailure>,
+    ) -> Result<(), Ended> {
+        if let (Side::Primary, Ok(page)) = (ask.side, &result) {
+            self.trail.key_sets.look_for_leases(&shared.ctx.scope, &page.kvs);
+        }
+        match take_page(&shared.ctx.scope, &mut self.walk, ask, result)? {
+            Some(chunk) => self.on_chunk(shared, chunk),
+            None => Ok(()),
+        }
+    }
+
+    fn on_chunk(&mut self, shared: &mut Shared, chunk: Chunk) -> Result<(), Ended> {
+        if let Some(newest) = chunk.lead.iter().max_by_key(|kv| kv.mod_revision) {
+            self.trail.update_newest(&newest.key, newest.mod_revision, Some(&newest.value));
+        }
+        shared.history.identity.recent.offer_page(chunk.lead.iter());
+        self.newest_page = self.newest_page.max(chunk.lead_revision);
+        self.pages.add(chunk.range.clone(), chunk.lead_revision);
+        self.trail.key_sets.add(&chunk.range, &chunk.lead, shared.ctx.config.part_keys_max);
+        let done = self.pass_owners(&chunk);
+        let is_barrier = self.barriers.contains(&chunk.range.end);
+        for joined in join(chunk) {
+            match joined {
+                Joined::Lead(kv) | Joined::Both(kv, _) if done.contains(&kv.key) => {}
+                Joined::Lead(kv) => self.on_difference(shared, kv, None)?,
+                Joined::Both(primary, standby)
+                    if primary.value != standby.value
+                        || kind_of(&shared.ctx.scope, &primary.key).is_some()
+                        // Its owner may be deferred since the last copy.
+                        || shared.ctx.scope.has_deferred() =>
+                {
+                    self.on_difference(shared, primary, Some(&standby))?;
+                }
+                Joined::Both(primary, _) => {
+                    shared.out.stats.equal += 1;
+                    shared.schema.learn_kind(&shared.ctx, &primary);
+                }
+                Joined::Follow(standby) => self.take_volume(&shared.ctx, &shared.standby, &standby),
+            }
+        }
+        if is_barrier {
+            self.outbox.enqueue_wait();
+            // A CRD or namespace with an owner: what lies in it comes after it.
+            self.release_due |= !self.families.is_empty();
+        }
+        self.release_settled(&shared.ctx, &shared.schema.kinds, &shared.standby.ledger);
+        Ok(())
+    }
+
+    /// Queues a value that the standby lacks, or buffers what has a family.
+    fn on_difference(&mut self, shared: &mut Shared, kv: KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
+        let verdict = shared.classifier().examine_content(&kv)?;
+        if matches!(verdict, Verdict::Filtered | Verdict::LeavesScope) && shared.standby.waiting.holds(&kv.key) {
+            self.outbox.enqueue(vec![Write::Forget { key: Bytes::copy_from_slice(&kv.key) }]);
+        }
+        let is_mirrored = |standby| shared.standby.is_mirrored(&shared.ctx, Some(&kv), standby);
+        let header = match verdict {
+            Verdict::Write(_) if standby.is_some_and(|standby| standby.value == kv.value) => {
+                shared.out.stats.equal += 1;
+                return Ok(());
+            }
+            Verdict::Write(header) => header,
+            Verdict::Waits => return self.on_waiting(shared, &kv, standby),
+            Verdict::LeavesScope if standby.is_some() => {
+                self.trail.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
+                return Ok(());
+            }
+            Verdict::Paused if standby.is_none_or(is_mirrored) => return Ok(()),
+            Verdict::Filtered | Verdict::Paused if standby.is_some() => {
+                // What the primary does to its own must not touch it.
+                shared.standby.ledger.add(kv.key, 0, 0);
+                return shared.standby.guard_ledger();
+            }
+            Verdict::Filtered | Verdict::Paused | Verdict::LeavesScope => return Ok(()),
+        };
+        shared.loss_guard().on_older(&kv, standby)?;
+        match header.and_then(|header| member(&shared.ctx.scope, &kv, &header)) {
+            Some(member) => self.families.buffer(member),
+            None => self.outbox.enqueue_put(&kv),
+        }
+        Ok(())
+    }
+
+    /// Queues a value that waits, unless the standby has it already. A mirrored copy that is live, as an earlier program left it or the
+    /// life as a primary, goes with it; whose another one is, the sweep decides.
+    fn on_waiting(&mut self, shared: &mut Shared, kv: &KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
+        let live = match standby {
+            Some(standby) if shared.standby.is_mirrored(&shared.ctx, Some(kv), standby) => Live::Goes,
+            Some(standby) => {
+                let KeyValue { key, create_revision, mod_revision, .. } = standby;
+                if shared.standby.origins.moments.origin(false, *create_revision, *mod_revision) == Origin::Local {
+                    shared.standby.origins.own_volumes.insert(Bytes::copy_from_slice(key));
+                }
+                self.trail.leaving_scope.insert(Bytes::copy_from_slice(key));
+                Live::Stays
+            }
+            None => Live::Stays,
+        };
+        if live == Live::Goes {
+            // The same value is nothing that could be lost.
+            shared.loss_guard().on_older(kv, standby.filter(|standby| standby.value != kv.value))?;
+        } else if shared.standby.waiting.get(&kv.key).is_some_and(|entry| entry.is(&kv.value)) {
+            shared.out.stats.equal += 1;
+            return Ok(());
+        }
+        self.enqueue_waiting(kv, live);
+        shared.standby.guard_ledger()
+    }
+
+    /// A live volume that only the standby has, mirrored once: it waits until the sweep has decided about it. Were it live when its claim
+    /// goes, the standby's driver would destroy what may be in use.
+    fn take_volume(&mut self, ctx: &Context, state: &StandbyState, standby: &KeyValue) {
+        let is_volume = kind_of(&ctx.scope, &standby.key).is_some_and(|kind| kind.until == Until::Promotion);
+        if is_volume && state.is_mirrored(ctx, None, standby) {
+            self.enqueue_waiting(standby, Live::Goes);
+        }
+    }
+
+    fn enqueue_waiting(&mut self, kv: &KeyValue, live: Live) {
+        let (key, value) = (Bytes::copy_from_slice(&kv.key), Bytes::copy_from_slice(&kv.value));
+        self.outbox.enqueue(vec![Write::Wait { key, value, live }]);
+    }
+
+    /// Applies changes when it is time, reads on, sends what is queued.
+    pub(super) fn advance(&mut self, shared: &mut Shared) -> Result<Next, Ended> {
+        let must_settle =
+            self.kept.must_settle(shared.ctx.now.ms) || self.is_full(&shared.ctx.config) || self.release_due;
+        let walk = &mut self.walk;
+        shared.out.stats.copied = walk.progress();
+        if must_settle {
+            walk.pause();
+        }
+        let stopped = walk.is_paused() || walk.finished();
+        let quiet =
+            walk.at_rest() && self.outbox.is_empty() && !self.owners.are_due() && shared.pipeline.in_flight.is_empty();
+        if quiet
+            && stopped
+            && let Some(next) = self.settle(shared)?
+        {
+            return Ok(next);
+        }
+        self.read_ahead(shared);
+        self.commit_puts(shared);
+        Ok(Next::Stay)
+    }
+
+    /// Whether as much is buffered as may be.
+    fn is_full(&self, config: &SessionConfig) -> bool {
+        self.families.bytes() >= config.buffered_bytes_max
+    }
+
+    fn read_ahead(&mut self, shared: &mut Shared) {
+        let next = if self.outbox.bytes() < PUTS_QUEUED_BYTES_MAX { Walk::next_read } else { Walk::next_lead_read };
+        while shared.pacing.reads.allows(shared.ctx.now.ms)
+            && let Some((ask, request)) = next(&mut self.walk)
+        {
+            shared.out.read(&shared.ctx, ask.side, request, ReadFor::Walk(ask));
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Which part of the primary a copy has read, and when.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision};
+
+/// The walked ranges by their start, with the revision their page was read at.
+#[derive(Debug, Default)]
+pub(super) struct Pages(BTreeMap<Bytes, (KeyRange, Revision)>);
+
+impl Pages {
+    pub(super) fn add(&mut self, range: KeyRange, read_at: Revision) {
+        self.0.insert(range.start.clone(), (range, read_at));
+    }
+
+    /// Whether a change lies in a part that was read, and is newer than its page.
+    pub(super) fn are_older_than(&self, event: &Event) -> bool {
+        self.read_at(event.key()).is_some_and(|read_at| event.revision() > read_at)
+    }
+
+    /// When the page with a key's place was read, if it was.
+    pub(super) fn read_at(&self, key: &Bytes) -> Option<Revision> {
+        let (_, (range, read_at)) = self.0.range::<Bytes, _>(..=key).next_back()?;
+        range.contains(key).then_some(*read_at)
+    }
+
+    /// Pages older than everything received need not be distinguished any more.
+    pub(super) fn merge_older(&mut self, received: Revision) {
+        let mut last: Option<(KeyRange, Revision)> = None;
+        for (_, (range, read_at)) in std::mem::take(&mut self.0) {
+            let read_at = read_at.max(received);
+            match &mut last {
+                Some((before, at)) if *at == read_at && before.end == range.start => before.end = range.end,
+                _ => {
+                    let done = last.replace((range, read_at));
+                    self.0.extend(done.map(|page| (page.0.start.clone(), page)));
+                }
+            }
+        }
+        self.0.extend(last.map(|page| (page.0.start.clone(), page)));
+    }
+}

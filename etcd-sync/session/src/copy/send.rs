@@ -1,0 +1,197 @@
+//! What a copy has read on its way into transactions, several of them under way.
+
+use std::collections::VecDeque;
+
+use bytes::BytesMut;
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::request::Op;
+
+use super::Copying;
+use crate::batch::{BatchLimits, Write};
+use crate::commit::Changes;
+use crate::context::Context;
+use crate::flight::{Flight, Puts};
+use crate::losses::{LossTally, save_op};
+use crate::shared::Shared;
+use crate::standby::StandbyState;
+
+/// No further transaction is sent while so much is under way: each is in memory twice, and the standby has enough to do.
+const IN_FLIGHT_BYTES_MAX: usize = 3 * 1024 * 1024;
+
+/// Puts share blocks of this size. They leave in the order of their coming, so no block is kept long for a few of them.
+const BLOCK_BYTES: usize = 64 * 1024;
+
+/// What waits to be sent.
+#[derive(Debug)]
+enum Queued {
+    /// In one transaction with whatever fits.
+    Together(Vec<Write>),
+    /// Nothing behind it before everything ahead of it is committed.
+    Wait,
+}
+
+/// Values that wait to be sent, and how many were.
+#[derive(Debug, Default)]
+pub(super) struct Outbox {
+    queue: VecDeque<Queued>,
+    bytes: usize,
+    written: u64,
+    block: BytesMut,
+}
+
+impl Outbox {
+    pub(super) fn enqueue(&mut self, writes: Vec<Write>) {
+        self.bytes += writes.iter().map(Write::size_bytes).sum::<usize>();
+        self.queue.push_back(Queued::Together(writes));
+    }
+
+    /// Queues a copy, or one difference of each page would keep all those pages in memory.
+    pub(super) fn enqueue_put(&mut self, kv: &KeyValue) {
+        let bytes = kv.key.len() + kv.value.len();
+        if self.block.capacity() < bytes {
+            self.block = BytesMut::with_capacity(if bytes > BLOCK_BYTES / 8 { bytes } else { BLOCK_BYTES });
+        }
+        let [key, value] = [&kv.key, &kv.value].map(|part| {
+            self.block.extend_from_slice(part);
+            self.block.split().freeze()
+        });
+        self.enqueue(vec![Write::Put { key, value }]);
+    }
+
+    pub(super) fn enqueue_wait(&mut self) {
+        if !matches!(self.queue.back(), Some(Queued::Wait)) {
+            self.queue.push_back(Queued::Wait);
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+
+    /// Bytes waiting.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Keys sent.
+    pub(super) fn written(&self) -> u64 {
+        self.written
+    }
+
+    /// Takes writes back that were sent and not applied, as far as is known: ahead of everything, in one transaction again.
+    fn put_back(&mut self, writes: Vec<Write>) {
+        self.written -= writes.len() as u64;
+        self.bytes += writes.iter().map(Write::size_bytes).sum::<usize>();
+        self.queue.push_front(Queued::Together(writes));
+    }
+
+    /// Whether a transaction can be filled.
+    fn fills(&self, limits: BatchLimits) -> bool {
+        self.queue.len() >= limits.ops || self.bytes >= limits.bytes
+    }
+
+    /// Whether nothing may be sent before everything under way is committed; passes over places where that is so already.
+    fn must_wait(&mut self, is_under_way: bool) -> bool {
+        while let Some(Queued::Wait) = self.queue.front() {
+            if is_under_way {
+                return true;
+            }
+            self.queue.pop_front();
+        }
+        false
+    }
+
+    /// Takes what fits one transaction: its operations on data and on the ledger, and what they are for.
+    fn take(
+        &mut self,
+        ctx: &Context,
+        standby: &StandbyState,
+        losses: &mut LossTally,
+        ops_max: usize,
+    ) -> (Vec<Op>, Puts) {
+        let limits = ctx.config.limits;
+        let mut puts = Puts { sent_ms: ctx.now.ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
+        let (mut ops, mut bytes) = (Vec::with_capacity(ops_max + 1), 0);
+        while let Some(Queued::Together(next)) = self.queue.front_mut() {
+            let cost = |write: &Write| standby.ops_most(write) + losses.save_cost(write.key()).0;
+            let size = |write: &Write| write.size_bytes() + losses.save_cost(write.key()).1;
+            let unit_ops: usize = next.iter().map(cost).sum();
+            let unit_bytes: usize = next.iter().map(size).sum();
+            if !puts.writes.is_empty() && (ops.len() + unit_ops > ops_max || bytes + unit_bytes > limits.bytes) {
+                break;
+            }
+            let rest = if unit_ops > limits.ops { next.split_off(fitting(next, limits.ops, cost)) } else { Vec::new() };
+            for write in next.drain(..) {
+                bytes += write.size_bytes() + losses.save_cost(write.key()).1;
+                self.bytes -= write.size_bytes();
+                if let Some(value) = losses.saves.remove(write.key()) {
+                    ops.push(save_op(ctx, write.key(), value.clone()));
+                    puts.saves.push((write.key().clone(), value));
+                }
+                ops.extend(standby.ops(ctx, &write));
+                puts.writes.push(write);
+            }
+            self.queue.pop_front();
+            if !rest.is_empty() {
+                self.queue.push_front(Queued::Together(rest));
+                self.queue.push_front(Queued::Wait);
+            }
+        }
+        self.written += puts.writes.len() as u64;
+        (ops, puts)
+    }
+}
+
+/// A unit too large by itself (entries of the ledger came to it) goes in parts, one after the other: how many writes of it
+/// come first.
+fn fitting(unit: &[Write], ops_max: usize, cost: impl Fn(&Write) -> usize) -> usize {
+    let mut left = ops_max;
+    let fits = |write: &&Write| {
+        let cost = cost(write);
+        let fits = cost <= left;
+        left = left.saturating_sub(cost);
+        fits
+    };
+    unit.iter().take_while(fits).count().max(1)
+}
+
+impl Copying {
+    /// A transaction of this copy failed, or its outcome is unknown. It is sent again: the same values under the same keys.
+    /// Before that the record is moved, so that the fence refuses the first one if it arrives late, when newer values of those
+    /// keys may be written.
+    pub(crate) fn on_puts_failed(&mut self, shared: &mut Shared, puts: Puts, unknown: bool) {
+        shared.pacing.window.on_failure(puts.sent_ms, shared.ctx.now.ms);
+        shared.losses.saves.extend(puts.saves);
+        self.outbox.put_back(puts.writes);
+        self.late_puts |= unknown;
+    }
+
+    /// Sends what is queued, in full transactions while more pages are coming.
+    pub(super) fn commit_puts(&mut self, shared: &mut Shared) {
+        let is_full = self.is_full(&shared.ctx.config);
+        let walk = &self.walk;
+        if shared.pipeline.moves_checkpoint() || (self.late_puts && !shared.pipeline.in_flight.is_empty()) {
+            return;
+        }
+        if std::mem::take(&mut self.late_puts) {
+            return shared.committer().commit(Changes::default());
+        }
+        while !self.outbox.must_wait(!shared.pipeline.in_flight.is_empty()) {
+            let due = self.outbox.fills(shared.ctx.config.limits) || walk.at_rest() || self.complete || is_full;
+            let in_flight = &shared.pipeline.in_flight;
+            let under_way = || in_flight.values().flat_map(Flight::writes).map(Write::size_bytes).sum::<usize>();
+            let is_busy = || in_flight.len() >= shared.pacing.window.now() || under_way() >= IN_FLIGHT_BYTES_MAX;
+            if self.outbox.is_empty() || !due || is_busy() || !shared.pacing.writes.allows(shared.ctx.now.ms) {
+                return;
+            }
+            let ops_max = shared.pacing.writes.step(shared.ctx.config.limits.ops);
+            // One operation of each transaction is the mark; a put of a local key takes one more for the ledger.
+            let (mut ops, puts) = self.outbox.take(&shared.ctx, &shared.standby, &mut shared.losses, ops_max);
+            let (done, total) = walk.progress();
+            let mark = format!("{{\"done\":{done},\"total\":{total},\"at_ms\":{}}}", shared.ctx.now.unix_ms);
+            ops.push(Op::Put { key: shared.ctx.fence.keys.copied.clone(), value: mark.into(), lease: 0 });
+            let txn = shared.ctx.fence.txn(shared.standby.checkpoint_value.as_ref(), ops);
+            shared.committer().send(txn, Flight::Puts(puts));
+        }
+    }
+}

@@ -1,0 +1,407 @@
+//! The session itself: hands every input to the stage it is in, and moves from stage to stage. Nothing else knows which stage
+//! that is.
+
+mod outcome;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::Event;
+use etcd_sync_core::etcd::request::{Compare, Op, Page};
+use etcd_sync_core::link::paused::Skew;
+use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::link::tally::Tally;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::walk::Ask;
+
+use super::brake::Counted;
+use super::clock::Now;
+use super::commit::Changes;
+use super::copy::Copying;
+use super::output::ReadFor;
+use super::planning::Planning;
+use super::shared::Shared;
+use super::start::{Beginning, Carried, SessionConfig, Start, open};
+use super::stream::Streaming;
+use super::sweep::Sweeping;
+use super::trail::Next;
+use super::{Effect, Ended, Input, Note, ReadFailure, Refusal, RequestId, Stats};
+
+/// So many harmed keys are counted by namespace at most: that is done ten times a second.
+const HARMED_COUNTED: usize = 10_000;
+
+/// One leader's work on one link, from the record it found to the moment when something is unclear.
+#[derive(Debug)]
+pub struct Session {
+    shared: Shared,
+    stage: Stage,
+}
+
+/// What a session that follows the primary has still to do.
+#[derive(Clone, Debug, Default)]
+struct Unfinished {
+    lost: Vec<Bytes>,
+    audit: bool,
+    brake: Counted,
+}
+
+#[derive(Debug)]
+enum Stage {
+    /// The first record of a copy is being written.
+    Opening {
+        never_synchronized: bool,
+        /// For the next session: if the record cannot be written, the link goes on as it was.
+        unfinished: Box<Unfinished>,
+    },
+    Planning(Box<Planning>),
+    Copying(Box<Copying>),
+    Sweeping(Box<Sweeping>),
+    Streaming(Box<Streaming>),
+}
+
+impl Session {
+    /// Begins, or gives the reason why not.
+    pub fn begin(config: SessionConfig, scope: Arc<Scope>, mut start: Start) -> Result<Session, Refusal> {
+        let beginning = open(&start, &scope.fingerprint())?;
+        Streaming::must_be_answered(&config.brake, &start)?;
+        let checkpoint = match &beginning {
+            Beginning::Resume(checkpoint) | Beginning::Copy { begin: checkpoint, .. } => checkpoint.clone(),
+        };
+        let witness_recognized = start.witness_recognized == Some(true);
+        let (audit, lost) = (start.carried.audit, std::mem::take(&mut start.carried.lost));
+        let counted = std::mem::take(&mut start.carried.brake);
+        let trust = match &beginning {
+            Beginning::Resume(_) => None,
+            Beginning::Copy { trust, .. } => Some(*trust),
+        };
+        let (copied_revision, damaged) = (start.copied_revision, std::mem::take(&mut start.damaged));
+        let (keys, catch_up) = (start.standby_keys, start.carried.catch_up);
+        let mut shared = Shared::new(config, Arc::clone(&scope), start, checkpoint, trust);
+        // What is edited while it is out of scope is nobody's matter, and nobody knows of it when it comes back.
+        shared.standby.edited.retain(|key| scope.in_scope(key));
+        for (key, damage) in damaged.into_iter().filter(|(key, _)| scope.in_scope(key)) {
+            shared.standby.healing.remember(&key, damage, audit, shared.ctx.now.ms);
+        }
+        let stage = match beginning {
+            Beginning::Resume(_) => {
+                let mut streaming = Streaming::resume(&mut shared, witness_recognized, counted, keys.is_some());
+                shared.schema.read_kinds(&shared.ctx, &mut shared.out);
+                if audit {
+                    streaming.begin_audit(&shared.ctx, &shared.standby);
+                }
+                for key in lost {
+                    // Fewer than the limit were carried over.
+                    let _ = streaming.replay.add_lost(&key, shared.ctx.now.ms);
+                }
+                Stage::Streaming(Box::new(streaming))
+            }
+            Beginning::Copy { begin, never_synchronized, backlog, .. } => {
+                if let Some(revisions) = backlog {
+                    shared.out.note(Note::LongBacklog { changes: catch_up.changes(revisions), keys });
+                }
+                shared.out.note(Note::CopyBegan { first: begin.phase == Phase::FirstSync });
+                // From now on this is the primary's history, of which nothing was compared; the lists stay as they are until the copy is complete.
+                let mut ops = shared.history.record_ops(&shared.ctx, &begin);
+                ops.push(Op::Delete { key: shared.ctx.fence.keys.verdict.clone() });
+                // What an abandoned copy wrote after the record was read would be taken for somebody else's.
+                let copied = shared.ctx.fence.keys.copied.clone();
+                let compares = vec![Compare::ModRevision { key: copied, revision: copied_revision }];
+                shared.committer().commit_checkpoint(begin, Changes { ops, compares, ..Changes::default() });
+                Stage::Opening { never_synchronized, unfinished: Box::new(Unfinished { lost, audit, brake: counted }) }
+            }
+        };
+        let mut session = Session { shared, stage };
+        session.update_stats();
+        Ok(session)
+    }
+
+    /// Takes what happened, and when.
+    pub fn handle(&mut self, now: impl Into<Now>, input: Input) -> Result<(), Ended> {
+        let now: Now = now.into();
+        self.shared.ctx.now = Now { ms: self.shared.ctx.now.ms.max(now.ms), ..now };
+        let mut next = self.shared.pipeline.in_turn(input);
+        while let Some(input) = next {
+            self.on_input(input)?;
+            next = self.shared.pipeline.next_in_turn();
+        }
+        self.advance()?;
+        self.update_stats();
+        Ok(())
+    }
+
+    fn on_input(&mut self, input: Input) -> Result<(), Ended> {
+        let shared = &mut self.shared;
+        match input {
+            Input::Read { id, result } => self.on_read(id, result)?,
+            Input::Opened { side: Side::Primary } => self.on_primary_opened(),
+            Input::Opened { side: Side::Standby } => {}
+            Input::Pause { resource, pause } => shared.schema.pause_kind(&mut shared.out, &resource, pause)?,
+            Input::Tick => self.on_tick(),
+            Input::Events { side: Side::Primary, events, complete, .. } => self.on_primary_events(events, complete)?,
+            Input::Events { side: Side::Standby, events, previous, complete } => match &mut self.stage {
+                Stage::Streaming(streaming) => {
+                    streaming.on_standby_events(shared, &events, previous, complete)?;
+                }
+                stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
+            },
+            Input::Progress { side: Side::Primary, revision } => shared.out.update_received(revision),
+            Input::Progress { side: Side::Standby, revision } => match &mut self.stage {
+                Stage::Streaming(streaming) => streaming.on_standby_progress(revision),
+                stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
+            },
+            Input::WatchCompacted { side: Side::Primary } => return Err(Ended::PRIMARY_COMPACTED),
+            Input::WatchCompacted { side: Side::Standby } => return Err(Ended::STANDBY_COMPACTED),
+            Input::WatchClosed { side } => match (&mut self.stage, side) {
+                (Stage::Copying(copying), Side::Primary) => copying.on_watch_closed(shared)?,
+                (Stage::Sweeping(sweeping), Side::Standby) => sweeping.watch_standby(&shared.ctx, &mut shared.out),
+                (Stage::Sweeping(_), Side::Primary) if shared.feed.revision_complete => {
+                    shared.out.watch(&shared.ctx, Side::Primary, shared.out.stats.received_revision + 1);
+                }
+                (Stage::Streaming(streaming), Side::Primary) => {
+                    streaming.on_watch_broke(&shared.out.stats);
+                    return Err(Ended::WATCH_BROKE);
+                }
+                _ => return Err(Ended::WATCH_BROKE),
+            },
+            Input::Committed { id, reply } => self.on_committed(id, &reply)?,
+            Input::CommitTooLarge { id } => self.on_commit_too_large(id)?,
+            Input::Raft { side, reading } => shared.history.on_raft(side, &reading)?,
+            Input::CommitFailed { id, unknown } => self.on_commit_failed(id, unknown),
+        }
+        Ok(())
+    }
+
+    /// The next thing to do.
+    pub fn poll(&mut self) -> Option<Effect> {
+        self.shared.out.next_effect()
+    }
+
+    /// Whether changes of that side may be given now. While not, leave them in the stream.
+    pub fn wants(&self, side: Side) -> bool {
+        match (side, &self.stage) {
+            (Side::Standby, Stage::Streaming(streaming)) => streaming.wants_standby_events(&self.shared.standby),
+            // It waits in the stream.
+            (Side::Standby, _) => false,
+            (Side::Primary, Stage::Copying(copying)) => copying.wants_events(),
+            (Side::Primary, Stage::Sweeping(sweeping)) => {
+                sweeping.wants_events(&self.shared.feed, &self.shared.out.stats)
+            }
+            (Side::Primary, _) => self.shared.feed.has_room(),
+        }
+    }
+
+    /// The record as the standby holds it.
+    pub fn checkpoint(&self) -> &Checkpoint {
+        &self.shared.standby.checkpoint
+    }
+
+    /// What the next session should know of this one.
+    pub fn carried(&self) -> Carried {
+        let Unfinished { lost, audit, brake } = match &self.stage {
+            Stage::Streaming(streaming) => Unfinished {
+                lost: streaming.lost(),
+                audit: streaming.is_audit_due(),
+                brake: streaming.counted(&self.shared.ctx.scope),
+            },
+            Stage::Sweeping(sweeping) => Unfinished { audit: sweeping.is_audit_due(), ..Unfinished::default() },
+            Stage::Opening { unfinished, .. } => (**unfinished).clone(),
+            Stage::Planning(_) | Stage::Copying(_) => Unfinished::default(),
+        };
+        let page_budget = match &self.stage {
+            Stage::Copying(copying) => copying.page_budget(),
+            _ => self.shared.pacing.page_budget,
+        };
+        let catch_up = match &self.stage {
+            Stage::Streaming(streaming) => streaming.catch_up(&self.shared.feed),
+            _ => self.shared.feed.catch_up,
+        };
+        Carried {
+            catch_up,
+            kinds: self.shared.schema.kinds.clone(),
+            kinds_known: self.shared.schema.kinds_known,
+            lost,
+            audit,
+            page_budget,
+            brake,
+            own: self.shared.standby.origins.own.clone(),
+        }
+    }
+
+    /// Whether nothing that is checked beforehand can refuse any more: keys are being written.
+    pub fn is_under_way(&self) -> bool {
+        !matches!(self.stage, Stage::Opening { .. } | Stage::Planning(_))
+    }
+
+    /// What is synchronized.
+    pub fn scope(&self) -> &Scope {
+        &self.shared.ctx.scope
+    }
+
+    /// Which kinds are paused.
+    pub fn skew(&self) -> &Skew {
+        &self.shared.schema.skew
+    }
+
+    /// Counters and positions.
+    pub fn stats(&self) -> &Stats {
+        &self.shared.out.stats
+    }
+
+    /// Everything received is applied and nothing is under way.
+    pub fn is_idle(&self) -> bool {
+        let waits = matches!(&self.stage, Stage::Streaming(streaming) if !streaming.is_idle());
+        self.shared.is_idle() && !waits
+    }
+
+    fn on_read(&mut self, id: RequestId, result: Result<Page, ReadFailure>) -> Result<(), Ended> {
+        let shared = &mut self.shared;
+        let Some((purpose, asked_ms)) = shared.out.reads.remove(&id) else {
+            debug_assert!(false, "an answer comes once");
+            return Ok(());
+        };
+        let purpose = purpose.answered_after(shared.ctx.now.ms.saturating_sub(asked_ms));
+        if let (ReadFor::Walk(Ask { side: Side::Primary, .. }), Ok(page)) = (&purpose, &result) {
+            shared.pacing.reads.spend(page.size_bytes() as u64);
+        }
+        match (&mut self.stage, purpose) {
+            (_, ReadFor::Record(commit)) => self.on_record(commit, result),
+            (Stage::Planning(planning), ReadFor::Walk(ask)) => planning.on_page(shared, ask, result),
+            (Stage::Copying(copying), ReadFor::Walk(ask)) => copying.on_page(shared, ask, result),
+            (Stage::Copying(copying), ReadFor::Owner(side, key)) => copying.on_owner(shared, side, &key, result),
+            (Stage::Sweeping(sweeping), ReadFor::Walk(ask)) => sweeping.on_page(shared, ask, result),
+            (Stage::Sweeping(sweeping), ReadFor::Marks(revision)) => {
+                sweeping.on_marks(shared, revision, result);
+                Ok(())
+            }
+            (Stage::Sweeping(sweeping), ReadFor::Save(key)) => sweeping.on_save(&key, result),
+            (Stage::Streaming(_), ReadFor::Kinds(ranges)) => {
+                shared.schema.on_kinds(&shared.ctx, &mut shared.out, ranges, result);
+                Ok(())
+            }
+            (Stage::Streaming(streaming), ReadFor::Audit(ask)) => {
+                streaming.on_audit_page(&shared.ctx, &shared.standby, ask, result)
+            }
+            (Stage::Streaming(streaming), ReadFor::Replay(side, key)) => {
+                streaming.replay.on_read(&mut shared.classifier(), side, key, result)
+            }
+            (Stage::Streaming(streaming), ReadFor::Namesake(key)) => {
+                streaming.namesakes.on_read(&shared.ctx, &mut shared.out, &key, result)
+            }
+            (Stage::Streaming(streaming), ReadFor::Child(of)) => {
+                streaming.children.on_read(&mut shared.repair(), of, result);
+                Ok(())
+            }
+            (Stage::Streaming(streaming), ReadFor::Damage(side, key)) => {
+                if shared.repair().on_damage_read(side, &key, result)? {
+                    streaming.replay.add_lost(&key, shared.ctx.now.ms)?;
+                }
+                Ok(())
+            }
+            (Stage::Streaming(streaming), ReadFor::Brake(query)) => streaming.brake.on_read(shared, query, result),
+            (stage, purpose) => {
+                debug_assert!(false, "{purpose:?} while {}", stage.name());
+                Ok(())
+            }
+        }
+    }
+
+    /// What only time changes.
+    fn on_tick(&mut self) {
+        let shared = &mut self.shared;
+        if let Stage::Streaming(streaming) = &self.stage {
+            shared.out.stats.vanishing = streaming.replay.vanishing(shared.ctx.now.ms);
+            let (healing, lost) = (&shared.standby.healing, streaming.replay.keys().map(|key| &key[..]));
+            // What is missing is missing, however often it was put back.
+            let harmed = healing.changed(false).chain(lost).take(HARMED_COUNTED);
+            let contested = healing.changed(true).take(HARMED_COUNTED);
+            (shared.out.stats.harmed, shared.out.stats.contested) =
+                (Tally::of(&shared.ctx.scope, harmed), Tally::of(&shared.ctx.scope, contested));
+        }
+        if let Some(note) = shared.out.telling.due(shared.ctx.now.ms) {
+            shared.out.note(note);
+        }
+    }
+
+    fn on_primary_opened(&mut self) {
+        match &mut self.stage {
+            Stage::Copying(copying) => copying.on_opened(),
+            Stage::Streaming(streaming) => streaming.on_opened(&self.shared.standby, &mut self.shared.out),
+            // The copy's watch broke, and stands again after the copy has ended.
+            Stage::Sweeping(_) => {}
+            stage => debug_assert!(false, "the primary is not watched while {}", stage.name()),
+        }
+    }
+
+    fn on_primary_events(&mut self, events: Vec<Event>, complete: bool) -> Result<(), Ended> {
+        let shared = &mut self.shared;
+        match &mut self.stage {
+            Stage::Copying(copying) => copying.on_events(shared, events, complete),
+            Stage::Sweeping(sweeping) => sweeping.on_events(shared, events, complete)?,
+            Stage::Streaming(streaming) => streaming.on_events(shared, events, complete)?,
+            stage => debug_assert!(false, "the primary is not watched while {}", stage.name()),
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self) -> Result<(), Ended> {
+        let shared = &mut self.shared;
+        let next = match &mut self.stage {
+            Stage::Opening { .. } => Next::Stay,
+            Stage::Planning(planning) => planning.advance(shared)?,
+            Stage::Copying(copying) => copying.advance(shared)?,
+            Stage::Sweeping(sweeping) => {
+                sweeping.advance(shared)?;
+                Next::Stay
+            }
+            Stage::Streaming(streaming) => {
+                streaming.advance(shared);
+                Next::Stay
+            }
+        };
+        if matches!(next, Next::Stay) {
+            return Ok(());
+        }
+        self.enter(next);
+        self.advance()
+    }
+
+    fn enter(&mut self, next: Next) {
+        let shared = &mut self.shared;
+        if let (Stage::Copying(copying), Next::Sweep(_)) = (&self.stage, &next) {
+            shared.pacing.page_budget = copying.page_budget();
+        }
+        let (scope, standby) = (&shared.ctx.scope, &shared.standby);
+        self.stage = match next {
+            Next::Stay => return,
+            Next::Plan => Stage::Planning(Box::new(Planning::new(scope, standby, shared.history.trust))),
+            Next::Copy => Stage::Copying(Box::new(Copying::begin(shared))),
+            Next::Sweep(trail) => Stage::Sweeping(Box::new(Sweeping::new(&standby.ranges(scope), trail))),
+            Next::Stream { audit_due, watching } => {
+                Stage::Streaming(Box::new(Streaming::after_copy(shared, audit_due, watching)))
+            }
+        };
+    }
+
+    fn update_stats(&mut self) {
+        let shared = &mut self.shared;
+        shared.out.stats.local_keys = shared.standby.ledger.len() as u64;
+        if let Stage::Streaming(streaming) = &self.stage {
+            // What waits is not missed while it is looked at.
+            let looked_at = shared.standby.belongings.iter().filter(|key| streaming.replay.holds(key)).count();
+            shared.out.stats.lost = (streaming.replay.len() - looked_at) as u64;
+        }
+    }
+}
+
+impl Stage {
+    fn name(&self) -> &'static str {
+        match self {
+            Stage::Opening { .. } => "opening",
+            Stage::Planning(_) => "planning",
+            Stage::Copying(_) => "copying",
+            Stage::Sweeping(_) => "sweeping",
+            Stage::Streaming(_) => "streaming",
+        }
+    }
+}

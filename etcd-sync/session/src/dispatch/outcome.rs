@@ -1,0 +1,197 @@
+//! What became of a commit, and what follows from it for the stage that the session is in.
+
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::etcd::request::{Page, TxnReply};
+use etcd_sync_core::link::fence::Fenced;
+use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::link::too_large::TooLarge;
+
+use super::{Session, Stage};
+use crate::batch::Write;
+use crate::commit::Changes;
+use crate::flight::{Batch, Flight, Purpose, Sent};
+use crate::trail::Next;
+use crate::{Effect, Ended, Note, ReadFailure, RequestId};
+
+impl Session {
+    pub(super) fn on_committed(&mut self, id: RequestId, reply: &TxnReply) -> Result<(), Ended> {
+        let shared = &mut self.shared;
+        let Some(flight) = shared.pipeline.in_flight.remove(&id) else {
+            debug_assert!(false, "an answer comes once");
+            return Ok(());
+        };
+        if !reply.succeeded {
+            let fenced = shared.ctx.fence.diagnose(reply);
+            return self.on_refused_commit(id, fenced, flight, reply.revision);
+        }
+        shared.pipeline.last_commit_revision = shared.pipeline.last_commit_revision.max(reply.revision);
+        shared.standby.origins.own.forget_until(shared.standby.checkpoint.seen);
+        shared.standby.origins.own.add(reply.revision);
+        shared.out.stats.transactions += 1;
+        if let Stage::Sweeping(sweeping) = &mut self.stage {
+            sweeping.on_committed(&shared.ctx.scope, &shared.standby, flight.writes(), reply.revision);
+        }
+        match flight {
+            Flight::Puts(puts) => {
+                shared.pacing.window.on_answer(puts.sent_ms, shared.ctx.now.ms);
+                shared.repair().on_written_over(&puts.writes, reply.revision);
+                shared.standby.on_applied(&shared.ctx.scope, &puts.writes, reply.revision);
+                shared.out.count_writes(&shared.ctx, &puts.writes, 0);
+            }
+            Flight::Batch(batch) => {
+                let Batch { checkpoint, value, writes, purpose, sent_ms, .. } = *batch;
+                shared.pipeline.fastest_commit_ms = shared.pipeline.fastest_commit_ms.min(shared.ctx.now.ms - sent_ms);
+                shared.repair().on_written_over(&writes, reply.revision);
+                shared.standby.on_applied(&shared.ctx.scope, &writes, reply.revision);
+                shared.out.count_writes(&shared.ctx, &writes, checkpoint.revision);
+                match (&mut self.stage, purpose) {
+                    (Stage::Streaming(streaming), Purpose::Replay) => {
+                        streaming.replay.on_committed(&shared.ctx, &mut shared.out, &writes)
+                    }
+                    (Stage::Streaming(streaming), Purpose::Guarded) => streaming.namesakes.on_applied(),
+                    (_, Purpose::Healing) => shared.repair().on_healed(&writes),
+                    _ => {}
+                }
+                (shared.standby.checkpoint, shared.standby.checkpoint_value) = (checkpoint, Some(value));
+                self.on_checkpoint_moved();
+            }
+        }
+        Ok(())
+    }
+
+    /// Nothing of it was applied, at that revision: somebody else has changed what it compares, or it had been applied when it was sent before.
+    fn on_refused_commit(
+        &mut self,
+        id: RequestId,
+        why: Fenced,
+        flight: Flight,
+        revision: Revision,
+    ) -> Result<(), Ended> {
+        let purpose = match flight {
+            Flight::Batch(mut batch) if why == Fenced::Checkpoint && batch.sent == Sent::Early => {
+                batch.sent = Sent::Once;
+                self.shared.out.push(Effect::Commit { id, txn: batch.txn.clone() });
+                self.shared.pipeline.in_flight.insert(id, Flight::Batch(batch));
+                return Ok(());
+            }
+            Flight::Batch(mut batch) if why == Fenced::Checkpoint && batch.sent == Sent::Again => {
+                batch.sent = Sent::Refused;
+                self.shared.pipeline.in_flight.insert(id, Flight::Batch(batch));
+                self.shared.out.read_record(&self.shared.ctx, id);
+                return Ok(());
+            }
+            Flight::Batch(batch) if why == Fenced::Checkpoint && batch.purpose == Purpose::Healing => {
+                self.shared.repair().on_healing_refused(&batch.writes, revision);
+                return Ok(());
+            }
+            Flight::Batch(batch) => Some(batch.purpose),
+            Flight::Puts(_) => None,
+        };
+        match (why, &mut self.stage, purpose) {
+            (Fenced::Checkpoint, Stage::Sweeping(sweeping), Some(Purpose::Sweep)) => {
+                sweeping.begin_again(&mut self.shared)
+            }
+            (Fenced::Checkpoint, Stage::Streaming(streaming), Some(Purpose::Replay)) => {
+                streaming.replay.end_round();
+                Ok(())
+            }
+            (Fenced::Checkpoint, Stage::Streaming(streaming), Some(Purpose::Guarded)) => {
+                streaming.on_batch_refused(&self.shared.ctx, &mut self.shared.out);
+                Ok(())
+            }
+            // They have changed since they were read: their turn comes again.
+            (Fenced::Checkpoint, Stage::Streaming(_), Some(Purpose::Children)) => Ok(()),
+            (Fenced::Checkpoint, Stage::Streaming(streaming), Some(Purpose::Clear)) => {
+                streaming.namesakes.look_again(&self.shared.ctx, &mut self.shared.out);
+                Ok(())
+            }
+            (Fenced::Checkpoint, _, _) => Err(Ended::CHECKPOINT_MOVED),
+            (why, _, _) => Err(Ended::Fenced(why)),
+        }
+    }
+
+    /// No answer to a commit that shows whether it was applied.
+    pub(super) fn on_commit_failed(&mut self, id: RequestId, unknown: bool) {
+        match (self.shared.pipeline.in_flight.remove(&id), &mut self.stage) {
+            (Some(Flight::Puts(puts)), Stage::Copying(copying)) => {
+                copying.on_puts_failed(&mut self.shared, puts, unknown);
+            }
+            (Some(flight @ Flight::Batch(_)), _) => {
+                self.shared.pipeline.in_flight.insert(id, flight);
+                self.shared.out.read_record(&self.shared.ctx, id);
+            }
+            (flight, stage) => debug_assert!(false, "{flight:?} failed while {}", stage.name()),
+        }
+    }
+
+    /// The record, after a commit that moves it came to nothing as far as is known. No two commits write one value there.
+    pub(super) fn on_record(&mut self, id: RequestId, result: Result<Page, ReadFailure>) -> Result<(), Ended> {
+        let Some(Flight::Batch(batch)) = self.shared.pipeline.in_flight.get_mut(&id) else {
+            debug_assert!(false, "the record is read for a commit under way");
+            return Ok(());
+        };
+        let Ok(page) = result else { return Err(Ended::CHECKPOINT_MOVED) };
+        let revision = page.revision;
+        let found = page.kvs.into_iter().next();
+        if let Some(kv) = found.as_ref().filter(|kv| kv.value == batch.value) {
+            let applied = TxnReply { succeeded: true, revision: kv.mod_revision, gets: vec![] };
+            return self.on_committed(id, &applied);
+        }
+        if found.map(|kv| kv.value) != self.shared.standby.checkpoint_value {
+            return Err(Ended::CHECKPOINT_MOVED);
+        }
+        if batch.sent == Sent::Refused {
+            // It is another compare that does not hold.
+            let flight = self.shared.pipeline.in_flight.remove(&id);
+            return flight.map_or(Ok(()), |flight| self.on_refused_commit(id, Fenced::Checkpoint, flight, revision));
+        }
+        batch.sent = Sent::Again;
+        let txn = batch.txn.clone();
+        self.shared.out.push(Effect::Commit { id, txn });
+        Ok(())
+    }
+
+    /// The record was written: the stages that wait for that go on.
+    fn on_checkpoint_moved(&mut self) {
+        let next = match (&self.stage, self.shared.standby.checkpoint.phase) {
+            (Stage::Opening { never_synchronized: true, .. }, _) => Next::Copy,
+            (Stage::Opening { never_synchronized: false, .. }, _) => Next::Plan,
+            (Stage::Sweeping(sweeping), Phase::Streaming) => {
+                Next::Stream { audit_due: sweeping.is_audit_due(), watching: sweeping.watches_standby() }
+            }
+            _ => Next::Stay,
+        };
+        self.enter(next);
+    }
+
+    pub(super) fn on_commit_too_large(&mut self, id: RequestId) -> Result<(), Ended> {
+        let shared = &mut self.shared;
+        let (writes, moved): (Vec<Write>, _) = match shared.pipeline.in_flight.remove(&id) {
+            Some(Flight::Puts(puts)) => (puts.writes, None),
+            Some(Flight::Batch(batch)) => (batch.writes, Some(batch.checkpoint)),
+            None => {
+                debug_assert!(false, "an answer comes once");
+                return Ok(());
+            }
+        };
+        let ([write], true) = (&writes[..], shared.pipeline.behind.is_empty()) else {
+            return Err(Ended::ShrinkTransactions);
+        };
+        if let Stage::Streaming(streaming) = &mut self.stage {
+            streaming.replay.on_written(write.key());
+        }
+        shared.standby.healing.remove(write.key());
+        // Its copy, if there is one, is older than the primary's from now on.
+        let (key, bytes) = (write.key().clone(), write.data_bytes() - write.key().len());
+        let too_large = TooLarge { value_bytes: bytes as u64 };
+        if shared.standby.too_large.insert(key.clone(), too_large) != Some(too_large) {
+            shared.standby.edited.add_edited_again(key.clone(), 0);
+        }
+        shared.out.stats.too_large += 1;
+        shared.out.note(Note::TooLarge { key, bytes });
+        if let Some(checkpoint) = moved {
+            shared.committer().commit_checkpoint(checkpoint, Changes::default());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,218 @@
+//! What a change or a value of the primary means: whether it is synchronized, and the header that shows its family. The scope
+//! decides each change once; what follows from the decision is passed on.
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{Event, KeyValue, printable};
+use etcd_sync_core::etcd::request::Page;
+use etcd_sync_core::link::paused::Pause;
+use etcd_sync_core::link::waiting::{belongs_to_deferred, waits};
+use etcd_sync_core::object::object_key::ObjectKey;
+use etcd_sync_core::object::{self, Header, Owner};
+use etcd_sync_core::scope::{Decision, Reason, Scope, content};
+use etcd_sync_core::walk::{Ask, Chunk, Walk};
+
+use super::context::Context;
+use super::output::Output;
+use super::schema::Schema;
+use super::standby::StandbyState;
+use super::{Encrypted, Ended, Note, ReadFailure, Refusal};
+use crate::families::Member;
+
+/// What becomes of one value of the primary.
+#[derive(Debug)]
+pub(super) enum Verdict {
+    /// It is written. Without a header it is no object, or cannot be decoded.
+    Write(Option<Box<Header>>),
+    /// It is kept beside its key until the promotion.
+    Waits,
+    /// Its kind is paused: what the standby has stays as it is.
+    Paused,
+    /// It is not, and what the standby has under its key is its own.
+    Filtered,
+    /// It is not in scope any more. A leased key is deleted; a mirrored copy stays until the primary deletes it or a sweep decides
+    /// whose it is. What the standby has of its own stays.
+    LeavesScope,
+}
+
+/// What a change of the primary means for the standby.
+#[derive(Debug)]
+pub(super) enum Change {
+    Put(KeyValue, Option<Box<Header>>),
+    Wait(KeyValue),
+    Delete(Bytes),
+    Filtered,
+    LeavesScope(KeyValue),
+}
+
+/// Decides about a change, as far as key and lease show.
+pub(super) fn decide<'a>(scope: &'a Scope, event: &Event) -> Decision<'a> {
+    match event {
+        Event::Put(kv) => scope.decide_kv(kv),
+        Event::Delete { key, .. } => scope.decide(key),
+    }
+}
+
+/// Whether the key by itself is in scope: an object may hang on a lease today and not tomorrow.
+pub(super) fn is_key_in_scope(decision: Decision<'_>) -> bool {
+    matches!(decision, Decision::InScope | Decision::Out(Reason::LeaseBound))
+}
+
+/// Classifies the primary's changes and values. As side effects it learns CRDs, pauses kinds and counts skipped values.
+pub(super) struct Classifier<'a> {
+    pub(super) ctx: &'a Context,
+    pub(super) standby: &'a mut StandbyState,
+    pub(super) schema: &'a mut Schema,
+    pub(super) out: &'a mut Output,
+}
+
+impl Classifier<'_> {
+    /// What a change means, once the scope has decided about its key and lease.
+    pub(super) fn classify_change(&mut self, event: Event, decision: Decision<'_>) -> Result<Change, Ended> {
+        let kv = match (event, decision) {
+            (Event::Put(kv), _) => kv,
+            (Event::Delete { key, .. }, Decision::InScope) => return Ok(Change::Delete(key)),
+            (Event::Delete { .. }, Decision::Out(reason)) => {
+                self.filter(reason);
+                return Ok(Change::Filtered);
+            }
+        };
+        let verdict = match decision {
+            Decision::InScope => self.examine_content(&kv)?,
+            Decision::Out(reason) => self.filter(reason),
+        };
+        Ok(match verdict {
+            Verdict::Write(header) => Change::Put(kv, header),
+            Verdict::Waits => Change::Wait(kv),
+            Verdict::Filtered | Verdict::Paused => Change::Filtered,
+            Verdict::LeavesScope => Change::LeavesScope(kv),
+        })
+    }
+
+    /// Judges a value that the scope has not decided about yet.
+    pub(super) fn examine(&mut self, kv: &KeyValue) -> Result<Verdict, Ended> {
+        match self.ctx.scope.decide_kv(kv) {
+            Decision::InScope => self.examine_content(kv),
+            Decision::Out(reason) => Ok(self.filter(reason)),
+        }
+    }
+
+    /// Judges a value whose key and lease are in scope, and counts it when its content filters it.
+    pub(super) fn examine_content(&mut self, kv: &KeyValue) -> Result<Verdict, Ended> {
+        let scope = &self.ctx.scope;
+        let Some((_, relative)) = scope.split(&kv.key) else { return Ok(Verdict::Write(None)) };
+        let Some(name) = ObjectKey::parse(relative) else { return Ok(Verdict::Write(None)) };
+        let plain = match self.ctx.config.keyring.decrypt(&kv.key, &kv.value) {
+            Ok(plain) => plain,
+            Err(why) if self.ctx.config.accept_undecryptable => {
+                self.note_undecodable(kv, why.to_string());
+                return Ok(self.write_or_wait(kv, None));
+            }
+            // One value that its API server cannot decrypt makes the standby's whole resource unreadable.
+            Err(why) => {
+                let (key, why) = (printable(&kv.key), why.to_string());
+                let encrypted = Encrypted { key: Bytes::copy_from_slice(&kv.key), revision: kv.mod_revision };
+                return Err(Ended::Refused(Refusal::Undecryptable { key, why, encrypted }));
+            }
+        };
+        if relative.starts_with(content::CRDS.as_bytes()) {
+            self.schema.kinds.learn(&plain);
+        }
+        let header = match object::header(&plain) {
+            Ok(header) => header,
+            Err(why) => {
+                self.note_undecodable(kv, why.to_string());
+                return Ok(self.write_or_wait(kv, None));
+            }
+        };
+        match content::decide(scope, &self.schema.kinds, &kv.key, &header) {
+            Decision::InScope if self.is_paused(&kv.key, &name, &header)? => Ok(Verdict::Paused),
+            Decision::InScope => Ok(self.write_or_wait(kv, Some(header))),
+            Decision::Out(reason) => Ok(self.filter(reason)),
+        }
+    }
+
+    fn write_or_wait(&self, kv: &KeyValue, header: Option<Header>) -> Verdict {
+        let waits_here = |header: &Header| {
+            // It has run here, and is gone: whatever the primary says of it now, it is not to be run again before the promotion.
+            self.standby.is_finished(&kv.key, &header.uid)
+                || belongs_to_deferred(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
+                || self.standby.waits_with_owners(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
+                || self.standby.is_volume_taken(&self.ctx.scope, &kv.key, header)
+        };
+        let waits = waits(&self.ctx.scope, &kv.key, header.as_ref()) || header.as_ref().is_some_and(waits_here);
+        if waits { Verdict::Waits } else { Verdict::Write(header.map(Box::new)) }
+    }
+
+    fn note_undecodable(&mut self, kv: &KeyValue, why: String) {
+        self.out.stats.undecodable += 1;
+        self.out.note(Note::Undecodable { key: kv.key.clone(), why });
+    }
+
+    fn filter(&mut self, reason: Reason<'_>) -> Verdict {
+        *self.out.stats.skipped.entry(reason.label()).or_default() += 1;
+        match reason {
+            Reason::LeaseBound | Reason::OwnerOutOfScope | Reason::ReferenceOutOfScope | Reason::ClaimOutOfScope => {
+                Verdict::LeavesScope
+            }
+            _ => Verdict::Filtered,
+        }
+    }
+
+    /// Whether a value is skipped because its kind is paused. Pauses a kind that the standby does not serve.
+    fn is_paused(&mut self, key: &Bytes, object: &ObjectKey<'_>, header: &Header) -> Result<bool, Ended> {
+        if !self.schema.skew.paused.covers(&self.ctx.scope, key, header) {
+            let served = self.schema.skew.served.as_ref();
+            if served.is_none_or(|served| served.reads(object.resource, &header.api_version)) {
+                return Ok(false);
+            }
+            let pause = Pause::Unserved { stored: header.api_version.clone() };
+            self.schema.pause_kind(self.out, &object.resource_name(), pause)?;
+        }
+        if let Some(kept) = self.schema.skew.paused.0.get_mut(&object.resource_name()).and_then(Pause::kept_mut) {
+            kept.lacks_objects = true;
+        }
+        // Its copy, if there is one, proves nothing about the primary from now on.
+        self.standby.edited.add_edited(Bytes::copy_from_slice(key), 0);
+        *self.out.stats.skipped.entry("paused_kind").or_default() += 1;
+        Ok(true)
+    }
+}
+
+/// The chunk that a page completes, if any, without what is out of scope.
+pub(super) fn take_page(
+    scope: &Scope,
+    walk: &mut Walk,
+    ask: Ask,
+    result: Result<Page, ReadFailure>,
+) -> Result<Option<Chunk>, Ended> {
+    let chunk = match result {
+        Ok(page) => walk.page(ask, page),
+        Err(ReadFailure::TooLarge) => {
+            walk.too_large(ask);
+            None
+        }
+        Err(ReadFailure::TimedOut) => {
+            walk.timed_out(ask);
+            None
+        }
+        Err(ReadFailure::Compacted) => {
+            return Err(Ended::Again { force_copy: true, why: "a page was compacted while it was read" });
+        }
+    };
+    let Some(mut chunk) = chunk else { return Ok(None) };
+    chunk.lead.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
+    chunk.follow.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
+    Ok(Some(chunk))
+}
+
+/// The member of a family that a value is; `None` when it has nothing to do with ownership.
+pub(super) fn member(scope: &Scope, kv: &KeyValue, header: &Header) -> Option<Member> {
+    let owners = content::owners(header);
+    let related = !owners.is_empty() || content::may_own(scope, &kv.key);
+    related.then(|| member_of(kv, header, owners))
+}
+
+pub(super) fn member_of(kv: &KeyValue, header: &Header, owners: Vec<Owner>) -> Member {
+    let (key, value, revision) = (kv.key.clone(), kv.value.clone(), kv.mod_revision);
+    Member { key, value, revision, uid: header.uid.clone(), owners }
+}

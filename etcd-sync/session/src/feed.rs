@@ -1,0 +1,51 @@
+//! Changes of the primary between its watch and the transactions on the standby.
+
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::history::Witness;
+use etcd_sync_core::link::state::Checkpoint;
+
+use super::catch_up::CatchUp;
+use super::context::Context;
+use super::standby::StandbyState;
+use super::{QUEUED_BYTES_MAX, QUEUED_EVENTS_MAX, Start};
+use crate::batch::{Batch, Batcher};
+
+/// The queue of changes, and the position of the primary's watch.
+#[derive(Debug)]
+pub(super) struct PrimaryFeed {
+    pub(super) batcher: Batcher,
+    /// The primary's newest revision before a copy begins. The copy's watch starts after it.
+    pub(super) primary_revision: Revision,
+    /// False while only a part of the last revision was received.
+    pub(super) revision_complete: bool,
+    /// The newest revision with a change that is in scope by key, but filtered by content.
+    pub(super) filtered_at: Revision,
+    pub(super) catch_up: CatchUp,
+}
+
+impl PrimaryFeed {
+    pub(super) fn new(start: &Start, checkpoint: &Checkpoint) -> Self {
+        PrimaryFeed {
+            batcher: Batcher::resume(checkpoint.revision, checkpoint.offset),
+            primary_revision: start.primary_revision,
+            revision_complete: true,
+            filtered_at: 0,
+            catch_up: start.carried.catch_up,
+        }
+    }
+
+    /// Whether more changes fit into the queue.
+    pub(super) fn has_room(&self) -> bool {
+        self.batcher.queued_bytes() < QUEUED_BYTES_MAX && self.batcher.len() < QUEUED_EVENTS_MAX
+    }
+
+    /// Takes the changes for the next transaction.
+    pub(super) fn next_batch(&mut self, ctx: &Context, standby: &StandbyState) -> Option<Batch> {
+        self.batcher.next(ctx.config.limits, |write| standby.ops_most(write))
+    }
+
+    /// Clears `last` on a witness if a later change was filtered by content: a redelivered change does not show that.
+    pub(super) fn unless_filtered(&self, witness: Option<Witness>) -> Option<Witness> {
+        witness.map(|witness| Witness { last: witness.last && witness.revision >= self.filtered_at, ..witness })
+    }
+}

@@ -1,0 +1,106 @@
+//! What others did to mirrored keys, as the standby's history tells it.
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::foreign::{self, Damage, Touch};
+use etcd_sync_core::link::paused::Pause;
+use etcd_sync_core::link::provenance::ForeignChange;
+use etcd_sync_core::scope::{Decision, content};
+
+use super::handler::RepairHandler;
+use super::{DAMAGED_MAX, Damaged, State};
+use crate::{Ended, Note};
+
+/// Values held to be put back. Of further keys the primary is asked when it is their turn.
+const KEPT_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+impl RepairHandler<'_> {
+    /// Somebody else changed a mirrored key.
+    pub(crate) fn on_foreign_edit(&mut self, change: ForeignChange) -> Result<(), Ended> {
+        let ForeignChange { key, revision, previous, now: Some(now) } = change else { return Ok(()) };
+        let is_touched = !self.standby.edited.is_untouched(&key);
+        let (wanted, was_edited) = match self.standby.healing.keys.get_mut(&key) {
+            // It was read since.
+            Some(damaged) if revision <= damaged.changed_at => return Ok(()),
+            // Another change of the same damage: what was there before the first one counts.
+            Some(damaged) if damaged.goes_on(previous.as_ref()) => {
+                damaged.changed_at = revision;
+                (damaged.wanted.clone(), damaged.was_edited)
+            }
+            // We have written it in between, as far as is known.
+            Some(damaged) => {
+                let was_edited = damaged.was_edited;
+                self.standby.drop_damage(&key);
+                (previous.map(|kv| kv.value), was_edited)
+            }
+            None => (previous.map(|kv| kv.value), is_touched),
+        };
+        if let (Some(resource), Some(wanted)) = (content::crd_name(&self.ctx.scope, &key), &wanted)
+            && let Some(newer) = foreign::upgraded(&self.ctx.config.keyring, &key, wanted, &now.value)
+        {
+            self.schema.pause_kind(self.out, resource, Pause::NewerDefinition { kept: newer.versions.into() })?;
+        }
+        // A definition that stays is the operator's to change: that is how its reason is taken away.
+        let is_own = |touch| touch == Touch::Edited && self.schema.skew.paused.keeps_definition(&self.ctx.scope, &key);
+        let touch = match &wanted {
+            Some(wanted) => match foreign::judge(&self.ctx.config.keyring, &key, wanted, Some(&now.value)) {
+                Some(touch) if !is_own(touch) && self.is_synchronized(&key, wanted) => touch,
+                // Its status, or equal again.
+                _ => {
+                    self.standby.drop_damage(&key);
+                    self.standby.edited.add_edited(key, revision);
+                    return Ok(());
+                }
+            },
+            // It will be read.
+            None => Touch::Edited,
+        };
+        let (due_ms, contested) = self.standby.healing.due(&key, touch, self.ctx.now.ms);
+        if let Some(damaged) = self.standby.healing.keys.get_mut(&key) {
+            let is_worse = touch == Touch::Marked && damaged.damage.touch != touch && !damaged.damage.contested;
+            damaged.damage.touch = touch;
+            if is_worse || matches!(damaged.state, State::Overtaken(_)) {
+                self.standby.healing.delay(&key, due_ms, State::Waiting);
+            }
+            return Ok(());
+        }
+        if self.standby.healing.keys.len() >= DAMAGED_MAX {
+            return Err(Ended::Again { force_copy: true, why: "more keys were changed on the standby than are known" });
+        }
+        let times = self.standby.healing.rounds.times(&key, self.ctx.now.ms);
+        let manager = foreign::manager(&self.ctx.config.keyring, &key, &now.value);
+        let damage = Damage { touch, since_ms: self.ctx.now.unix_ms, times, contested, manager };
+        if contested {
+            self.out.note(Note::Contested { key: key.clone(), manager: damage.manager.clone() });
+        }
+        let kept = self.standby.healing.kept_bytes;
+        let wanted = wanted.filter(|value| kept + value.len() <= KEPT_BYTES_MAX);
+        let wanted = wanted.map(|value| Bytes::copy_from_slice(&value));
+        let damaged = Damaged::unread(damage, State::Waiting);
+        self.standby.healing.insert(&key, Damaged { was_edited, wanted, changed_at: revision, due_ms, ..damaged });
+        self.standby.edited.add_edited_again(key, revision);
+        Ok(())
+    }
+
+    /// Somebody else deleted a mirrored key: the replay puts it back, and until then it is on record.
+    pub(crate) fn on_foreign_deletion(&mut self, key: &Bytes, revision: Revision, times: u32) {
+        let was_edited = !self.standby.edited.is_untouched(key);
+        let known = self.standby.healing.remove(key);
+        // Rather no entry for it than the mark that there are too many.
+        if !self.standby.edited.has_room_for(key) {
+            return;
+        }
+        let since_ms = known.map_or(self.ctx.now.unix_ms, |damage| damage.since_ms);
+        let damage = Damage { touch: Touch::Deleted, since_ms, times, contested: false, manager: None };
+        let damaged = Damaged::unread(damage, State::Lost);
+        self.standby.healing.insert(key, Damaged { was_edited, changed_at: revision, ..damaged });
+        self.standby.edited.add_edited_again(key.clone(), revision);
+    }
+
+    /// Whether a value that the standby had is a mirrored one, as far as its content tells: some objects are each cluster's own.
+    fn is_synchronized(&self, key: &Bytes, value: &Bytes) -> bool {
+        foreign::header(&self.ctx.config.keyring, key, value).is_none_or(|header| {
+            content::decide(&self.ctx.scope, &self.schema.kinds, key, &header) == Decision::InScope
+        })
+    }
+}

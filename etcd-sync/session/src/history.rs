@@ -1,0 +1,99 @@
+//! Evidence that both clusters still have the recorded history, and the operator's approval where it is lacking.
+
+use etcd_sync_core::etcd::kv::{Event, Revision};
+use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::link::history::RaftReading;
+use etcd_sync_core::link::question::{Acceptance, Topic};
+use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::state::{Checkpoint, Phase};
+
+use super::context::Context;
+use super::identity::Identity;
+use super::{Ended, Refusal, Start, Trust};
+
+/// Identity of the two histories, and the trust in the primary's.
+#[derive(Debug)]
+pub(super) struct HistoryState {
+    pub(super) identity: Identity,
+    /// Extent to which the primary's history is proved, for a copy.
+    pub(super) trust: Trust,
+    /// The operator's approval that this session runs under.
+    pub(super) acceptance: Option<Acceptance>,
+    /// The standby was restored into a band, and the mark of that restore is not deleted yet.
+    in_new_band: bool,
+}
+
+impl HistoryState {
+    pub(super) fn new(start: &Start, checkpoint: &Checkpoint, trust: Option<Trust>) -> Self {
+        let Start { history, now, .. } = start;
+        // The session resumes, or the recorded lists belong to the same history.
+        let is_same_history = history.record.as_ref().is_some_and(|record| record.primary == checkpoint.primary)
+            && checkpoint.revision > 0;
+        HistoryState {
+            identity: Identity::new(history, is_same_history, now.ms),
+            trust: trust.unwrap_or(Trust::WHOLE),
+            acceptance: history.answer(&checkpoint.primary, now.unix_ms).cloned(),
+            in_new_band: history.is_in_new_band(now.unix_ms),
+        }
+    }
+
+    /// Ends the session if a reading of a raft log proves another history.
+    pub(super) fn on_raft(&mut self, side: Side, reading: &RaftReading) -> Result<(), Ended> {
+        let Some(proof) = self.identity.observe(side, reading) else { return Ok(()) };
+        let evidence = proof.to_string();
+        Err(match side {
+            Side::Primary => Ended::Refused(Refusal::OtherHistory { evidence }),
+            // When the record is from is read again by the next session.
+            Side::Standby => {
+                Ended::Again { force_copy: false, why: "the standby's raft log is another one than before" }
+            }
+        })
+    }
+
+    /// The operations that update the history record, if that is due. An approval that resumed the stream without a
+    /// copy makes it due, and is deleted with it. The brake deletes its own approval.
+    pub(super) fn take_due_ops(&mut self, ctx: &Context, checkpoint: &Checkpoint) -> Option<Vec<Op>> {
+        let answer = self.acceptance.take_if(|answer| answer.topic != Topic::Brake);
+        if !self.identity.is_due(ctx.now.ms) && answer.is_none() && !self.in_new_band {
+            return None;
+        }
+        let mut ops = self.record_ops(ctx, checkpoint);
+        ops.extend(answer.map(|_| drop_answer_op(ctx)));
+        Some(ops)
+    }
+
+    /// The operations that write the history record as of `checkpoint`. They also delete the mark of a restore into a
+    /// band, because the record then holds the standby's new raft log.
+    pub(super) fn record_ops(&mut self, ctx: &Context, checkpoint: &Checkpoint) -> Vec<Op> {
+        let consistent = match checkpoint.phase {
+            Phase::Streaming => checkpoint.applied(),
+            Phase::FirstSync | Phase::Resync if self.trust == Trust::NOTHING => 0,
+            Phase::FirstSync | Phase::Resync => self.trust.floor,
+        };
+        let (primary, revision) = (checkpoint.primary.clone(), checkpoint.revision);
+        let record = self.identity.write(primary, revision, consistent, ctx.now.ms, ctx.now.unix_ms);
+        let mut ops = vec![Op::Put { key: ctx.fence.keys.history.clone(), value: record.encode(), lease: 0 }];
+        if std::mem::take(&mut self.in_new_band) {
+            ops.push(Op::Delete { key: ctx.fence.keys.band.clone() });
+        }
+        ops
+    }
+
+    /// Records a watch event for a key in scope.
+    pub(super) fn update_recent(&mut self, event: &Event, standby_revision: Revision, now_ms: u64) {
+        match event {
+            Event::Put(kv) => self.identity.recent.update_put(kv, standby_revision, now_ms),
+            Event::Delete { key, revision } => self.identity.recent.update_delete(key, *revision),
+        }
+    }
+
+    /// The operation that deletes the approval of a completed copy. An approval for the brake stays for the stream.
+    pub(super) fn drop_answer_after_copy(&self, ctx: &Context) -> Option<Op> {
+        let used = self.acceptance.as_ref().is_some_and(|answer| answer.topic != Topic::Brake);
+        used.then(|| drop_answer_op(ctx))
+    }
+}
+
+fn drop_answer_op(ctx: &Context) -> Op {
+    Op::Delete { key: ctx.fence.keys.acceptance.clone() }
+}

@@ -1,0 +1,172 @@
+//! What a copy would take away: proved to be right, covered by the operator's answer, saved before, or not done.
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
+use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::link::question::Losses;
+use foldhash::HashMap;
+
+use super::context::Context;
+use super::history::HistoryState;
+use super::standby::StandbyState;
+use super::{Ended, Refusal, Stats};
+
+/// Values saved on the standby at most, all copies together: so many keys, and so many bytes.
+pub const SAVED_KEYS_MAX: u64 = 1_000;
+/// See [`SAVED_KEYS_MAX`].
+pub const SAVED_BYTES_MAX: u64 = 16 << 20;
+
+/// Losses of the current copy, and the values saved because of them.
+#[derive(Debug, Default)]
+pub(super) struct LossTally {
+    /// Deletions and overwrites that the operator's approval does not cover.
+    pub(super) unapproved: Losses,
+    /// Number of mirrored keys that the sweep has seen.
+    pub(super) mirrored: u64,
+    /// Number of values saved on the standby, and their bytes.
+    pub(super) saved: (u64, u64),
+    /// Values to save in the transaction that overwrites them.
+    pub(super) saves: HashMap<Bytes, Bytes>,
+}
+
+impl LossTally {
+    /// Refuses when more would have to be saved than may be: `keys` beside what is saved already.
+    pub(super) fn guard_saving(&self, keys: u64, bytes: u64, losses: &Losses) -> Result<(), Ended> {
+        let (saved_keys, saved_bytes) = self.saved;
+        if saved_keys + keys > SAVED_KEYS_MAX || saved_bytes + bytes > SAVED_BYTES_MAX {
+            return Err(Ended::Refused(Refusal::Unproved { losses: Box::new(losses.clone()) }));
+        }
+        Ok(())
+    }
+
+    /// What saving adds to a transaction that writes the key: operations, and bytes.
+    pub(super) fn save_cost(&self, key: &Bytes) -> (usize, usize) {
+        self.saves.get(key).map_or((0, 0), |value| (1, key.len() + value.len()))
+    }
+}
+
+/// Decides whether a deletion or overwrite is proved, approved, or needs a saved value.
+pub(super) struct LossPolicy<'a> {
+    pub(super) ctx: &'a Context,
+    pub(super) standby: &'a StandbyState,
+    pub(super) history: &'a HistoryState,
+}
+
+impl LossPolicy<'_> {
+    /// Whether nobody but us has changed the mirrored copy, as far as the record shows: everything that others changed up to
+    /// `seen` is on it.
+    fn is_untouched(&self, standby: &KeyValue) -> bool {
+        standby.mod_revision <= self.standby.origins.moments.seen
+            && self.standby.edited.is_untouched(&standby.key)
+            && !self.standby.ledger.holds(&standby.key)
+    }
+
+    /// The answer of the operator covers the loss of this key.
+    pub(super) fn is_covered(&self, key: &[u8]) -> bool {
+        self.history.acceptance.as_ref().is_some_and(|answer| answer.covers(&self.ctx.scope, key))
+    }
+
+    /// Whether a value of the primary that differs from the standby's is no newer than what was mirrored.
+    pub(super) fn is_older(&self, primary: &KeyValue) -> bool {
+        primary.mod_revision <= self.history.trust.floor
+    }
+
+    /// What an older value of the primary proves that differs from the standby's copy.
+    pub(super) fn judge_older(&self, primary: &KeyValue, standby: &KeyValue) -> Result<(), Ended> {
+        let proves = self.history.trust.proves_by_value && primary.mod_revision > self.history.trust.proved;
+        if !proves || !self.is_untouched(standby) {
+            return Ok(());
+        }
+        let (key, revision) = (printable(&primary.key), primary.mod_revision);
+        let evidence = format!("{key} has another value at revision {revision} than the one that was mirrored");
+        Err(Ended::Refused(Refusal::OtherHistory { evidence }))
+    }
+
+    /// Whether an overwrite with older data counts: healing what others have changed here is no loss.
+    pub(super) fn loses_when_overwritten(&self, standby: &KeyValue) -> bool {
+        self.is_untouched(standby) && !self.is_covered(&standby.key)
+    }
+
+    /// Whether what the standby has under a key, changed last at `mod_revision`, must be saved before it goes.
+    pub(super) fn must_save(&self, key: &Bytes, mod_revision: Revision) -> bool {
+        let came_into_scope = self.history.trust.other_scope && self.standby.edited.is_untouched(key);
+        let is_proved = self.history.trust.covers(mod_revision) && !came_into_scope;
+        !is_proved && !self.is_covered(key)
+    }
+
+    /// Refuses if `losses` exceed the deletion guard for `scope` mirrored keys.
+    pub(super) fn check_limit(&self, losses: &Losses, scope: u64) -> Result<(), Ended> {
+        // What rejoin accepted for this copy is known; the limit is for what comes on top.
+        let unknown = losses.count().saturating_sub(self.standby.checkpoint.accepted_deletions.unwrap_or(0));
+        if self.ctx.config.deletion_guard.allows(unknown, scope) {
+            return Ok(());
+        }
+        Err(Ended::Refused(Refusal::Deletions { losses: Box::new(losses.clone()), scope }))
+    }
+}
+
+/// Counts the losses of a copy as they happen, and refuses those beyond the limits.
+pub(super) struct LossGuard<'a> {
+    pub(super) policy: LossPolicy<'a>,
+    pub(super) tally: &'a mut LossTally,
+    pub(super) stats: &'a mut Stats,
+}
+
+impl LossGuard<'_> {
+    /// A copy is about to write a value over another one: judges, counts and saves when it is no newer than that.
+    pub(super) fn on_older(&mut self, primary: &KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
+        let Some(standby) = standby.filter(|_| self.policy.is_older(primary)) else { return Ok(()) };
+        self.policy.judge_older(primary, standby)?;
+        self.guard_overwrite(standby)?;
+        if self.policy.must_save(&standby.key, standby.mod_revision) {
+            self.save_with_write(standby)?;
+        }
+        Ok(())
+    }
+
+    /// Counts an overwrite with older data, and refuses when it is too many.
+    fn guard_overwrite(&mut self, standby: &KeyValue) -> Result<(), Ended> {
+        if self.policy.loses_when_overwritten(standby) {
+            self.tally.unapproved.add_overwrite(&self.policy.ctx.scope, &standby.key);
+            self.guard_losses()?;
+        }
+        Ok(())
+    }
+
+    /// Counts the deletion of a mirrored key, and refuses when it is too many.
+    pub(super) fn guard_deletion(&mut self, key: &Bytes) -> Result<(), Ended> {
+        if !self.policy.is_covered(key) {
+            self.tally.unapproved.add_deletion(&self.policy.ctx.scope, key);
+            self.guard_losses()?;
+        }
+        Ok(())
+    }
+
+    fn guard_losses(&self) -> Result<(), Ended> {
+        // The keys of the sweep come after those of the copy: both know the scope's size.
+        let scope = self.stats.copied.0.max(self.tally.mirrored);
+        self.policy.check_limit(&self.tally.unapproved, scope)
+    }
+
+    /// Notes a value to be saved in the transaction that overwrites it.
+    fn save_with_write(&mut self, standby: &KeyValue) -> Result<(), Ended> {
+        let value = Bytes::copy_from_slice(&standby.value);
+        self.count_saved(&value)?;
+        self.tally.saves.insert(Bytes::copy_from_slice(&standby.key), value);
+        Ok(())
+    }
+
+    /// Counts a value that is about to be saved, and refuses when there are too many.
+    pub(super) fn count_saved(&mut self, value: &Bytes) -> Result<(), Ended> {
+        let bytes = value.len() as u64;
+        self.tally.guard_saving(1, bytes, &self.tally.unapproved)?;
+        self.tally.saved = (self.tally.saved.0 + 1, self.tally.saved.1 + bytes);
+        self.stats.saved += 1;
+        Ok(())
+    }
+}
+
+/// The operation that saves a value before it goes.
+pub(super) fn save_op(ctx: &Context, key: &Bytes, value: Bytes) -> Op {
+    Op::Put { key: ctx.fence.keys.saved_entry(key), value, lease: 0 }
+}

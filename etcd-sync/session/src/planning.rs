@@ -1,0 +1,143 @@
+//! Counting what a resync takes away, before anything is written: deletions, and where nothing proves the primary's history
+//! also what it would overwrite with older data.
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::request::Page;
+use etcd_sync_core::link::provenance::Origin;
+use etcd_sync_core::link::question::Losses;
+use etcd_sync_core::link::side::Side;
+use etcd_sync_core::scope::content::Kinds;
+use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_core::walk::{Ask, Chunk, Joined, Walk, WalkOptions, join};
+
+use super::examine::take_page;
+use super::losses::{LossPolicy, SAVED_KEYS_MAX};
+use super::output::ReadFor;
+use super::shared::Shared;
+use super::standby::StandbyState;
+use super::trail::Next;
+use super::{Ended, Note, ReadFailure, Trust, copy};
+use crate::sweep;
+
+/// The stage that only counts.
+#[derive(Debug)]
+pub(super) struct Planning {
+    walk: Walk,
+    /// Values are compared too: the history is in doubt.
+    deep: bool,
+    losses: Losses,
+    /// Keys of them that must be saved first, and their values, as far as known.
+    to_save: (u64, u64),
+    mirrored: u64,
+    /// The newest revision of the primary a page was read at.
+    newest_page: Revision,
+}
+
+impl Planning {
+    pub(super) fn new(scope: &Scope, standby: &StandbyState, trust: Trust) -> Self {
+        // What is proved up to some revision is compared by the copy itself: an ordinary long outage is read once.
+        let deep = trust.proved == 0;
+        let walk = if deep { deep_walk(scope, standby) } else { sweep::walk(&standby.ranges(scope)) };
+        Planning { walk, deep, losses: Losses::default(), to_save: (0, 0), mirrored: 0, newest_page: 0 }
+    }
+
+    pub(super) fn on_page(
+        &mut self,
+        shared: &mut Shared,
+        ask: Ask,
+        result: Result<Page, ReadFailure>,
+    ) -> Result<(), Ended> {
+        match take_page(&shared.ctx.scope, &mut self.walk, ask, result)? {
+            Some(chunk) => self.count(shared, chunk),
+            None => Ok(()),
+        }
+    }
+
+    fn count(&mut self, shared: &mut Shared, chunk: Chunk) -> Result<(), Ended> {
+        self.newest_page = self.newest_page.max(chunk.follow_revision);
+        for (key, _, changed) in shared.standby.surplus_waiting(&chunk.range, &chunk.follow) {
+            self.count_deletion(&shared.loss_policy(), &key, changed, 0);
+        }
+        for joined in join(chunk) {
+            match joined {
+                Joined::Both(standby, primary) => {
+                    self.mirrored += 1;
+                    if self.deep {
+                        shared.schema.learn_kind(&shared.ctx, &primary);
+                        self.compare(&shared.loss_policy(), &shared.schema.kinds, &standby, &primary)?;
+                    }
+                }
+                Joined::Lead(kv) if shared.standby.origin(&kv) == Origin::Local => {}
+                Joined::Lead(kv) => {
+                    self.count_deletion(&shared.loss_policy(), &kv.key, kv.mod_revision, kv.value.len());
+                }
+                Joined::Follow(primary) if self.deep => shared.schema.learn_kind(&shared.ctx, &primary),
+                Joined::Follow(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn compare(
+        &mut self,
+        policy: &LossPolicy<'_>,
+        kinds: &Kinds,
+        standby: &KeyValue,
+        primary: &KeyValue,
+    ) -> Result<(), Ended> {
+        let is_filtered = || content::is_filtered(&policy.ctx.scope, kinds, &policy.ctx.config.keyring, primary);
+        if !policy.is_older(primary) || standby.value == primary.value || is_filtered() {
+            return Ok(());
+        }
+        policy.judge_older(primary, standby)?;
+        if policy.loses_when_overwritten(standby) {
+            self.losses.add_overwrite(&policy.ctx.scope, &standby.key);
+        }
+        if policy.must_save(&standby.key, standby.mod_revision) {
+            self.add_to_save(standby.value.len());
+        }
+        Ok(())
+    }
+
+    /// The standby is to lose a mirrored key.
+    fn count_deletion(&mut self, policy: &LossPolicy<'_>, key: &Bytes, changed: Revision, value_bytes: usize) {
+        self.mirrored += 1;
+        if !policy.is_covered(key) {
+            self.losses.add_deletion(&policy.ctx.scope, key);
+        }
+        if policy.must_save(key, changed) {
+            self.add_to_save(value_bytes);
+        }
+    }
+
+    fn add_to_save(&mut self, value_bytes: usize) {
+        self.to_save = (self.to_save.0 + 1, self.to_save.1 + value_bytes as u64);
+    }
+
+    /// Reads on; when everything is counted, the copy begins if what it takes away is allowed.
+    pub(super) fn advance(&mut self, shared: &mut Shared) -> Result<Next, Ended> {
+        if self.walk.finished() {
+            // The copy begins at the present: the plan may have taken longer than the primary keeps its history.
+            shared.feed.primary_revision = shared.feed.primary_revision.max(self.newest_page);
+            let overwrites = self.deep.then_some(self.losses.overwrites);
+            shared.out.note(Note::Planned { deletions: self.losses.deletions, overwrites, scope: self.mirrored });
+            shared.loss_policy().check_limit(&self.losses, self.mirrored)?;
+            let (keys, bytes) = self.to_save;
+            shared.losses.guard_saving(keys.min(SAVED_KEYS_MAX + 1), bytes, &self.losses)?;
+            return Ok(Next::Copy);
+        }
+        while shared.pacing.reads.allows(shared.ctx.now.ms)
+            && let Some((ask, request)) = self.walk.next_read()
+        {
+            shared.out.read(&shared.ctx, ask.side, request, ReadFor::Walk(ask));
+        }
+        Ok(Next::Stay)
+    }
+}
+
+/// With values, and what defines kinds before what is of them, as the copy itself.
+fn deep_walk(scope: &Scope, standby: &StandbyState) -> Walk {
+    let (ranges, alone) = copy::ranges(scope, standby);
+    Walk::new(&ranges, WalkOptions { alone, ..WalkOptions::new(Side::Standby) })
+}

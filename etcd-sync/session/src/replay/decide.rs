@@ -1,0 +1,188 @@
+//! What to write for the keys of a round, and in which transactions.
+
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
+use etcd_sync_core::object::{Header, Owner};
+use etcd_sync_core::scope::content;
+
+use super::round::{Found, Step};
+use super::{GENERATION_MS, Replay, VANISHING_TIMES};
+use crate::Note;
+use crate::batch::{BatchLimits, Live, Write};
+use crate::context::Context;
+use crate::families::{Member, owners_first};
+use crate::foreign::handler::RepairHandler;
+use crate::output::Output;
+use crate::standby::StandbyState;
+
+/// Keys in one transaction: each has a compare of its own beside the fence, and perhaps an entry of the ledger.
+const TXN_KEYS_MAX: usize = 60;
+
+impl Replay {
+    /// What to write for the keys of a round: those deleted that somebody made again under another UID, then everything put
+    /// back, owners first. What has to wait for its owners stays lost for now.
+    pub(super) fn decide_round(&mut self, repair: &mut RepairHandler<'_>) -> VecDeque<Vec<Step>> {
+        let keys = self.round.as_mut().map(|round| std::mem::take(&mut round.keys)).unwrap_or_default();
+        let owned: HashSet<Bytes> =
+            keys.iter().filter(|(_, found)| found.is_owned()).map(|(key, _)| key.clone()).collect();
+        let Missing { members, headers, mut made_again, mut waiting, mut puts } = self.missing(repair, keys);
+        let (mut deletes, mut putting) = (Vec::new(), HashSet::new());
+        for member in owners_first(members) {
+            let Member { key, value, owners, .. } = member;
+            let owner_keys =
+                owners.iter().flat_map(|owner| repair.schema.kinds.keys_of(&repair.ctx.scope, owner, &key));
+            let is_new = |owner: &Bytes| putting.contains(owner) || self.is_fresh(owner, repair.ctx.now.ms);
+            let fresh = |owner: &Bytes| owned.contains(owner) && is_new(owner);
+            if owner_keys.into_iter().any(|owner| waiting.contains(&owner) || fresh(&owner)) {
+                let due = repair.ctx.now.ms + GENERATION_MS;
+                self.next_due_ms = self.next_due_ms.min(due);
+                self.lost.insert(key.clone(), due);
+                waiting.insert(key);
+                continue;
+            }
+            self.note_if_vanishing(repair.ctx.now.ms, repair.out, &key, headers.get(&key).map(|header| &**header));
+            if let Some(expected) = made_again.remove(&key) {
+                deletes.push(Step { write: repair.standby.deletion(repair.ctx, key.clone()), expected });
+            }
+            putting.insert(key.clone());
+            puts.push(Step { write: Write::Put { key, value }, expected: 0 });
+        }
+        transactions(&deletes, puts, repair.ctx.config.limits)
+    }
+
+    /// Which keys of a round the standby really lacks: what is there is not lost any more.
+    fn missing(&mut self, repair: &mut RepairHandler<'_>, keys: BTreeMap<Bytes, Found>) -> Missing {
+        let mut missing = Missing::default();
+        for (key, Found { values, header, waits, .. }) in keys {
+            let waits = waits.filter(|kv| may_wait_now(repair.standby, kv, values.standby.as_ref()));
+            if let Some(KeyValue { value, .. }) = waits {
+                missing.puts.push(Step { write: Write::Wait { key, value, live: Live::Stays }, expected: 0 });
+                continue;
+            }
+            // Not on the primary, or not ours to put: what is still to come from there decides.
+            let Some(primary) = values.primary else {
+                repair.standby.drop_damage(&key);
+                self.lost.remove(&key);
+                continue;
+            };
+            let is_another = |standby: &&KeyValue| is_another(repair.ctx, header.as_deref(), standby);
+            if let Some(standby) = values.standby.as_ref().filter(|standby| !is_another(standby)) {
+                // Also one that an abandoned transaction of ours made, and that looked foreign. What the stream is still to bring says nothing of it.
+                if primary.mod_revision <= repair.standby.checkpoint.applied() {
+                    repair.standby.ledger.remove(key.clone(), 0);
+                }
+                repair.standby.drop_damage(&key);
+                if standby.value != primary.value {
+                    repair.standby.healing.suspect(&key, standby.mod_revision, repair.ctx.now.ms);
+                }
+                self.lost.remove(&key);
+                continue;
+            }
+            if primary.mod_revision > repair.standby.checkpoint.applied() {
+                // The stream brings it, and its dependents come after it.
+                missing.waiting.insert(key);
+                continue;
+            }
+            if let Some(standby) = values.standby {
+                missing.made_again.insert(key.clone(), standby.mod_revision);
+            }
+            let owners = header.as_deref().map(content::owners).unwrap_or_default();
+            // Whatever cannot be decoded belongs to no family.
+            let uid = header.as_ref().map_or_else(|| printable(&key), |header| header.uid.clone());
+            missing.headers.extend(header.map(|header| (key.clone(), header)));
+            missing.members.push(Member { key, value: primary.value, revision: primary.mod_revision, uid, owners });
+        }
+        self.leave_let_go(repair.ctx.now.ms, repair.out, &mut missing);
+        missing
+    }
+
+    /// What the primary is deleting, and the standby has let go once more, is not put back, unless it owns what is: the garbage collector
+    /// would take that with it.
+    fn leave_let_go(&mut self, now_ms: u64, out: &mut Output, missing: &mut Missing) {
+        let Missing { members, headers, made_again, .. } = missing;
+        let is_deleting = |key: &Bytes| headers.get(key).is_some_and(|header| header.deleting);
+        let is_let_go = |Member { key, .. }: &Member| {
+            is_deleting(key) && !made_again.contains_key(key) && self.times(key, now_ms) > 0
+        };
+        let (mut left, mut kept): (Vec<Member>, Vec<Member>) = std::mem::take(members).into_iter().partition(is_let_go);
+        loop {
+            let is_needed = |owner: &Member| {
+                kept.iter().flat_map(|member| &member.owners).any(|reference| reference.uid == owner.uid)
+            };
+            let (needed, others): (Vec<Member>, _) = left.into_iter().partition(is_needed);
+            left = others;
+            if needed.is_empty() {
+                break;
+            }
+            needed.iter().for_each(|Member { key, .. }| out.note(Note::NeededHere { key: key.clone() }));
+            kept.extend(needed);
+        }
+        for Member { key, .. } in left {
+            self.lost.remove(&key);
+        }
+        *members = kept;
+    }
+
+    fn note_if_vanishing(&self, now_ms: u64, out: &mut Output, key: &Bytes, header: Option<&Header>) {
+        let times = self.times(key, now_ms);
+        if times < VANISHING_TIMES {
+            return;
+        }
+        let cause = match header.map(content::owners).unwrap_or_default().first() {
+            Some(Owner { kind, name, .. }) => format!(
+                "it depends on {kind} {name}, which the standby's garbage collector takes for deleted: see that it exists on both \
+                 sides with the same UID, then restart the standby's kube-controller-manager"
+            ),
+            None => {
+                "somebody or some controller on the standby deletes it: the API server's audit log shows who".to_owned()
+            }
+        };
+        out.note(Note::KeepsVanishing { key: key.clone(), times, cause });
+    }
+}
+
+/// What of a round is to be put back.
+#[derive(Default)]
+struct Missing {
+    members: Vec<Member>,
+    headers: HashMap<Bytes, Box<Header>>,
+    /// Keys under which somebody made another object after the loss, with its revision.
+    made_again: HashMap<Bytes, Revision>,
+    /// Keys that are not put back in this round.
+    waiting: HashSet<Bytes>,
+    /// Values that will wait instead.
+    puts: Vec<Step>,
+}
+
+/// Cuts a round into transactions: deletions before everything else.
+fn transactions(deletes: &[Step], puts: Vec<Step>, limits: BatchLimits) -> VecDeque<Vec<Step>> {
+    // A key may take two operations.
+    let keys_max = TXN_KEYS_MAX.min(limits.ops / 2).min(limits.keys_compared()).max(1);
+    let mut txns: VecDeque<Vec<Step>> = deletes.chunks(keys_max).map(<[Step]>::to_vec).collect();
+    let (mut txn, mut bytes) = (Vec::new(), 0);
+    for step in puts {
+        let size = step.write.size_bytes();
+        if !txn.is_empty() && (txn.len() >= keys_max || bytes + size > limits.bytes) {
+            txns.push_back(std::mem::take(&mut txn));
+            bytes = 0;
+        }
+        bytes += size;
+        txn.push(step);
+    }
+    txns.push_back(txn);
+    txns
+}
+
+/// Whether a value of the primary that cannot be live now is to wait, and does not yet.
+fn may_wait_now(state: &StandbyState, primary: &KeyValue, standby: Option<&KeyValue>) -> bool {
+    let is_there = state.waiting.get(&primary.key).is_some_and(|entry| entry.is(&primary.value));
+    standby.is_none() && !is_there && primary.mod_revision <= state.checkpoint.applied()
+}
+
+/// Whether the standby's key holds another object than the primary's: one that was made there after the loss.
+fn is_another(ctx: &Context, primary: Option<&Header>, standby: &KeyValue) -> bool {
+    let found = content::header(&ctx.config.keyring, standby);
+    primary.zip(found).is_some_and(|(primary, found)| primary.uid != found.uid)
+}

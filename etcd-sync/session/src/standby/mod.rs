@@ -1,0 +1,181 @@
+//! The state of the standby as a session knows it: the checkpoint, and the keys that are not plain copies.
+
+mod writes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
+
+use bytes::Bytes;
+use etcd_sync_core::link::own_revisions::OwnRevisions;
+
+pub(super) use self::writes::wait;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::link::finished::Finished;
+use etcd_sync_core::link::ledger::Ledger;
+use etcd_sync_core::link::provenance::{LOCAL_KEYS_MAX, Moments, Origin};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::link::too_large::TooLarge;
+use etcd_sync_core::link::waiting::{WAITING_KEYS_MAX, Waiting, kind_of, may_wait, volume_of};
+use etcd_sync_core::object::{Header, Owner};
+use etcd_sync_core::scope::content::Kinds;
+use etcd_sync_core::scope::{Scope, content};
+
+use super::context::Context;
+use super::foreign::Healing;
+use super::{Ended, Refusal, Start};
+
+/// The checkpoint, the ledgers and the waiting values.
+#[derive(Debug)]
+pub(super) struct StandbyState {
+    /// The last committed checkpoint, and its stored value.
+    pub(super) checkpoint: Checkpoint,
+    pub(super) checkpoint_value: Option<Bytes>,
+    /// Local keys.
+    pub(super) ledger: Ledger,
+    /// Mirrored keys that other writers have changed.
+    pub(super) edited: Ledger,
+    /// Edited keys that need a repair.
+    pub(super) healing: Healing,
+    /// Values that the standby refused in this session. Their entries in `edited` record the size.
+    pub(super) too_large: BTreeMap<Bytes, TooLarge>,
+    /// Jobs that the standby has run and removed.
+    pub(super) finished: BTreeMap<Bytes, Finished>,
+    /// Values that are stored beside their keys and are not live yet.
+    pub(super) waiting: Waiting,
+    /// Keys that wait only because their owners wait, or because the standby has finished them.
+    pub(super) belongings: BTreeSet<Bytes>,
+    /// Waiting dependents to check again, because their owners may be live now.
+    pub(super) released: BTreeSet<Bytes>,
+    pub(super) origins: Origins,
+}
+
+impl StandbyState {
+    /// Takes the lists of keys out of `start`.
+    pub(super) fn new(scope: &Scope, start: &mut Start, checkpoint: Checkpoint) -> Self {
+        let belongings: BTreeSet<Bytes> =
+            start.waiting.keys().filter(|key| kind_of(scope, key).is_none()).cloned().collect();
+        StandbyState {
+            origins: Origins::new(start, &checkpoint),
+            checkpoint,
+            checkpoint_value: start.checkpoint.take(),
+            ledger: Ledger::new(take(&mut start.local_keys)),
+            edited: Ledger::new(take(&mut start.edited_keys)),
+            healing: Healing::default(),
+            too_large: BTreeMap::new(),
+            finished: take(&mut start.finished).into_iter().collect(),
+            waiting: take(&mut start.waiting),
+            // An owner may have become live while no session ran.
+            released: belongings.clone(),
+            belongings,
+        }
+    }
+
+    /// Whether the standby has run and removed the Job with this UID.
+    pub(super) fn is_finished(&self, key: &Bytes, uid: &str) -> bool {
+        self.finished.get(key).is_some_and(|finished| finished.finished_uid == uid)
+    }
+
+    /// The sorted ranges that a walk reads. Large ranges that are out of scope are skipped, unless a value of an
+    /// earlier scope waits there.
+    pub(super) fn ranges(&self, scope: &Scope) -> Vec<KeyRange> {
+        let mut bulk = scope.bulk_out_of_scope();
+        bulk.retain(|range| self.waiting.within(range).next().is_none());
+        scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect()
+    }
+
+    /// Ends the session if the standby has too many local keys or waiting values.
+    pub(super) fn guard_ledger(&self) -> Result<(), Ended> {
+        if self.ledger.len() > LOCAL_KEYS_MAX {
+            return Err(Ended::Refused(Refusal::TooManyLocalKeys { limit: LOCAL_KEYS_MAX }));
+        }
+        if self.waiting.len() > WAITING_KEYS_MAX {
+            return Err(Ended::Refused(Refusal::TooManyWaiting { limit: WAITING_KEYS_MAX }));
+        }
+        Ok(())
+    }
+
+    /// Cancels the repair of a key.
+    pub(super) fn drop_damage(&mut self, key: &Bytes) {
+        if self.healing.remove(key).is_some() {
+            self.edited.add_edited_again(key.clone(), 0);
+        }
+    }
+
+    /// Waiting keys in `range` that are not in `primary`, with the create and mod revisions of their entries.
+    pub(super) fn surplus_waiting(&self, range: &KeyRange, primary: &[KeyValue]) -> Vec<(Bytes, Revision, Revision)> {
+        let is_surplus = |key: &Bytes| primary.binary_search_by(|kv| kv.key.cmp(key)).is_err();
+        let surplus = self.waiting.within(range).filter(|(key, _)| is_surplus(key));
+        surplus.map(|(key, entry)| (key.clone(), entry.created, entry.changed)).collect()
+    }
+
+    /// Classifies a key on the standby as local or mirrored, by the ledger and its revisions.
+    pub(super) fn origin(&self, kv: &KeyValue) -> Origin {
+        self.origins.moments.origin(self.ledger.holds(&kv.key), kv.create_revision, kv.mod_revision)
+    }
+
+    /// Whether a live object is a mirrored copy: by its revisions, or because it is the same object as the primary's.
+    pub(super) fn is_mirrored(&self, ctx: &Context, primary: Option<&KeyValue>, standby: &KeyValue) -> bool {
+        if self.ledger.holds(&standby.key) {
+            return false;
+        }
+        let uid = |kv: &KeyValue| content::header(&ctx.config.keyring, kv).map(|header| header.uid);
+        let is_same = |primary: &KeyValue| {
+            primary.value == standby.value || uid(primary).is_some_and(|primary| uid(standby) == Some(primary))
+        };
+        self.origin(standby) == Origin::Mirrored || primary.is_some_and(is_same)
+    }
+
+    /// Whether the claim is bound to a name that a local volume has. A live claim would bind to that volume, and the
+    /// standby's driver would destroy it when the primary deletes the claim.
+    pub(super) fn is_volume_taken(&self, scope: &Scope, claim: &Bytes, header: &Header) -> bool {
+        let volume = volume_of(scope, claim, header).filter(|_| !scope.has_live_volumes());
+        volume.is_some_and(|volume| self.ledger.holds(&volume) || self.origins.own_volumes.contains(&volume))
+    }
+
+    /// Whether all owners of an object wait, so that the standby's garbage collector would delete it. Applies only
+    /// while streaming: a copy writes the object, and it waits after the collector has deleted it.
+    pub(super) fn waits_with_owners(&self, scope: &Scope, kinds: &Kinds, key: &Bytes, header: &Header) -> bool {
+        let may_wait = |owner: &Owner| may_wait(&owner.kind) || !self.belongings.is_empty();
+        if self.checkpoint.phase != Phase::Streaming || !header.owners.iter().any(may_wait) {
+            return false;
+        }
+        let waits = |owner: &Owner| {
+            let candidates = kinds.keys_of(scope, owner, key);
+            candidates.iter().any(|key| self.waiting.holds(key))
+        };
+        content::owners(header).iter().all(waits)
+    }
+}
+
+/// Revisions and keys that show who wrote what on the standby.
+#[derive(Debug)]
+pub(super) struct Origins {
+    pub(super) moments: Moments,
+    /// Revisions written by this session that the ledger does not cover, and the known ones of earlier sessions.
+    pub(super) own: OwnRevisions,
+    /// Keys of unknown origin whose ledger entries are not written yet.
+    pub(super) unknown: BTreeSet<Bytes>,
+    /// Volumes that are older than the link and have the name of one of the primary. They may not be in the ledger yet.
+    pub(super) own_volumes: BTreeSet<Bytes>,
+}
+
+impl Origins {
+    fn new(start: &Start, checkpoint: &Checkpoint) -> Self {
+        let Checkpoint { base, seen, .. } = *checkpoint;
+        let moments = Moments { base, seen, last_write: start.last_write, began: start.standby_revision };
+        let own = start.own_revisions(checkpoint);
+        Origins { moments, own, unknown: BTreeSet::new(), own_volumes: BTreeSet::new() }
+    }
+
+    /// Whether another writer created the key during this copy: in place of a copied object, or with the name of a
+    /// filtered one.
+    pub(super) fn is_made_meanwhile(&self, standby: &KeyValue) -> bool {
+        let made = standby.create_revision;
+        made > self.moments.began && !self.own.holds(made) && !self.own.holds(standby.mod_revision)
+    }
+
+    /// Whether another writer changed the key during this copy, after it was written or compared.
+    pub(super) fn is_edited_meanwhile(&self, standby: &KeyValue) -> bool {
+        standby.mod_revision > self.moments.began && !self.own.holds(standby.mod_revision)
+    }
+}

@@ -1,0 +1,171 @@
+//! The operations that a write takes on the standby, and its result. A key has two places there: live and waiting.
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::link::finished::Finished;
+use etcd_sync_core::link::foreign::Damage;
+use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
+use etcd_sync_core::link::waiting::kind_of;
+use etcd_sync_core::scope::Scope;
+
+use super::StandbyState;
+use crate::batch::{Live, Write};
+use crate::context::Context;
+
+/// The write for a waiting value, once the origin of the standby's keys is known.
+pub(crate) fn wait(kv: KeyValue) -> Write {
+    let live = Live::OursSince(kv.create_revision);
+    Write::Wait { key: kv.key, value: kv.value, live }
+}
+
+impl StandbyState {
+    /// The write for an object that is no longer synchronized, if its value may be waiting.
+    pub(crate) fn forget(&self, scope: &Scope, key: Bytes) -> Option<Write> {
+        (kind_of(scope, &key).is_some() || self.waiting.holds(&key)).then_some(Write::Forget { key })
+    }
+
+    /// The write that deletes exactly this etcd key: a live object (its waiting value stays), or a waiting entry.
+    pub(crate) fn deletion(&self, ctx: &Context, key: Bytes) -> Write {
+        match ctx.fence.keys.waiting_key(&key) {
+            Some(key) => Write::Forget { key },
+            None if self.waiting.holds(&key) => Write::Clear { key },
+            None => Write::Delete { key },
+        }
+    }
+
+    /// Upper bound on the number of operations that a write takes.
+    pub(crate) fn ops_most(&self, write: &Write) -> usize {
+        let deletion = |key| self.edited.put_ops(key) + usize::from(self.ledger.is_written(key));
+        match write {
+            Write::Put { key, .. } => {
+                let is_damaged = self.healing.is_on_record(key, &self.edited);
+                self.ledger.put_ops(key) + usize::from(is_damaged) + usize::from(self.waiting.holds(key))
+            }
+            Write::Delete { key } => deletion(key) + usize::from(self.waiting.holds(key)),
+            Write::Clear { key } => deletion(key),
+            Write::Wait { key, .. } => 1 + deletion(key),
+            Write::Forget { .. } => 1,
+        }
+    }
+
+    /// The operations for a write, including those on the ledgers.
+    pub(crate) fn ops(&self, ctx: &Context, write: &Write) -> impl Iterator<Item = Op> + use<> {
+        let key = write.key();
+        let put = |key: Bytes, value: &Bytes| Op::Put { key, value: value.clone(), lease: 0 };
+        let entry = || ctx.fence.keys.waiting_entry(key);
+        let live = self.changes_live(write).then(|| match write {
+            Write::Put { value, .. } => put(key.clone(), value),
+            _ => Op::Delete { key: key.clone() },
+        });
+        let waiting = match write {
+            Write::Wait { value, .. } => Some(put(entry(), value)),
+            Write::Clear { .. } => None,
+            _ => self.waiting.holds(key).then(|| Op::Delete { key: entry() }),
+        };
+        let records = if live.is_some() { self.entry_ops(ctx, write) } else { Vec::new() };
+        records.into_iter().chain(live).chain(waiting)
+    }
+
+    /// Whether a write changes the live object under its key.
+    pub(crate) fn changes_live(&self, write: &Write) -> bool {
+        match write {
+            Write::Put { .. } | Write::Clear { .. } => true,
+            // While something waits for it, what is live there is the standby's own.
+            Write::Delete { key } => !self.waiting.holds(key) || self.finished.contains_key(key),
+            Write::Wait { live: Live::Goes, .. } => true,
+            Write::Wait { key, live: Live::OursSince(revision), .. } => {
+                *revision <= self.checkpoint.applied() && !self.waiting.holds(key) && !self.ledger.holds(key)
+            }
+            Write::Wait { live: Live::Stays, .. } | Write::Forget { .. } => false,
+        }
+    }
+
+    /// The ledger operations for a write that changes a live object.
+    fn entry_ops(&self, ctx: &Context, write: &Write) -> Vec<Op> {
+        let key = write.key();
+        let local = self.ledger.is_written(key).then(|| self.ledger_op(ctx, key, false));
+        match write {
+            Write::Put { .. } => {
+                let entry = || ctx.fence.keys.edited_entry(key);
+                let damage =
+                    self.healing.is_on_record(key, &self.edited).then(|| match self.healing.stays_edited(key) {
+                        true => Op::Put { key: entry(), value: Bytes::new(), lease: 0 },
+                        false => Op::Delete { key: entry() },
+                    });
+                local.into_iter().chain(damage).collect()
+            }
+            // Gone is gone: the next key of that name is another one.
+            _ => {
+                local.into_iter().chain(self.edited.is_written(key).then(|| self.edited_op(ctx, key, false))).collect()
+            }
+        }
+    }
+
+    /// The operation that adds a key to the ledger of local keys, or removes it.
+    pub(crate) fn ledger_op(&self, ctx: &Context, key: &Bytes, local: bool) -> Op {
+        let value = if self.origins.unknown.contains(key) { UNKNOWN_ORIGIN } else { Bytes::new() };
+        let key = ctx.fence.keys.local_entry(key);
+        if local { Op::Put { key, value, lease: 0 } } else { Op::Delete { key } }
+    }
+
+    /// The operation that adds a mirrored key to the ledger of edited keys, or removes it.
+    pub(crate) fn edited_op(&self, ctx: &Context, key: &Bytes, edited: bool) -> Op {
+        let entry = ctx.fence.keys.edited_entry(key);
+        match edited {
+            true => {
+                let damage = self.healing.damage(key).map(Damage::encode);
+                let finished = || self.finished.get(key).map(Finished::encode);
+                let too_large = || self.too_large.get(key).map(|one| one.encode());
+                let value = damage.or_else(finished).or_else(too_large).unwrap_or_default();
+                Op::Put { key: entry, value, lease: 0 }
+            }
+            false => Op::Delete { key: entry },
+        }
+    }
+
+    /// Updates the state for a transaction that was applied at revision `written_at` of the standby.
+    pub(crate) fn on_applied(&mut self, scope: &Scope, writes: &[Write], written_at: Revision) {
+        for write in writes {
+            if self.changes_live(write) {
+                // Written by us, so no longer local; its entry went in the same transaction.
+                self.ledger.overwrite(write.key(), written_at);
+                self.too_large.remove(write.key());
+                self.finished.remove(write.key());
+                if !matches!(write, Write::Put { .. }) {
+                    self.edited.overwrite(write.key(), written_at);
+                    self.healing.remove(write.key());
+                }
+            }
+            self.update_waiting(scope, write, written_at);
+        }
+    }
+
+    /// Updates the waiting values for an applied write.
+    fn update_waiting(&mut self, scope: &Scope, write: &Write, written_at: Revision) {
+        match write {
+            Write::Wait { key, value, .. } => {
+                self.waiting.put(key, value, written_at);
+                if kind_of(scope, key).is_none() {
+                    self.belongings.insert(Bytes::copy_from_slice(key));
+                    // Its owner may have been released since it was judged.
+                    self.released.insert(Bytes::copy_from_slice(key));
+                }
+                // What may be left under the key is the standby's own: nothing is put back there.
+                if self.healing.remove(key).is_some() {
+                    self.edited.remove(key.clone(), written_at);
+                }
+            }
+            Write::Put { key, .. } | Write::Delete { key } | Write::Forget { key } => {
+                let may_own = self.waiting.holds(key) || kind_of(scope, key).is_some();
+                if matches!(write, Write::Put { .. }) && may_own {
+                    let owned = self.belongings.iter().filter(|key| !self.finished.contains_key(*key));
+                    self.released.extend(owned.cloned());
+                }
+                self.waiting.remove(key);
+                self.belongings.remove(key);
+            }
+            Write::Clear { .. } => {}
+        }
+    }
+}

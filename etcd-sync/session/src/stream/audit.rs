@@ -1,0 +1,143 @@
+//! The full comparison beside live updates: a process that takes over, or another one that starts, has every key checked
+//! once. What the standby lacks is handed to the replay, which reads it again before it writes.
+
+use etcd_sync_core::etcd::request::Page;
+use etcd_sync_core::link::side::Side;
+use etcd_sync_core::scope::{Decision, Scope};
+use etcd_sync_core::walk::{Ask, Chunk, Joined, Walk, WalkOptions, join};
+
+use super::Streaming;
+use crate::context::Context;
+use crate::output::{Output, ReadFor};
+use crate::standby::StandbyState;
+use crate::{Ended, Note, ReadFailure};
+
+/// A walk over the keys of both sides.
+#[derive(Debug)]
+pub(crate) struct Audit {
+    walk: Walk,
+    compared: u64,
+    missed: u64,
+}
+
+/// When the next comparison begins.
+#[derive(Debug, Default)]
+pub(crate) struct Schedule {
+    wanted: bool,
+    began_ms: Option<u64>,
+}
+
+/// A replica that crashes again and again has everything compared no more often than this.
+const AUDIT_INTERVAL_MS: u64 = 10 * 60_000;
+
+/// No further page is read while so many keys wait to be put back.
+const LOST_WAITING_MAX: usize = 1_000;
+
+impl Audit {
+    fn new(scope: &Scope, standby: &StandbyState) -> Self {
+        // The standby is read after the primary: what was written in between is there.
+        let options = WalkOptions { keys_only: true, ..WalkOptions::new(Side::Primary) };
+        Audit { walk: Walk::new(&standby.ranges(scope), options), compared: 0, missed: 0 }
+    }
+
+    /// The chunk that a page completes, if any.
+    fn take_page(&mut self, scope: &Scope, ask: Ask, result: Result<Page, ReadFailure>) -> Option<Chunk> {
+        let mut chunk = match result {
+            Ok(page) => self.walk.page(ask, page)?,
+            Err(ReadFailure::TooLarge) => {
+                self.walk.too_large(ask);
+                return None;
+            }
+            Err(ReadFailure::TimedOut) => {
+                self.walk.timed_out(ask);
+                return None;
+            }
+            // It reads the newest revision, which cannot be compacted.
+            Err(ReadFailure::Compacted) => return None,
+        };
+        chunk.lead.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
+        Some(chunk)
+    }
+}
+
+impl Streaming {
+    /// Begins the comparison.
+    pub(crate) fn begin_audit(&mut self, ctx: &Context, standby: &StandbyState) {
+        self.audits = Schedule { wanted: false, began_ms: Some(ctx.now.ms) };
+        self.audit = Some(Audit::new(&ctx.scope, standby));
+    }
+
+    /// A comparison is wanted: now, or some time after the last one began.
+    pub(super) fn want_audit(&mut self) {
+        self.audits.wanted = true;
+    }
+
+    /// Whether a comparison is under way or will be.
+    pub(crate) fn is_audit_due(&self) -> bool {
+        self.audit.is_some() || self.audits.wanted
+    }
+
+    /// A page of the comparison has come.
+    pub(crate) fn on_audit_page(
+        &mut self,
+        ctx: &Context,
+        state: &StandbyState,
+        ask: Ask,
+        result: Result<Page, ReadFailure>,
+    ) -> Result<(), Ended> {
+        let Some(audit) = &mut self.audit else {
+            debug_assert!(false, "an audit ends when all its pages have come");
+            return Ok(());
+        };
+        let Some(chunk) = audit.take_page(&ctx.scope, ask, result) else { return Ok(()) };
+        chunk.follow.iter().for_each(|kv| self.brake.learn(&ctx.scope, &kv.key));
+        for joined in join(chunk) {
+            match joined {
+                Joined::Lead(kv) if state.waiting.holds(&kv.key) => audit.compared += 1,
+                // What is newer is on its way.
+                Joined::Lead(kv) if state.finished.contains_key(&kv.key) => audit.compared += 1,
+                Joined::Lead(kv) if kv.mod_revision <= state.checkpoint.revision => {
+                    audit.compared += 1;
+                    audit.missed += 1;
+                    self.replay.add_lost(&kv.key, ctx.now.ms)?;
+                }
+                Joined::Both(kv, standby) => {
+                    audit.compared += 1;
+                    // Somebody else made it again, as it seems.
+                    if kv.mod_revision <= state.checkpoint.revision && state.ledger.holds(&standby.key) {
+                        self.replay.add_lost(&standby.key, ctx.now.ms)?;
+                    }
+                }
+                Joined::Lead(_) => audit.compared += 1,
+                Joined::Follow(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the next pages, or reports the result.
+    pub(crate) fn advance_audit(&mut self, ctx: &Context, standby: &StandbyState, out: &mut Output) {
+        let is_late = |began: u64| ctx.now.ms >= began + AUDIT_INTERVAL_MS;
+        if self.audits.wanted && self.audit.is_none() && self.audits.began_ms.is_none_or(is_late) {
+            self.begin_audit(ctx, standby);
+        }
+        // Of what others did before the session it is not known yet what was lost and what is local.
+        if self.tracker.seen() < self.known_from {
+            return;
+        }
+        while let Some(audit) = &mut self.audit {
+            if audit.walk.finished() {
+                let Audit { compared, missed, .. } = *audit;
+                out.note(Note::Audited { compared, missed });
+                self.audit = None;
+                self.brake.on_audited();
+                return;
+            }
+            if self.replay.len() >= LOST_WAITING_MAX {
+                return;
+            }
+            let Some((ask, request)) = audit.walk.next_read() else { return };
+            out.read(ctx, ask.side, request, ReadFor::Audit(ask));
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! The limits, and what is said when one is passed.
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{KeyRange, Revision};
+use etcd_sync_core::link::question::Group;
+use etcd_sync_core::object::object_key::ObjectKey;
+use etcd_sync_core::scope::Scope;
+
+use super::Brake;
+use crate::brake::{BrakeLimits, WINDOW_MS, turns_over};
+use crate::losses::LossPolicy;
+use crate::shared::Shared;
+use crate::standby::StandbyState;
+use crate::{Ended, Refusal};
+
+impl Brake {
+    /// Compares what was counted with the limits. Asks the standby where that is not enough to tell.
+    pub(super) fn judge(&mut self, shared: &mut Shared) -> Result<(), Ended> {
+        self.is_new = false;
+        self.counted.window.expire(shared.ctx.now.ms, &shared.ctx.scope);
+        self.count_next_container(&shared.ctx.scope);
+        self.judge_number(&shared.loss_policy())?;
+        // With so many keys the number comes first: it names all of them.
+        if self.size.answers_due == 0 {
+            self.search_survivors(&shared.loss_policy());
+        }
+        self.send_queries(&shared.ctx, &mut shared.out);
+        Ok(())
+    }
+
+    /// Too many keys, whatever they are.
+    fn judge_number(&mut self, policy: &LossPolicy<'_>) -> Result<(), Ended> {
+        let BrakeLimits { keys, percent, .. } = policy.ctx.config.brake;
+        let lost = self.counted.window.lost();
+        if keys == 0 || lost <= keys {
+            return Ok(());
+        }
+        let is_known = self.size.at_ms.is_some_and(|at_ms| policy.ctx.now.ms < at_ms + WINDOW_MS);
+        if percent > 0 && !is_known {
+            self.ask_size(&policy.ctx.scope);
+            return Ok(());
+        }
+        let limit = keys.max(if percent > 0 { self.size.keys * percent / 100 } else { 0 });
+        if lost <= limit {
+            return Ok(());
+        }
+        let what = format!(
+            "{lost} keys of this standby are deleted on the primary within 60 s, or marked for deletion: the limit is {limit}"
+        );
+        Err(self.stop(policy, what, None))
+    }
+
+    /// Resources that have lost many objects: whether any of them is left is asked.
+    fn search_survivors(&mut self, policy: &LossPolicy<'_>) {
+        let least = policy.ctx.config.brake.resource_keys;
+        if least == 0 {
+            return;
+        }
+        let all = self.counted.window.directories();
+        let many = all.filter(|(directory, lost)| *lost >= least && !is_turnover(&policy.ctx.scope, directory));
+        let many: Vec<Bytes> = many.map(|(directory, _)| directory.clone()).collect();
+        for directory in many {
+            let below = KeyRange::prefix(&directory);
+            if policy.standby.waiting.within(&below).any(|(key, _)| self.stays(policy, key, |_| false)) {
+                continue;
+            }
+            let survivor = self.survivors.get(&directory);
+            if !survivor.is_some_and(|key| self.stays(policy, key, |_| false)) && !self.searched.contains(&directory) {
+                self.ask_rest(directory);
+            }
+        }
+    }
+
+    /// Nothing is left of a resource.
+    pub(super) fn judge_resource(&mut self, policy: &LossPolicy<'_>, directory: &Bytes) -> Result<(), Ended> {
+        let lost = self.counted.window.directories().find(|(other, _)| *other == directory).map_or(0, |(_, lost)| lost);
+        // It has expired, or was made again, while it was looked for.
+        if lost < policy.ctx.config.brake.resource_keys {
+            return Ok(());
+        }
+        let Group { resource, .. } = Group::of(&policy.ctx.scope, &[directory, &b"in/any"[..]].concat());
+        let what = format!(
+            "all {lost} {resource} that this standby has are deleted on the primary within 60 s, or marked for deletion"
+        );
+        Err(self.stop(policy, what, Some(directory)))
+    }
+
+    /// A CRD is to go that has objects.
+    pub(super) fn stop_for_crd(&mut self, policy: &LossPolicy<'_>, crd: &[u8], objects: u64) -> Ended {
+        let name =
+            policy.ctx.scope.split(crd).and_then(|(_, relative)| ObjectKey::parse(relative)).map_or("", |key| key.name);
+        let what = format!(
+            "the CRD {name} is deleted on the primary, or marked for deletion, and this standby has {objects} objects of it"
+        );
+        self.stop(policy, what, None)
+    }
+
+    fn stop(&mut self, policy: &LossPolicy<'_>, what: String, directory: Option<&Bytes>) -> Ended {
+        let (losses, gone) = self.counted.window.losses(&policy.ctx.scope, not_applied_from(policy.standby), directory);
+        let gone = if gone > 0 { format!("; {gone} of them are gone here already") } else { String::new() };
+        let refusal = Refusal::Brake { evidence: what + &gone, losses: Box::new(losses) };
+        self.counted.stopped = Some(refusal.clone());
+        Ended::Refused(refusal)
+    }
+}
+
+/// The first revision of the primary that is not applied as a whole.
+pub(super) fn not_applied_from(standby: &StandbyState) -> Revision {
+    standby.checkpoint.applied() + 1
+}
+
+fn is_turnover(scope: &Scope, directory: &[u8]) -> bool {
+    scope.split(directory).is_some_and(|(_, resource)| turns_over(resource.strip_suffix(b"/").unwrap_or(resource)))
+}

@@ -1,0 +1,164 @@
+//! What the stream sends next: healing, replays, the primary's changes, or the checkpoint alone.
+
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::history::Witness;
+use etcd_sync_core::link::state::Checkpoint;
+
+use super::Streaming;
+use super::namesakes::Way;
+use crate::batch::{Batch, Write};
+use crate::commit::Changes;
+use crate::context::Context;
+use crate::output::Output;
+use crate::pipeline::are_plain;
+use crate::shared::Shared;
+use crate::standby::StandbyState;
+
+/// How often the record follows the standby's own life when the primary is quiet.
+const SEEN_INTERVAL_MS: u64 = 60_000;
+
+/// So often the pipeline runs empty, for all that is sent alone: healing, replays, records.
+const DRAIN_INTERVAL_MS: u64 = 50;
+
+impl Streaming {
+    /// Sends what is due.
+    pub(crate) fn advance(&mut self, shared: &mut Shared) {
+        for key in std::mem::take(&mut shared.standby.released) {
+            self.replay.look_again(&key, shared.ctx.now.ms);
+        }
+        if shared.schema.kinds_known {
+            self.replay.try_begin_round(&shared.ctx, &mut shared.out);
+            self.children.try_begin(&shared.ctx, &shared.standby.ledger, &mut shared.out);
+        }
+        self.advance_audit(&shared.ctx, &shared.standby, &mut shared.out);
+        if !shared.pipeline.in_flight.is_empty() {
+            if shared.ctx.now.ms < self.drained_ms + DRAIN_INTERVAL_MS
+                && self.deferred.is_none()
+                && shared.pipeline.has_room_behind(&shared.ctx, &shared.standby, &shared.schema.skew)
+            {
+                self.try_commit_batch(shared);
+            }
+            return;
+        }
+        self.drained_ms = shared.ctx.now.ms;
+        if (self.namesakes.is_clearing() || !self.try_commit_repair(shared))
+            && !self.try_commit_batch(shared)
+            && !self.brake.try_drop_answer(shared)
+        {
+            self.try_move_checkpoint(shared);
+        }
+    }
+
+    /// Commits the next repair, if one is due: of edited keys first, then of lost keys, then of local children.
+    fn try_commit_repair(&mut self, shared: &mut Shared) -> bool {
+        let repair = &mut shared.repair();
+        let changes = repair.next_changes(self.tracker.seen()).or_else(|| self.replay.next_changes(repair));
+        let changes = changes.or_else(|| self.children.next_changes(repair.ctx, repair.standby));
+        let Some(changes) = changes else { return false };
+        shared.committer().commit_writes(changes);
+        true
+    }
+
+    /// Sends the next transaction's worth of changes and ledger entries, if there is any.
+    fn try_commit_batch(&mut self, shared: &mut Shared) -> bool {
+        let seen = match self.namesakes.is_clearing() {
+            // What is taken out of the way leaves a gap that is closed at once.
+            true => shared.standby.checkpoint.seen,
+            false => match shared.committer().try_commit_ledger(self.tracker.seen()) {
+                Some(seen) => seen,
+                None => return true,
+            },
+        };
+        let is_early = !shared.pipeline.in_flight.is_empty();
+        let Shared { standby, feed, .. } = &*shared;
+        let is_independent = || self.namesakes.expects_none(standby) && are_plain(standby, feed.batcher.writes());
+        if self.brake.holds(feed) || (is_early && !is_independent()) {
+            return false;
+        }
+        let Some(mut batch) = self.deferred.take().or_else(|| self.take_batch(shared)) else { return false };
+        let must_wait = self.must_wait_for_tracker(shared, &batch);
+        let way = if must_wait { Way::Asked } else { self.namesakes.clear(&mut shared.committer()) };
+        if way != Way::Free {
+            self.deferred = Some(batch);
+            return way == Way::Clearing;
+        }
+        let compares = self.namesakes.on_sent(&batch);
+        batch.writes.iter().for_each(|write| self.replay.on_written(write.key()));
+        let received = if shared.feed.batcher.is_empty() { shared.out.stats.received_revision } else { Revision::MAX };
+        let ahead = shared.pipeline.last_sent().map_or(&shared.standby.checkpoint, |last| &last.checkpoint);
+        let last_event = shared.history.identity.witness_at(batch.revision, received);
+        let witness = match (batch.offset, last_event, batch.last.take()) {
+            (0, Some(last), _) => Some(last.clone()),
+            (_, _, Some((revision, write))) => {
+                let value = match &write {
+                    Write::Put { value, .. } | Write::Wait { value, .. } => Some(&value[..]),
+                    Write::Delete { .. } | Write::Clear { .. } | Write::Forget { .. } => None,
+                };
+                Witness::new(write.key(), revision, value, true).or_else(|| weaker(ahead))
+            }
+            _ => ahead.witness.clone(),
+        };
+        self.moved_ms = shared.ctx.now.ms;
+        let witness = shared.feed.unless_filtered(witness);
+        shared.committer().commit_batch(batch, witness, seen, compares);
+        true
+    }
+
+    fn take_batch(&mut self, shared: &mut Shared) -> Option<Batch> {
+        let Shared { ctx, standby, feed, out, .. } = shared;
+        // Whole revisions without data, as those of Leases and Events, cost the standby one write in an interval.
+        let is_needed = |batch: &Batch| !batch.writes.is_empty() || batch.offset + standby.checkpoint.offset > 0;
+        let batch = feed.next_batch(ctx, standby).filter(is_needed)?;
+        self.namesakes.on_taken(ctx, &standby.ledger, out, &batch);
+        Some(batch)
+    }
+
+    /// A batch that must find some keys absent was refused: it waits until it is known what is there.
+    pub(crate) fn on_batch_refused(&mut self, ctx: &Context, out: &mut Output) {
+        self.deferred = self.namesakes.on_refused(ctx, out);
+    }
+
+    /// Moves the checkpoint without data, now and then.
+    fn try_move_checkpoint(&mut self, shared: &mut Shared) {
+        let idle_ms = shared.ctx.now.ms - shared.pipeline.last_commit_ms.min(shared.ctx.now.ms);
+        let (received, seen) = (shared.out.stats.received_revision, self.tracker.seen());
+        let primary_moved = received > shared.standby.checkpoint.revision
+            && shared.ctx.now.ms - self.moved_ms >= shared.ctx.config.checkpoint_interval_ms;
+        // Our own last write is no reason for another: a quiet pair must come to rest.
+        let standby_moved = (seen > shared.pipeline.last_commit_revision && idle_ms >= SEEN_INTERVAL_MS)
+            || (self.is_record_behind(&shared.standby) && idle_ms >= shared.ctx.config.checkpoint_interval_ms);
+        let unwritten = shared.standby.ledger.unwritten() + shared.standby.edited.unwritten();
+        let is_idle = shared.is_idle() && self.is_idle() && unwritten == 0;
+        if is_idle && (primary_moved || standby_moved) {
+            let revision = received.max(shared.standby.checkpoint.revision);
+            let last_event = shared.history.identity.witness_at(revision, received);
+            let witness =
+                shared.feed.unless_filtered(last_event.or(shared.standby.checkpoint.witness.as_ref()).cloned());
+            self.moved_ms = shared.ctx.now.ms;
+            let checkpoint = Checkpoint { revision, offset: 0, seen, witness, ..shared.standby.checkpoint.clone() };
+            shared.committer().commit_checkpoint(checkpoint, Changes::default());
+        } else if is_idle && let Some(ops) = shared.history.take_due_ops(&shared.ctx, &shared.standby.checkpoint) {
+            shared.committer().commit(Changes { ops, ..Changes::default() });
+        }
+    }
+
+    /// Whether the record of a copy does not say yet how far the standby is known by now: a session that resumes from it would
+    /// need history that may soon be gone.
+    fn is_record_behind(&self, standby: &StandbyState) -> bool {
+        self.is_after_copy && standby.checkpoint.seen < self.known_from && self.tracker.seen() >= self.known_from
+    }
+
+    /// Whether a deletion depends on the record of local keys while our own last writes are not seen in it yet.
+    fn must_wait_for_tracker(&self, shared: &Shared, batch: &Batch) -> bool {
+        let is_delete = |write: &Write| !matches!(write, Write::Put { .. }) && shared.standby.changes_live(write);
+        let is_local = |write: &Write| is_delete(write) && shared.standby.ledger.holds(write.key());
+        // What was made here while nobody followed the standby's history is not on record yet.
+        (self.tracker.seen() < shared.pipeline.last_commit_revision && batch.writes.iter().any(is_local))
+            || (self.tracker.seen() < self.known_from && batch.writes.iter().any(is_delete))
+    }
+}
+
+/// The last witness, when the last change cannot be one.
+fn weaker(checkpoint: &Checkpoint) -> Option<Witness> {
+    checkpoint.witness.clone().map(|witness| Witness { last: false, ..witness })
+}

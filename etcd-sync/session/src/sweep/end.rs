@@ -1,0 +1,34 @@
+//! The record that ends a copy.
+
+use etcd_sync_core::link::state::{Checkpoint, Phase};
+
+use super::Sweeping;
+use crate::Stats;
+use crate::commit::Changes;
+use crate::shared::Shared;
+use crate::standby::StandbyState;
+
+impl Sweeping {
+    /// Ends the copy: with the record of the history that was copied, and the operator's answer used up.
+    pub(super) fn commit_last_record(&mut self, shared: &mut Shared) {
+        shared.history.identity.recent.complete(shared.pipeline.last_commit_revision, shared.ctx.now.ms);
+        let checkpoint = self.last_record(&shared.standby, &shared.out.stats);
+        let mut ops = shared.history.record_ops(&shared.ctx, &checkpoint);
+        ops.extend(shared.history.drop_answer_after_copy(&shared.ctx));
+        shared.committer().commit_checkpoint(checkpoint, Changes { ops, ..Changes::default() });
+    }
+
+    /// The record that ends a copy.
+    fn last_record(&self, standby: &StandbyState, stats: &Stats) -> Checkpoint {
+        Checkpoint {
+            phase: Phase::Streaming,
+            revision: stats.received_revision,
+            offset: 0,
+            seen: self.seen.unwrap_or(standby.origins.moments.began),
+            witness: self.trail.newest_change(),
+            base: 0,
+            accepted_deletions: None,
+            ..standby.checkpoint.clone()
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Whose a live object is where the value of the primary begins to wait while the sweep runs: its page took it for a mirrored one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::link::waiting::kind_of;
+use etcd_sync_core::scope::Scope;
+
+use crate::batch::Write;
+use crate::standby::StandbyState;
+
+/// Live keys of kinds whose objects may wait.
+#[derive(Debug, Default)]
+pub(super) struct LiveKeys {
+    /// Those that the primary has too, or whose change of the primary is not applied yet, as the standby has them.
+    found: BTreeMap<Bytes, KeyValue>,
+    /// Those where a value has waited since.
+    doubtful: BTreeSet<Bytes>,
+}
+
+impl LiveKeys {
+    /// A page showed it, and the primary decides about it.
+    pub(super) fn add(&mut self, scope: &Scope, state: &StandbyState, standby: &KeyValue) {
+        if kind_of(scope, &standby.key).is_some() {
+            self.found.insert(standby.key.clone(), standby.clone());
+            if state.waiting.holds(&standby.key) {
+                self.doubtful.insert(standby.key.clone());
+            }
+        }
+    }
+
+    /// Writes were applied at a revision of the standby; they are not counted yet.
+    pub(super) fn on_applied(&mut self, scope: &Scope, standby: &StandbyState, writes: &[Write], revision: Revision) {
+        for write in writes.iter().filter(|write| kind_of(scope, write.key()).is_some()) {
+            let key = write.key();
+            match write {
+                Write::Put { .. } => {
+                    self.doubtful.remove(key);
+                    let created = self.found.get(key).map_or(revision, |kv| kv.create_revision);
+                    let written = KeyValue {
+                        key: key.clone(),
+                        value: Bytes::new(),
+                        create_revision: created,
+                        mod_revision: revision,
+                        lease: 0,
+                    };
+                    self.found.insert(key.clone(), written);
+                }
+                Write::Wait { .. } if self.found.contains_key(key) => drop(self.doubtful.insert(key.clone())),
+                _ if standby.changes_live(write) => drop(self.found.remove(key)),
+                _ => {}
+            }
+        }
+    }
+
+    /// Those that must be judged.
+    pub(super) fn take_doubtful(&mut self) -> Vec<KeyValue> {
+        std::mem::take(&mut self.doubtful).iter().filter_map(|key| self.found.remove(key)).collect()
+    }
+}

@@ -1,0 +1,71 @@
+//! Values that a sweep saves before it deletes their keys.
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::request::{Compare, Op, Page, ReadRange};
+use etcd_sync_core::link::side::Side;
+
+use super::{SAVES_MAX, Saving, Sweeping};
+use crate::commit::Changes;
+use crate::flight::Purpose;
+use crate::losses::save_op;
+use crate::output::ReadFor;
+use crate::shared::Shared;
+use crate::{Ended, Note, ReadFailure};
+
+impl Sweeping {
+    /// Reads values, and when they have come deletes their keys in the transaction that saves them.
+    pub(super) fn save_and_delete(&mut self, shared: &mut Shared) -> Result<(), Ended> {
+        let wanted = self.unproved.iter_mut().filter(|(_, saving)| !matches!(saving, Saving::Read(_))).take(SAVES_MAX);
+        let mut is_reading = false;
+        for (key, saving) in wanted {
+            is_reading = true;
+            if matches!(saving, Saving::Wanted) {
+                *saving = Saving::Reading;
+                let request = ReadRange::single(key.clone(), false, 0);
+                shared.out.read(&shared.ctx, Side::Standby, request, ReadFor::Save(key.clone()));
+            }
+        }
+        let has_read = |saving: &Saving| matches!(saving, Saving::Read(_));
+        let read = self.unproved.values().filter(|saving| has_read(saving)).count();
+        if is_reading && read < SAVES_MAX {
+            return Ok(());
+        }
+        let mut changes = Changes { purpose: Purpose::Sweep, ..Changes::default() };
+        let mut bytes = 0;
+        let keys: Vec<Bytes> =
+            self.unproved.iter().filter(|(_, saving)| has_read(saving)).map(|(key, _)| key.clone()).collect();
+        for key in keys {
+            let Some(Saving::Read(kv)) = self.unproved.get(&key) else { continue };
+            bytes += kv.value.len() + 2 * key.len();
+            let full = changes.ops.len() + 2 > shared.ctx.config.limits.ops || bytes > shared.ctx.config.limits.bytes;
+            if full && !changes.ops.is_empty() {
+                break;
+            }
+            let (revision, value) = (kv.mod_revision, kv.value.clone());
+            let object = shared.ctx.object_key(&key);
+            shared.loss_guard().guard_deletion(&object)?;
+            shared.loss_guard().count_saved(&value)?;
+            shared.out.note(Note::Saved { key: object.clone() });
+            changes.compares.push(Compare::ModRevision { key: key.clone(), revision });
+            changes.ops.push(save_op(&shared.ctx, &object, value));
+            changes.ops.push(Op::Delete { key: key.clone() });
+            self.unproved.remove(&key);
+            changes.writes.push(shared.standby.deletion(&shared.ctx, key));
+        }
+        shared.committer().commit(changes);
+        Ok(())
+    }
+
+    /// A value that is to be saved has come.
+    pub(crate) fn on_save(&mut self, key: &Bytes, result: Result<Page, ReadFailure>) -> Result<(), Ended> {
+        let Ok(page) = result else {
+            return Err(Ended::Again { force_copy: true, why: "a value that is to be saved cannot be read" });
+        };
+        match page.kvs.into_iter().next() {
+            // The primary's own change of it decides since.
+            Some(kv) => drop(self.unproved.get_mut(key).map(|saving| *saving = Saving::Read(kv))),
+            None => drop(self.unproved.remove(key)),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,222 @@
+//! What is put back on the standby while the primary goes on, over modelled clusters.
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::link::fence::mark;
+use etcd_sync_core::link::foreign::{Damage, Touch};
+use etcd_sync_core::link::side::Side;
+use etcd_sync_session::{BrakeLimits, Input, RequestId};
+
+use crate::daemon::Read;
+use crate::pair::{self, Pair, delete};
+
+const OWNER: &str = "/registry/deployments/apps/web";
+const OWNED: &str = "/registry/replicasets/apps/web-1";
+
+fn owner() -> Op {
+    let metadata = serde_json::json!({ "name": "web", "namespace": "apps", "uid": "u-web" });
+    put(OWNER, &serde_json::json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata }))
+}
+
+fn owned() -> Op {
+    let owner = serde_json::json!({ "apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "u-web" });
+    let metadata =
+        serde_json::json!({ "name": "web-1", "namespace": "apps", "uid": "u-web-1", "ownerReferences": [owner] });
+    put(OWNED, &serde_json::json!({ "apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata }))
+}
+
+fn put(key: &'static str, value: &serde_json::Value) -> Op {
+    Op::Put { key: Bytes::from_static(key.as_bytes()), value: value.to_string().into(), lease: 0 }
+}
+
+/// A deployment whose second replica does not start has it tried every few minutes.
+#[test]
+fn a_replica_that_starts_again_and_again_has_all_keys_compared_now_and_then() {
+    let mut pair = Pair::with(BrakeLimits::OFF, ["/registry/configmaps/apps/first".to_owned()]);
+    // As far as the comparison of the start.
+    pair.wait(20 * 60_000);
+    let mut comparisons = Vec::new();
+    for minute in 0..30 {
+        let key: Bytes = format!("{}replica-{minute}", String::from_utf8_lossy(&pair.keys().leader_prefix)).into();
+        pair.standby.write(vec![Op::Put { key, value: Bytes::new(), lease: 7 }]);
+        let before = pair.daemon.audits;
+        pair.run();
+        if pair.daemon.audits > before {
+            comparisons.push(minute);
+        }
+        pair.now_ms += 60_000;
+    }
+    assert_eq!(comparisons, [0, 10, 20]);
+}
+
+/// Whether a read under way is of that key.
+fn is_read_of(side: Side, key: &str) -> impl Fn(&(RequestId, Read)) -> bool + '_ {
+    move |(_, read)| matches!(read, Read::Pending(of, request) if *of == side && request.range.start == key.as_bytes())
+}
+
+/// An owner that is lost, and deleted on the primary while it is read, comes into the round once more with what it owns. The first
+/// answer is older than the deletion, and comes last.
+#[test]
+fn an_answer_that_was_overtaken_puts_nothing_back() {
+    let mut pair = Pair::with(BrakeLimits::OFF, ["/registry/configmaps/apps/first".to_owned()]);
+    pair.primary.write(vec![owner()]);
+    pair.primary.write(vec![owned()]);
+    pair.run();
+    pair.must_be_equal();
+    for key in [OWNED, OWNER] {
+        pair.standby.write(vec![delete(key)]);
+    }
+    while !pair.daemon.reads.iter().any(is_read_of(Side::Primary, OWNED)) {
+        pair.watch(Side::Standby);
+        pair.tick();
+    }
+    let mut reads = std::mem::take(&mut pair.daemon.reads);
+    let (id, read) = reads.extract_if(.., |read| is_read_of(Side::Primary, OWNER)(read)).next().expect("both are lost");
+    let early = pair.read(&read);
+
+    pair.delete(OWNER);
+    while pair.watch(Side::Primary) || pair.commit() {}
+    assert_eq!(pair.daemon.reads.len(), 0);
+    // What it owns was read before, and names it.
+    let owned = reads.extract_if(.., |read| is_read_of(Side::Primary, OWNED)(read)).next().expect("both are lost");
+    pair.answer(owned);
+    assert!(pair.daemon.reads.iter().any(is_read_of(Side::Primary, OWNER)), "it is read once more");
+    pair.daemon.handle(pair.now_ms.into(), Input::Read { id, result: early });
+    pair.daemon.reads.extend(reads);
+    pair.wait(5_000);
+    pair.must_be_equal();
+}
+
+const NAMESPACE: &str = "/registry/namespaces/apps";
+
+/// A deployment as the primary has it, or as somebody has changed it.
+fn deployment(labels: u32, status: &str) -> Op {
+    let metadata = serde_json::json!({ "name": "web", "namespace": "apps", "uid": "u-web", "labels": { "n": labels.to_string() },
+        "managedFields": [{ "manager": "relabeler", "operation": "Update", "time": "2026-01-02T03:04:05Z" }] });
+    let value =
+        serde_json::json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "status": status });
+    put(OWNER, &value)
+}
+
+fn synchronized() -> Pair {
+    let mut pair = Pair::with(BrakeLimits::OFF, [NAMESPACE.to_owned()]);
+    pair.primary.write(vec![deployment(0, "")]);
+    pair.run();
+    pair.must_be_equal();
+    pair
+}
+
+/// Everything that the session can do without an answer to a read.
+fn work_alone(pair: &mut Pair) {
+    while pair.watch(Side::Standby) || pair.commit() {}
+    assert!(pair.daemon.reads.is_empty(), "the primary is not asked");
+}
+
+fn damage(pair: &Pair) -> Option<Damage> {
+    Damage::decode(&pair.standby.get(&pair.keys().edited_entry(OWNER.as_bytes()))?.value)
+}
+
+#[test]
+fn marks_and_edits_are_put_back_at_once_from_what_was_there_before() {
+    let mut pair = synchronized();
+    pair.standby.write(vec![pair::put(NAMESPACE, true), deployment(1, "")]);
+    // Before that is seen, the next one.
+    pair.standby.write(vec![deployment(2, "ready")]);
+    let before = pair.now_ms;
+    work_alone(&mut pair);
+    assert_eq!(pair.now_ms, before, "no time passes");
+    pair.must_be_equal();
+    assert_eq!(damage(&pair), None);
+}
+
+/// Data of another program has no status that could be the standby's own.
+#[test]
+fn what_is_no_object_is_put_back_too() {
+    let mut pair = synchronized();
+    let plain = |value: &'static str| Op::Put { key: "/registry/plain/a".into(), value: value.into(), lease: 0 };
+    pair.primary.write(vec![plain("1")]);
+    pair.run();
+    pair.standby.write(vec![plain("2")]);
+    work_alone(&mut pair);
+    pair.must_be_equal();
+}
+
+#[test]
+fn a_status_is_left_and_costs_nothing() {
+    let mut pair = synchronized();
+    pair.standby.write(vec![deployment(0, "ready")]);
+    let revision = pair.standby.revision;
+    work_alone(&mut pair);
+    // The record of edited keys, and nothing else.
+    assert_eq!(pair.standby.revision, revision + 1);
+    pair.standby.write(vec![deployment(0, "not ready")]);
+    work_alone(&mut pair);
+    assert_eq!(pair.standby.revision, revision + 2);
+    // What it is put back to after a real edit is what was there before that.
+    pair.standby.write(vec![deployment(1, "not ready")]);
+    work_alone(&mut pair);
+    let deployment = deployment(0, "not ready");
+    assert!(matches!(deployment, Op::Put { value, .. } if value == pair.standby.get(OWNER.as_bytes()).unwrap().value));
+}
+
+#[test]
+fn what_is_changed_again_and_again_is_contested_and_nearly_left_alone() {
+    let mut pair = synchronized();
+    let mut ours = Vec::new();
+    for second in 0..600 {
+        pair.standby.write(vec![deployment(second + 1, "")]);
+        let revision = pair.standby.revision;
+        pair.wait(500);
+        let written = pair.standby.history().filter(|event| event.revision() > revision);
+        // Also what is written to the record because of it.
+        ours.push(written.filter(|event| event.key().ends_with(OWNER.as_bytes())).count());
+        if second == 60 {
+            let damage = damage(&pair).expect("it is on record");
+            assert!(damage.contested && damage.touch == Touch::Edited);
+            assert_eq!(damage.manager.as_deref(), Some("relabeler"));
+        }
+    }
+    assert!(ours[60..].iter().sum::<usize>() < 10, "{ours:?}");
+    // Nobody changes it any more.
+    pair.wait(6 * 60_000);
+    pair.must_be_equal();
+    assert_eq!(damage(&pair), None);
+}
+
+#[test]
+fn what_was_changed_while_nobody_watched_is_put_back() {
+    let mut pair = synchronized();
+    for edit in 1..=4 {
+        pair.standby.write(vec![deployment(edit, "")]);
+        work_alone(&mut pair);
+    }
+    assert_eq!(damage(&pair).map(|damage| damage.touch), Some(Touch::Edited), "its turn comes later");
+    pair.standby.compact(pair.standby.revision);
+    pair.take_over();
+    pair.must_be_equal();
+    assert_eq!(damage(&pair), None);
+}
+
+/// `etcd-sync repair` puts back what was there before an edit that it knows of. There may have been one before.
+#[test]
+fn what_a_command_put_back_is_compared_with_the_primary() {
+    let mut pair = synchronized();
+    let command = mark(&pair.keys());
+    pair.standby.write(vec![deployment(1, ""), command]);
+    pair.run();
+    pair.must_be_equal();
+    assert_eq!(damage(&pair), None);
+}
+
+/// The primary's own change of it is on its way when somebody changes it here.
+#[test]
+fn nothing_newer_is_overwritten() {
+    let mut pair = synchronized();
+    pair.primary.write(vec![deployment(7, "")]);
+    pair.standby.write(vec![deployment(1, "")]);
+    pair.watch(Side::Primary);
+    assert!(!pair.daemon.commits.is_empty(), "it is under way");
+    work_alone(&mut pair);
+    pair.run();
+    pair.must_be_equal();
+}
