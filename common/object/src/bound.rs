@@ -1,22 +1,22 @@
-//! Which other object one cannot do without: the only fields beyond an object's header that the synchronizer needs.
+//! Which other object one cannot do without: the only fields beyond an object's header that are decoded.
 //!
 //! Tags are those of k8s.io/api v0.36.3, `core/v1/generated.proto` and `admissionregistration/v1/generated.proto`, and of kube-aggregator.
 
 use serde_json::Value;
 
-use super::{Form, Header};
-use crate::wire::{Broken, fields};
+use super::{Encoding, Header};
+use crate::wire::{WireError, fields};
 
 /// The other half that an object names, see [`Header::bound_to`]; empty for all other kinds, and for what cannot be read.
 pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
-    let read = |tags: &[u32], pointer: &str| match Form::of(plain) {
+    let read = |tags: &[u32], pointer: &str| match Encoding::of(plain) {
         // Behind four magic bytes lies runtime.Unknown, whose field 2 is the object.
-        Some(Form::Protobuf) => text(&plain[4..], tags).unwrap_or_default(),
-        Some(Form::Json) => {
+        Some(Encoding::Protobuf) => text(&plain[4..], tags).unwrap_or_default(),
+        Some(Encoding::Json) => {
             let object = serde_json::from_slice::<Value>(plain).unwrap_or_default();
             object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned()
         }
-        Some(Form::Cbor) | None => String::new(),
+        Some(Encoding::Cbor) | None => String::new(),
     };
     let in_namespace = |namespace: String, name: String| match namespace.is_empty() && name.is_empty() {
         true => name,
@@ -39,7 +39,7 @@ pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
 }
 
 /// The text of the field at a path of tags.
-fn text(message: &[u8], path: &[u32]) -> Result<String, Broken> {
+fn text(message: &[u8], path: &[u32]) -> Result<String, WireError> {
     let Some((tag, rest)) = path.split_first() else { return Ok(String::from_utf8_lossy(message).into_owned()) };
     let mut found = String::new();
     for field in fields(message) {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::Form;
+use crate::Encoding;
 use crate::wire::{Field, fields};
 
 /// Conditions of a Job that has ended. Source: `IsJobFinished` in kubernetes/pkg/controller/job/util.
@@ -10,9 +10,9 @@ const ENDED: [&[u8]; 2] = [b"Complete", b"Failed"];
 
 /// Whether the Job of this plain value has run to its end; false for what cannot be read.
 pub fn has_ended(plain: &[u8]) -> bool {
-    match Form::of(plain) {
-        Some(Form::Protobuf) => protobuf(plain),
-        Some(Form::Json) => json(plain),
+    match Encoding::of(plain) {
+        Some(Encoding::Protobuf) => protobuf(plain),
+        Some(Encoding::Json) => json(plain),
         _ => false,
     }
 }

@@ -1,4 +1,12 @@
-//! The header of a Kubernetes object, read from the plain bytes that the API server stores.
+//! What a Kubernetes API server stores in etcd: [keys](object_key), the [`Header`] of an object in protobuf, JSON or CBOR, and
+//! [encryption at rest](encryption). No I/O, clock or async; the crate `common-kms` reads the configuration file and calls KMS plugins.
+//!
+//! ```
+//! let stored = br#"{"apiVersion":"v1","kind":"Widget","metadata":{"name":"web","namespace":"shop"}}"#;
+//! let header = common_object::header(stored)?;
+//! assert_eq!((header.namespace.as_str(), header.name.as_str()), ("shop", "web"));
+//! # Ok::<_, common_object::DecodeError>(())
+//! ```
 
 mod bound;
 mod cbor;
@@ -36,7 +44,7 @@ pub const LEADER: &str = "control-plane.alpha.kubernetes.io/leader";
 /// The controller has bound the claim, both ways. Source: `AnnBindCompleted` in k8s.io/component-helpers/storage/volume.
 const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
 
-/// What the synchronizer must know of an object beside its key.
+/// The type and metadata of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Header {
     /// `apps/v1`, `v1`.
@@ -104,7 +112,7 @@ impl Header {
 
 /// How the API server wrote a value, after decryption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Form {
+pub enum Encoding {
     /// Built-in types: `k8s\0` and an envelope.
     Protobuf,
     /// Custom resources, their definitions, APIServices.
@@ -113,51 +121,51 @@ pub enum Form {
     Cbor,
 }
 
-impl Form {
-    /// The form of plain bytes, by how they begin.
-    pub fn of(plain: &[u8]) -> Option<Form> {
+impl Encoding {
+    /// The encoding of plain bytes, by how they begin.
+    pub fn of(plain: &[u8]) -> Option<Encoding> {
         if plain.starts_with(PROTOBUF) {
-            Some(Form::Protobuf)
+            Some(Encoding::Protobuf)
         } else if plain.starts_with(CBOR) {
-            Some(Form::Cbor)
+            Some(Encoding::Cbor)
         } else {
-            (plain.trim_ascii_start().first() == Some(&b'{')).then_some(Form::Json)
+            (plain.trim_ascii_start().first() == Some(&b'{')).then_some(Encoding::Json)
         }
     }
 }
 
-impl fmt::Display for Form {
+impl fmt::Display for Encoding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Form::Protobuf => "protobuf",
-            Form::Json => "JSON",
-            Form::Cbor => "CBOR",
+            Encoding::Protobuf => "protobuf",
+            Encoding::Json => "JSON",
+            Encoding::Cbor => "CBOR",
         })
     }
 }
 
 /// Why a value has no [`Header`]. Never holds bytes of the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub enum Undecodable {
+pub enum DecodeError {
     /// It begins like nothing that the API server writes.
     #[error("not protobuf, JSON or CBOR: something other than a Kubernetes API server wrote it")]
-    UnknownForm,
+    UnknownEncoding,
     /// It begins right, and is then broken. The text says where.
     #[error("broken {0}: the API server that stores it cannot read it either; look at the key with etcdctl")]
     Malformed(&'static str),
     /// It has no kind or no metadata.
     #[error("{0} without kind or metadata: not a Kubernetes object")]
-    NotAnObject(Form),
+    NotAnObject(Encoding),
 }
 
 /// The header of an object, from its plain bytes. The rest of the object is skipped, not checked, but what volumes
 /// and claims say about each other.
-pub fn header(plain: &[u8]) -> Result<Header, Undecodable> {
-    let header = match Form::of(plain) {
-        Some(Form::Protobuf) => protobuf::header(&plain[PROTOBUF.len()..]),
-        Some(Form::Json) => json::header(plain),
-        Some(Form::Cbor) => cbor::header(&plain[CBOR.len()..]),
-        None => Err(Undecodable::UnknownForm),
+pub fn header(plain: &[u8]) -> Result<Header, DecodeError> {
+    let header = match Encoding::of(plain) {
+        Some(Encoding::Protobuf) => protobuf::header(&plain[PROTOBUF.len()..]),
+        Some(Encoding::Json) => json::header(plain),
+        Some(Encoding::Cbor) => cbor::header(&plain[CBOR.len()..]),
+        None => Err(DecodeError::UnknownEncoding),
     }?;
     let manager = (header.kind == "Endpoints").then(|| managers::last_manager(plain)).flatten().unwrap_or_default();
     Ok(Header { bound_to: bound::bound_to(&header, plain), manager, ..header })

@@ -8,7 +8,7 @@ use std::time::UNIX_EPOCH;
 
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
-use super::{Form, Header, Owner, Undecodable, is_kept};
+use super::{DecodeError, Encoding, Header, Owner, is_kept};
 
 /// The parts of an object that a header is made of.
 #[derive(Default)]
@@ -20,12 +20,12 @@ pub(super) struct Object {
 
 impl Object {
     /// The header, if the value is an object.
-    pub fn into_header(self, form: Form) -> Result<Header, Undecodable> {
+    pub fn into_header(self, form: Encoding) -> Result<Header, DecodeError> {
         match self.metadata {
             Some(metadata) if !self.kind.is_empty() => {
                 Ok(Header { api_version: self.api_version, kind: self.kind, ..metadata })
             }
-            _ => Err(Undecodable::NotAnObject(form)),
+            _ => Err(DecodeError::NotAnObject(form)),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use crate::Form;
+use crate::Encoding;
 use crate::wire::{Field, fields};
 
 /// In ObjectMeta; in an entry of it; in its time. Source: k8s.io/apimachinery/pkg/apis/meta/v1/generated.proto.
@@ -14,10 +14,10 @@ const SECONDS: u32 = 1;
 
 /// The field manager that wrote last to an object beside its status, from its plain bytes; `None` where that is not told.
 pub fn last_manager(plain: &[u8]) -> Option<String> {
-    let entries = match Form::of(plain)? {
-        Form::Protobuf => protobuf(plain)?,
-        Form::Json => json(plain)?,
-        Form::Cbor => return None,
+    let entries = match Encoding::of(plain)? {
+        Encoding::Protobuf => protobuf(plain)?,
+        Encoding::Json => json(plain)?,
+        Encoding::Cbor => return None,
     };
     // Of entries of one second the last one.
     let last = entries.into_iter().filter(|entry| entry.subresource != "status").max_by_key(|entry| entry.seconds)?;

@@ -3,11 +3,11 @@
 //! Tags are those of apimachinery's `runtime/generated.proto` and `meta/v1/generated.proto`. A message that comes twice
 //! is merged and a plain field that comes twice counts last, as protobuf has it.
 
-use super::{Form, Header, Owner, Undecodable, is_kept};
-use crate::wire::{Broken, Field, fields, lossy};
+use super::{DecodeError, Encoding, Header, Owner, is_kept};
+use crate::wire::{Field, WireError, fields, lossy};
 
 /// Reads what follows the magic bytes.
-pub(super) fn header(envelope: &[u8]) -> Result<Header, Undecodable> {
+pub(super) fn header(envelope: &[u8]) -> Result<Header, DecodeError> {
     let mut header = Header::default();
     let mut object = None;
     for field in fields(envelope) {
@@ -24,16 +24,16 @@ pub(super) fn header(envelope: &[u8]) -> Result<Header, Undecodable> {
         None => false,
     };
     if header.kind.is_empty() || !has_metadata {
-        return Err(Undecodable::NotAnObject(Form::Protobuf));
+        return Err(DecodeError::NotAnObject(Encoding::Protobuf));
     }
     Ok(header)
 }
 
-const ENVELOPE: Undecodable = Undecodable::Malformed("protobuf (its envelope)");
-const ENCODED: Undecodable = Undecodable::Malformed("protobuf (a content encoding, which no API server uses)");
-const METADATA: Undecodable = Undecodable::Malformed("protobuf (the object's fields or its metadata)");
+const ENVELOPE: DecodeError = DecodeError::Malformed("protobuf (its envelope)");
+const ENCODED: DecodeError = DecodeError::Malformed("protobuf (a content encoding, which no API server uses)");
+const METADATA: DecodeError = DecodeError::Malformed("protobuf (the object's fields or its metadata)");
 
-fn type_meta(header: &mut Header, message: Field) -> Result<(), Broken> {
+fn type_meta(header: &mut Header, message: Field) -> Result<(), WireError> {
     for field in fields(message.bytes()?) {
         match field? {
             (1, text) => header.api_version = text.text()?,
@@ -45,7 +45,7 @@ fn type_meta(header: &mut Header, message: Field) -> Result<(), Broken> {
 }
 
 /// Reads the metadata of an object and steps over its other fields. False when it has none.
-fn metadata_of(header: &mut Header, object: &[u8]) -> Result<bool, Broken> {
+fn metadata_of(header: &mut Header, object: &[u8]) -> Result<bool, WireError> {
     let mut found = false;
     for field in fields(object) {
         if let (1, message) = field? {
@@ -56,7 +56,7 @@ fn metadata_of(header: &mut Header, object: &[u8]) -> Result<bool, Broken> {
     Ok(found)
 }
 
-fn metadata(header: &mut Header, message: &[u8]) -> Result<(), Broken> {
+fn metadata(header: &mut Header, message: &[u8]) -> Result<(), WireError> {
     for field in fields(message) {
         match field? {
             (1, text) => header.name = text.text()?,
@@ -86,7 +86,7 @@ fn metadata(header: &mut Header, message: &[u8]) -> Result<(), Broken> {
 }
 
 /// A `Time`; the zero time is written as an empty one.
-fn seconds(time: Field) -> Result<Option<i64>, Broken> {
+fn seconds(time: Field) -> Result<Option<i64>, WireError> {
     let mut seconds = None;
     for field in fields(time.bytes()?) {
         if let (1, number) = field? {
@@ -96,7 +96,7 @@ fn seconds(time: Field) -> Result<Option<i64>, Broken> {
     Ok(seconds)
 }
 
-fn pair<'a>(entry: Field<'a>) -> Result<(&'a [u8], &'a [u8]), Broken> {
+fn pair<'a>(entry: Field<'a>) -> Result<(&'a [u8], &'a [u8]), WireError> {
     let mut pair: (&'a [u8], &'a [u8]) = (&[], &[]);
     for field in fields(entry.bytes()?) {
         match field? {
@@ -108,7 +108,7 @@ fn pair<'a>(entry: Field<'a>) -> Result<(&'a [u8], &'a [u8]), Broken> {
     Ok(pair)
 }
 
-fn owner(message: Field) -> Result<Owner, Broken> {
+fn owner(message: Field) -> Result<Owner, WireError> {
     let mut owner = Owner::default();
     for field in fields(message.bytes()?) {
         match field? {

@@ -217,7 +217,7 @@ fn sorted(mut header: Header) -> Header {
     header
 }
 
-fn from_json(text: &str) -> Result<Header, Undecodable> {
+fn from_json(text: &str) -> Result<Header, DecodeError> {
     header(text.as_bytes())
 }
 
@@ -254,15 +254,15 @@ proptest! {
 
 #[test]
 fn nothing_but_an_object_has_a_header() {
-    assert_eq!(header(b""), Err(Undecodable::UnknownForm));
-    assert_eq!(header(b"1234"), Err(Undecodable::UnknownForm));
-    assert_eq!(header(b"k8s\0"), Err(Undecodable::NotAnObject(Form::Protobuf)));
-    assert_eq!(from_json("{}"), Err(Undecodable::NotAnObject(Form::Json)));
-    assert_eq!(from_json(r#"{"kind":"A","metadata":null}"#), Err(Undecodable::NotAnObject(Form::Json)));
-    assert_eq!(from_json(r#"{"kind":"A","metadata":[]}"#), Err(Undecodable::NotAnObject(Form::Json)));
-    assert_eq!(from_json(r#"{"metadata":{}}"#), Err(Undecodable::NotAnObject(Form::Json)));
-    assert_eq!(from_json(r#"{"kind":"A","metadata":{}"#), Err(Undecodable::Malformed("JSON")));
-    assert_eq!(from_json(r#"{"kind":"A","metadata":{}} x"#), Err(Undecodable::Malformed("JSON")));
+    assert_eq!(header(b""), Err(DecodeError::UnknownEncoding));
+    assert_eq!(header(b"1234"), Err(DecodeError::UnknownEncoding));
+    assert_eq!(header(b"k8s\0"), Err(DecodeError::NotAnObject(Encoding::Protobuf)));
+    assert_eq!(from_json("{}"), Err(DecodeError::NotAnObject(Encoding::Json)));
+    assert_eq!(from_json(r#"{"kind":"A","metadata":null}"#), Err(DecodeError::NotAnObject(Encoding::Json)));
+    assert_eq!(from_json(r#"{"kind":"A","metadata":[]}"#), Err(DecodeError::NotAnObject(Encoding::Json)));
+    assert_eq!(from_json(r#"{"metadata":{}}"#), Err(DecodeError::NotAnObject(Encoding::Json)));
+    assert_eq!(from_json(r#"{"kind":"A","metadata":{}"#), Err(DecodeError::Malformed("JSON")));
+    assert_eq!(from_json(r#"{"kind":"A","metadata":{}} x"#), Err(DecodeError::Malformed("JSON")));
 }
 
 #[test]
@@ -307,7 +307,7 @@ fn cbor_of_hostile_lengths_and_depth_is_refused() {
     let start = cbor_of(&json!({"kind": "A", "metadata": {"name": "n"}}), true);
     let with = |spec: &[u8]| [&start[..start.len() - 1], &[0x41, b's'], spec, &[0xff]].concat();
     assert_eq!(header(&with(&[0x80])).map(|header| header.name), Ok("n".into()));
-    let broken = Err(Undecodable::Malformed("CBOR"));
+    let broken = Err(DecodeError::Malformed("CBOR"));
     for spec in [
         &[0x9b, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff][..],
         &[0xbb, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff],
@@ -323,7 +323,7 @@ fn cbor_of_hostile_lengths_and_depth_is_refused() {
     }
     assert_eq!(header(&[&start[..], &[0x00]].concat()), broken);
     assert_eq!(header(&[CBOR, &[0xff]].concat()), broken);
-    assert_eq!(header(&[CBOR, &[0x00]].concat()), Err(Undecodable::NotAnObject(Form::Cbor)));
+    assert_eq!(header(&[CBOR, &[0x00]].concat()), Err(DecodeError::NotAnObject(Encoding::Cbor)));
     let deep = [&vec![0x81; 9_000][..], &[0x00]].concat();
     assert_eq!(header(&with(&deep)).map(|header| header.name), Ok("n".into()));
 }

@@ -5,7 +5,7 @@
 
 /// The bytes are not a protobuf message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Broken;
+pub struct WireError;
 
 /// One field's content.
 #[derive(Clone, Copy)]
@@ -20,23 +20,23 @@ pub enum Field<'a> {
 
 impl<'a> Field<'a> {
     /// The bytes of a length-delimited field.
-    pub fn bytes(self) -> Result<&'a [u8], Broken> {
+    pub fn bytes(self) -> Result<&'a [u8], WireError> {
         match self {
             Field::Bytes(bytes) => Ok(bytes),
-            _ => Err(Broken),
+            _ => Err(WireError),
         }
     }
 
     /// The text of a string field. What is no UTF-8 is replaced, as nothing else in Kubernetes refuses it.
-    pub fn text(self) -> Result<String, Broken> {
+    pub fn text(self) -> Result<String, WireError> {
         self.bytes().map(lossy)
     }
 
     /// The number of a varint field.
-    pub fn number(self) -> Result<u64, Broken> {
+    pub fn number(self) -> Result<u64, WireError> {
         match self {
             Field::Number(number) => Ok(number),
-            _ => Err(Broken),
+            _ => Err(WireError),
         }
     }
 }
@@ -46,7 +46,7 @@ pub(crate) fn lossy(text: &[u8]) -> String {
     std::str::from_utf8(text).map_or_else(|_| String::from_utf8_lossy(text).into_owned(), str::to_owned)
 }
 
-/// The fields of a message in the order they were written, each with its tag. Ends after the first [`Broken`].
+/// The fields of a message in the order they were written, each with its tag. Ends after the first [`WireError`].
 pub fn fields(message: &[u8]) -> Fields<'_> {
     Fields { rest: message }
 }
@@ -57,7 +57,7 @@ pub struct Fields<'a> {
 }
 
 impl<'a> Iterator for Fields<'a> {
-    type Item = Result<(u32, Field<'a>), Broken>;
+    type Item = Result<(u32, Field<'a>), WireError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.rest.is_empty() {
@@ -67,7 +67,7 @@ impl<'a> Iterator for Fields<'a> {
         if field.is_none() {
             self.rest = &[];
         }
-        Some(field.ok_or(Broken))
+        Some(field.ok_or(WireError))
     }
 }
 
@@ -129,7 +129,7 @@ mod tests {
             [&[8][..], &[0, 1], &[0x12, 5, b'x'], &[0x0b, 0x0c], &long, &[0x12, 0xff, 0xff, 0xff, 0xff, 0x0f]]
         {
             let mut fields = fields(message);
-            assert!(matches!(fields.next(), Some(Err(Broken))), "{message:?}");
+            assert!(matches!(fields.next(), Some(Err(WireError))), "{message:?}");
             assert!(fields.next().is_none());
         }
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use common_object::encryption::{EncryptionConfig, Keyring, Undecryptable};
-use common_object::{Form, Header, header};
+use common_object::{Encoding, Header, header};
 
 /// The values of a folder by their etcd keys.
 fn values(folder: &str) -> BTreeMap<String, Bytes> {
@@ -33,41 +33,41 @@ fn keyring() -> Keyring {
     keyring
 }
 
-fn check(key: &str, header: &Header, form: Form) {
+fn check(key: &str, header: &Header, form: Encoding) {
     let Header { api_version, kind, name, namespace, uid, .. } = header;
     assert_eq!(uid.len(), 36, "{key}");
     let identity = (form, api_version.as_str(), kind.as_str(), namespace.as_str(), name.as_str());
     let label = |key| header.label(key);
     match key.strip_prefix("/registry/").unwrap() {
         "namespaces/apps" => {
-            assert_eq!(identity, (Form::Protobuf, "v1", "Namespace", "", "apps"));
+            assert_eq!(identity, (Encoding::Protobuf, "v1", "Namespace", "", "apps"));
             assert!(!header.deleting && header.owners.is_empty() && header.finalizers.is_empty());
             assert_eq!(label("kubernetes.io/metadata.name"), Some("apps"));
         }
         "namespaces/going" => {
-            assert_eq!(identity, (Form::Protobuf, "v1", "Namespace", "", "going"));
+            assert_eq!(identity, (Encoding::Protobuf, "v1", "Namespace", "", "going"));
             assert!(header.deleting);
         }
         "deployments/apps/web" => {
-            assert_eq!(identity, (Form::Protobuf, "apps/v1", "Deployment", "apps", "web"));
+            assert_eq!(identity, (Encoding::Protobuf, "apps/v1", "Deployment", "apps", "web"));
             assert_eq!((label("app"), label("other"), header.deleting), (Some("web"), None, false));
         }
         "secrets/apps/token" => {
-            assert_eq!(identity, (Form::Protobuf, "v1", "Secret", "apps", "token"));
+            assert_eq!(identity, (Encoding::Protobuf, "v1", "Secret", "apps", "token"));
             assert_eq!(header.annotation("kubernetes.io/service-account.name"), Some("default"));
             assert_eq!(header.annotation("kubernetes.io/service-account.uid").map(str::len), Some(36));
         }
-        "configmaps/apps/map" => assert_eq!(identity, (Form::Protobuf, "v1", "ConfigMap", "apps", "map")),
+        "configmaps/apps/map" => assert_eq!(identity, (Encoding::Protobuf, "v1", "ConfigMap", "apps", "map")),
         "serviceaccounts/apps/default" => {
-            assert_eq!(identity, (Form::Protobuf, "v1", "ServiceAccount", "apps", "default"));
+            assert_eq!(identity, (Encoding::Protobuf, "v1", "ServiceAccount", "apps", "default"));
         }
         "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com" => {
             // The API server stores definitions in the old version still.
             let version = "apiextensions.k8s.io/v1beta1";
-            assert_eq!(identity, (Form::Json, version, "CustomResourceDefinition", "", "widgets.example.com"));
+            assert_eq!(identity, (Encoding::Json, version, "CustomResourceDefinition", "", "widgets.example.com"));
         }
         "apiregistration.k8s.io/apiservices/v1.example.com" => {
-            assert_eq!(identity, (Form::Json, "apiregistration.k8s.io/v1", "APIService", "", "v1.example.com"));
+            assert_eq!(identity, (Encoding::Json, "apiregistration.k8s.io/v1", "APIService", "", "v1.example.com"));
             assert_eq!(label("kube-aggregator.kubernetes.io/automanaged"), Some("true"));
         }
         "example.com/widgets/apps/owned" => {
@@ -90,10 +90,10 @@ fn stored_objects_have_their_headers() {
     assert_eq!((plain.len(), cbor.len()), (7, 1));
     for (key, value) in plain.iter().chain(&cbor) {
         assert_eq!(Keyring::none().decrypt(key.as_bytes(), value).as_ref(), Ok(value));
-        check(key, &header(value).unwrap(), Form::of(value).unwrap());
+        check(key, &header(value).unwrap(), Encoding::of(value).unwrap());
     }
-    assert!(cbor.values().all(|value| Form::of(value) == Some(Form::Cbor)));
-    assert_eq!(Form::of(&plain["/registry/example.com/widgets/apps/owned"]), Some(Form::Json));
+    assert!(cbor.values().all(|value| Encoding::of(value) == Some(Encoding::Cbor)));
+    assert_eq!(Encoding::of(&plain["/registry/example.com/widgets/apps/owned"]), Some(Encoding::Json));
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn encrypted_objects_decrypt_with_their_own_key_at_their_own_place() {
         let key = format!("/registry/{key}");
         let value = &values[&key];
         let plain = keyring.decrypt(key.as_bytes(), value).unwrap();
-        check(&key, &header(&plain).unwrap(), Form::of(&plain).unwrap());
+        check(&key, &header(&plain).unwrap(), Encoding::of(&plain).unwrap());
         assert_eq!(Keyring::encrypted_by(value).unwrap().to_string(), seal);
         assert!(matches!(Keyring::none().decrypt(key.as_bytes(), value), Err(Undecryptable::NoConfig(_))));
         // Only two providers bind a value to its place.

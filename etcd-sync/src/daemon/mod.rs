@@ -152,7 +152,7 @@ pub fn inside(
 
 fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -> Result<Daemon> {
     let encryption = config.encryption()?;
-    common_kms::warn_of_mode(config.encryption_config.as_deref());
+    common_kms::warn_if_world_readable(config.encryption_config.as_deref());
     let session = SessionConfig {
         limits: BatchLimits::DEFAULT,
         in_flight_max: run.transactions_in_flight,

@@ -19,7 +19,7 @@ const KMS_PAUSE: Duration = Duration::from_secs(5);
 /// The same failure is logged again after so long.
 const REPEATED_AFTER: Duration = Duration::from_secs(60);
 
-/// Keys that decrypt the values of the pair. Cheap to clone.
+/// Keys that decrypt stored values. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Encryption {
     /// Decrypts values; what only a KMS knows it learns from [`Encryption::unwrap_keys`].
@@ -151,7 +151,7 @@ pub fn values(events: &[Event]) -> impl Iterator<Item = &KeyValue> {
 }
 
 /// The file holds keys: a warning when every user of the machine may read it.
-pub fn warn_of_mode(file: Option<&Path>) {
+pub fn warn_if_world_readable(file: Option<&Path>) {
     let mode = file.and_then(|file| Some((file, std::fs::metadata(file).ok()?.permissions().mode())));
     if let Some((file, mode)) = mode.filter(|(_, mode)| mode & 0o004 != 0) {
         let mode = format!("{:04o}", mode & 0o7777);

@@ -1,7 +1,7 @@
 //! Asks KMS v2 plugins to unwrap data keys: `v2.KeyManagementService` over a unix socket, as kube-apiserver asks them.
 //!
-//! Messages are declared by hand with the tags of `k8s.io/kms/apis/v2/api.proto`, with `skip_debug` as in
-//! [`crate::proto`].
+//! Messages are declared by hand with the tags of `k8s.io/kms/apis/v2/api.proto`, with `skip_debug`,
+//! so that no key can be printed.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;

@@ -6,7 +6,7 @@ use aws_lc_rs::iv::FixedLength;
 use bytes::Bytes;
 
 use super::Failure;
-use crate::Form;
+use crate::Encoding;
 
 const TAG_LENGTH: usize = 16;
 const BLOCK_LENGTH: usize = 16;
@@ -67,8 +67,8 @@ impl Cbc {
 /// Whether this can be what the API server encrypted. A wrong key leaves a valid padding once in 256 times, and then random
 /// bytes: once in a billion times they begin and end like JSON.
 fn is_stored_form(plain: &[u8]) -> bool {
-    match Form::of(plain) {
-        Some(Form::Json) => {
+    match Encoding::of(plain) {
+        Some(Encoding::Json) => {
             let inner = plain.trim_ascii().strip_prefix(b"{").and_then(|rest| rest.strip_suffix(b"}"));
             inner.is_some_and(|inner| matches!(inner.trim_ascii_start().first(), None | Some(b'"')))
         }

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use super::Failure;
 use super::aes::Gcm;
-use crate::wire::{Broken, fields};
+use crate::wire::{WireError, fields};
 
 /// How many data keys a keyring holds; the oldest goes first. An API server makes one per start and change of key, so
 /// that a page of values rarely has more than a few.
@@ -86,13 +86,13 @@ impl<'a> Envelope<'a> {
         })
     }
 
-    fn parse(provider: &str, message: &'a [u8]) -> Result<Envelope<'a>, Broken> {
+    fn parse(provider: &str, message: &'a [u8]) -> Result<Envelope<'a>, WireError> {
         let (mut encrypted, mut source): (&[u8], &[u8]) = (&[], &[]);
         let (mut key_id, mut annotations, mut kind) = (String::new(), BTreeMap::new(), 0);
         for field in fields(message) {
             match field? {
                 (1, bytes) => encrypted = bytes.bytes()?,
-                (2, text) => key_id = str::from_utf8(text.bytes()?).map_err(|_| Broken)?.to_owned(),
+                (2, text) => key_id = str::from_utf8(text.bytes()?).map_err(|_| WireError)?.to_owned(),
                 (3, bytes) => source = bytes.bytes()?,
                 (4, entry) => {
                     let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
@@ -103,7 +103,7 @@ impl<'a> Envelope<'a> {
                             _ => {}
                         }
                     }
-                    let key = str::from_utf8(key).map_err(|_| Broken)?;
+                    let key = str::from_utf8(key).map_err(|_| WireError)?;
                     annotations.insert(key.to_owned(), Bytes::copy_from_slice(value));
                 }
                 (5, number) => kind = number.number()?,
@@ -127,11 +127,11 @@ impl<'a> Envelope<'a> {
 }
 
 /// `EncryptedDEKSourceType`: 0 is an AES-GCM key, 1 a seed.
-fn is_seed(kind: u64) -> Result<bool, Broken> {
+fn is_seed(kind: u64) -> Result<bool, WireError> {
     match kind {
         0 => Ok(false),
         1 => Ok(true),
-        _ => Err(Broken),
+        _ => Err(WireError),
     }
 }
 

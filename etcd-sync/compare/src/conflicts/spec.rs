@@ -2,26 +2,25 @@
 //!
 //! Tags are those of k8s.io/api v0.36.3: `core/v1/generated.proto` and `admissionregistration/v1/generated.proto`.
 
+use etcd_sync_core::object::Encoding;
+use etcd_sync_core::object::wire::{Field, WireError, fields};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-
-use etcd_sync_core::object::Form;
-use etcd_sync_core::object::wire::{Broken, Field, fields};
 
 /// A type that is read from one field of an object.
 pub(super) trait Spec: DeserializeOwned {
     /// Takes one field of the object's protobuf message; others are passed over.
-    fn field(&mut self, tag: u32, field: Field<'_>) -> Result<(), Broken>;
+    fn field(&mut self, tag: u32, field: Field<'_>) -> Result<(), WireError>;
     /// What an object without the field has.
     fn empty() -> Self;
 }
 
 /// Reads a spec from an object's plain bytes; `None` when they are broken.
 pub(super) fn read<T: Spec>(plain: &[u8]) -> Option<T> {
-    match Form::of(plain)? {
-        Form::Protobuf => message(object(plain)?).ok(),
-        Form::Json => serde_json::from_slice(plain).ok(),
-        Form::Cbor => None,
+    match Encoding::of(plain)? {
+        Encoding::Protobuf => message(object(plain)?).ok(),
+        Encoding::Json => serde_json::from_slice(plain).ok(),
+        Encoding::Cbor => None,
     }
 }
 
@@ -36,7 +35,7 @@ fn object(plain: &[u8]) -> Option<&[u8]> {
     raw
 }
 
-fn message<T: Spec>(bytes: &[u8]) -> Result<T, Broken> {
+fn message<T: Spec>(bytes: &[u8]) -> Result<T, WireError> {
     let mut read = T::empty();
     for field in fields(bytes) {
         let (tag, field) = field?;
@@ -56,10 +55,10 @@ macro_rules! spec {
         }
 
         impl Spec for $name {
-            fn field(&mut self, tag: u32, field: Field<'_>) -> Result<(), Broken> {
+            fn field(&mut self, tag: u32, field: Field<'_>) -> Result<(), WireError> {
                 match tag {
                     $($tag => {
-                        let read: fn(&mut $type, Field<'_>) -> Result<(), Broken> = $read;
+                        let read: fn(&mut $type, Field<'_>) -> Result<(), WireError> = $read;
                         read(&mut self.$field, field)
                     })*
                     _ => Ok(()),
@@ -78,23 +77,23 @@ fn or_default<'de, T: Deserialize<'de> + Default, D: serde::Deserializer<'de>>(f
     Ok(Option::<T>::deserialize(from)?.unwrap_or_default())
 }
 
-fn text(into: &mut String, field: Field<'_>) -> Result<(), Broken> {
+fn text(into: &mut String, field: Field<'_>) -> Result<(), WireError> {
     *into = field.text()?;
     Ok(())
 }
 
-fn texts(into: &mut Vec<String>, field: Field<'_>) -> Result<(), Broken> {
+fn texts(into: &mut Vec<String>, field: Field<'_>) -> Result<(), WireError> {
     into.push(field.text()?);
     Ok(())
 }
 
-fn port(into: &mut i64, field: Field<'_>) -> Result<(), Broken> {
+fn port(into: &mut i64, field: Field<'_>) -> Result<(), WireError> {
     *into = i64::try_from(field.number()?).unwrap_or_default();
     Ok(())
 }
 
 /// A message within that comes twice is merged, as protobuf has it.
-fn within<T: Spec>(into: &mut T, field: Field<'_>) -> Result<(), Broken> {
+fn within<T: Spec>(into: &mut T, field: Field<'_>) -> Result<(), WireError> {
     for field in fields(field.bytes()?) {
         let (tag, field) = field?;
         into.field(tag, field)?;
@@ -102,11 +101,11 @@ fn within<T: Spec>(into: &mut T, field: Field<'_>) -> Result<(), Broken> {
     Ok(())
 }
 
-fn maybe<T: Spec>(into: &mut Option<T>, field: Field<'_>) -> Result<(), Broken> {
+fn maybe<T: Spec>(into: &mut Option<T>, field: Field<'_>) -> Result<(), WireError> {
     within(into.get_or_insert_with(T::empty), field)
 }
 
-fn each<T: Spec>(into: &mut Vec<T>, field: Field<'_>) -> Result<(), Broken> {
+fn each<T: Spec>(into: &mut Vec<T>, field: Field<'_>) -> Result<(), WireError> {
     into.push(message(field.bytes()?)?);
     Ok(())
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::object::encryption::Keyring;
 use crate::object::wire::{Field, fields};
-use crate::object::{Form, Header, Owner};
+use crate::object::{Encoding, Header, Owner};
 
 /// Built-in kinds with the usual three fields, `metadata = 1, spec = 2, status = 3`, in k8s.io/api's generated.proto.
 const WITH_STATUS: [&str; 18] = [
@@ -132,11 +132,11 @@ enum Wanted {
 
 /// `taken`: the UIDs of owners that do not count.
 fn wanted(header: &Header, plain: &[u8], taken: &[&str]) -> Option<Wanted> {
-    match Form::of(plain)? {
-        Form::Protobuf => protobuf(header, plain, taken),
-        Form::Json => json(header, plain, taken),
+    match Encoding::of(plain)? {
+        Encoding::Protobuf => protobuf(header, plain, taken),
+        Encoding::Json => json(header, plain, taken),
         // Seldom, and not worth another reader.
-        Form::Cbor => None,
+        Encoding::Cbor => None,
     }
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use common_kms::{Kms, KmsError};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::object::encryption::{EncryptionConfig, Keyring, Undecryptable};
-use etcd_sync_core::object::{Form, Header, header};
+use etcd_sync_core::object::{Encoding, Header, header};
 use etcd_sync_harness::compare::{await_true, dump};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;
@@ -48,7 +48,7 @@ async fn all_values_open_and_have_a_header_1_34() -> Result<()> {
 
     let config = EncryptionConfig::parse(&std::fs::read_to_string(plane.encryption_file()?)?)?;
     let keyring = Keyring::new(&config)?;
-    let seals = compare_headers(&plane, &etcd, &keyring, Form::Json).await?;
+    let seals = compare_headers(&plane, &etcd, &keyring, Encoding::Json).await?;
     for seal in ["aescbc key key1", "aesgcm key key1", "secretbox key box", "aescbc key other"] {
         ensure!(seals.iter().any(|found| found == seal), "nothing is encrypted with {seal}: {seals:?}");
     }
@@ -79,7 +79,7 @@ async fn all_values_open_and_have_a_header_with_kms_and_cbor() -> Result<()> {
     kms.unwrap_keys(&keyring, &values).await?;
     let asked = plugin.decryptions() - before;
     ensure!(asked == 1, "one API server that ran once made one seed, and the plugin was asked {asked} times");
-    let seals = compare_headers(&plane, &etcd, &keyring, Form::Cbor).await?;
+    let seals = compare_headers(&plane, &etcd, &keyring, Encoding::Cbor).await?;
     ensure!(seals == ["kms v2 plugin test"], "{seals:?}");
 
     // What a plugin without the key answers, and no plugin at all.
@@ -98,7 +98,12 @@ async fn all_values_open_and_have_a_header_with_kms_and_cbor() -> Result<()> {
 
 /// Compares the header of every stored object with what the API tells, and returns the seals that were met. Custom
 /// resources must be of the given form.
-async fn compare_headers(plane: &ControlPlane, etcd: &Cluster, keyring: &Keyring, custom: Form) -> Result<Vec<String>> {
+async fn compare_headers(
+    plane: &ControlPlane,
+    etcd: &Cluster,
+    keyring: &Keyring,
+    custom: Encoding,
+) -> Result<Vec<String>> {
     let identities = plane.api().identities().await?;
     let mut seals = Vec::new();
     let mut compared = 0;
@@ -115,7 +120,7 @@ async fn compare_headers(plane: &ControlPlane, etcd: &Cluster, keyring: &Keyring
             compared += 1;
         }
         if key.contains("/example.com/") {
-            ensure!(Form::of(&plain) == Some(custom), "{key}: {:?}", Form::of(&plain));
+            ensure!(Encoding::of(&plain) == Some(custom), "{key}: {:?}", Encoding::of(&plain));
         }
         check_object(&key, &header)?;
     }
