@@ -1,5 +1,4 @@
-//! The requests the core asks for and the answers it is given. The store carries them to a real etcd, the simulation to
-//! a model of one.
+//! Reads, transactions and their responses.
 
 use bytes::Bytes;
 
@@ -42,6 +41,11 @@ impl Page {
     /// What of the range asked for lies behind this page; `None`: nothing.
     pub fn rest(&self, range: KeyRange) -> Option<KeyRange> {
         self.kvs.last().filter(|_| self.more).map(|last| range.from(successor(&last.key)))
+    }
+
+    /// The revision that it was read at, given the one that was requested.
+    pub fn read_at(&self, requested: Revision) -> Revision {
+        if requested == 0 { self.revision } else { requested }
     }
 
     /// Bytes of its keys and values.

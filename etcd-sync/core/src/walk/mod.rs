@@ -1,23 +1,16 @@
-//! Walks the same key ranges of two clusters in lockstep, a page at a time: the leading side sets the pace, the other is
-//! read over exactly the range each leading page covers. Memory holds a few pages, whatever the number of keys.
-//!
-//! Where the next page begins is known only when one has come, so over a slow link one page at a time leaves it idle for a
-//! round trip each. A walk may therefore have several lanes: each reads one of its [`Parts`], page by page.
+//! Walks the same key ranges of two clusters in lockstep, a page at a time. A [`Pager`] reads the leading side, and the other side is
+//! read over exactly the range that each leading page covers. Memory holds a few pages, whatever the number of keys.
 
 mod chunk;
-mod cuts;
-mod page_size;
-mod parts;
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
 
 pub use self::chunk::{Chunk, Joined, join};
-pub use self::page_size::PageBudget;
-use self::page_size::{Lanes, PageSizer};
-use self::parts::{Part, Parts};
 use crate::etcd::kv::{KeyRange, KeyValue, Revision, successor};
+pub use crate::etcd::pager::PageBudget;
+use crate::etcd::pager::{Backlog, PageSizer, Pager, PagerOptions, RangePage, ReadId};
 use crate::etcd::request::{Page, ReadRange};
 use crate::link::side::Side;
 
@@ -69,25 +62,22 @@ impl WalkOptions {
 pub struct Ask {
     /// The cluster to read.
     pub side: Side,
-    id: u64,
-    limit: i64,
+    read: Read,
     took_ms: u64,
 }
 
-impl Ask {
-    fn with(side: Side, id: u64, read: ReadRange) -> (Ask, ReadRange) {
-        (Ask { side, id, limit: read.limit, took_ms: 0 }, read)
-    }
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Read {
+    Lead(ReadId),
+    Follow { id: u64, limit: i64 },
+}
 
+impl Ask {
     /// The same, answered after so long. Without it a page counts as one that came at once.
     pub fn took(self, took_ms: u64) -> Self {
         Ask { took_ms, ..self }
     }
 }
-
-/// A range of more pages is cut, unless it has so few keys that its probes would cost more than they save.
-const PART_PAGES_MAX: u64 = 3;
-const PART_KEYS_LEAST: u64 = 500;
 
 /// Leading pages that are read on the other side at once: a read of the standby waits for the writes before it, and one at a time would leave
 /// it without further ones. When more than these wait, the leading side is fast enough, and no lane reads on.
@@ -97,83 +87,60 @@ const FOLLOWED_AT_ONCE: usize = 3;
 #[derive(Debug)]
 pub struct Walk {
     options: WalkOptions,
-    /// What no lane has begun: the ranges that are walked alone, in their order, and the others.
-    alone: VecDeque<Part>,
-    parts: Parts,
-    lanes: Vec<Lane>,
-    lanes_max: Lanes,
-    last_id: u64,
+    lead: Pager,
     lead_pages: VecDeque<LeadPage>,
-    lead_size: PageSizer,
     follow_size: PageSizer,
+    last_follow_id: u64,
     paused: bool,
-    /// Keys the leading side has in all, as far as known.
-    expected: u64,
     walked: u64,
 }
 
-/// A part that is being read.
-#[derive(Debug)]
-struct Lane {
-    id: u64,
-    /// What is left of it; a page under way is a part of that.
-    rest: Part,
-    is_reading: bool,
-    alone: bool,
-    /// Keys that make a page here: another lane may be among smaller values.
-    limit: i64,
-}
-
+/// The part of a leading page that has not been given out yet.
 #[derive(Debug)]
 struct LeadPage {
     /// Of the read of the other side, while that is under way.
     follow_read: Option<u64>,
-    range: KeyRange,
-    kvs: std::vec::IntoIter<KeyValue>,
-    revision: Revision,
-    /// Of a range that is walked alone.
-    alone: bool,
+    page: RangePage,
 }
 
 impl Walk {
     /// A walk over disjoint ranges.
     pub fn new(ranges: &[KeyRange], options: WalkOptions) -> Self {
-        let mut lead_size = PageSizer::new(options.keys_only, options.begin.bytes.min(options.page_bytes_max));
-        if options.keys_only && options.lead == Side::Standby {
-            lead_size.begin_full();
-        }
-        let mut ranges = ranges.iter().cloned().map(Part::new);
-        let (alone, mut parts): (VecDeque<_>, _) = (ranges.by_ref().take(options.alone).collect(), Parts::default());
-        // What has to wait anyway is counted meanwhile.
-        ranges.for_each(|part| parts.add(if alone.is_empty() { part } else { part.probed() }));
+        let lead = PagerOptions {
+            keys_only: options.keys_only,
+            revision: options.lead_revision,
+            prefetch: options.prefetch,
+            lanes: options.lanes,
+            ordered_ranges: options.alone,
+            budget: options.begin,
+            start_full: options.keys_only && options.lead == Side::Standby,
+            page_bytes_max: options.page_bytes_max,
+            part_keys_max: options.part_keys_max,
+            backlog_max: FOLLOWED_AT_ONCE,
+        };
         Walk {
             options,
-            alone,
-            parts,
-            lanes: Vec::new(),
-            lanes_max: Lanes::new(options.lanes, options.begin.lanes),
-            last_id: 0,
+            lead: Pager::new(ranges, lead),
             lead_pages: VecDeque::new(),
-            lead_size,
             follow_size: PageSizer::new(options.keys_only, PageBudget::FULL.bytes),
+            last_follow_id: 0,
             paused: false,
-            expected: 0,
             walked: 0,
         }
     }
 
     /// The next read to make, if any; for each lane at most one is under way on each side.
     pub fn next_read(&mut self) -> Option<(Ask, ReadRange)> {
-        let is_alone = self.lead_pages.iter().any(|page| page.alone);
-        let at_once = if is_alone { 1 } else { self.lanes_max.now().min(FOLLOWED_AT_ONCE) };
-        if let Some(page) = self.lead_pages.iter_mut().take(at_once).find(|page| page.follow_read.is_none()) {
-            self.last_id += 1;
-            page.follow_read = Some(self.last_id);
-            let range = page.range.clone();
-            let read = self.read(range, self.options.follow_revision, &self.follow_size);
-            return Some(Ask::with(self.follow(), self.last_id, read));
-        }
-        self.next_lead_read()
+        let at_once = if self.backlog().has_ordered { 1 } else { self.lead.budget().lanes.min(FOLLOWED_AT_ONCE) };
+        let Some(lead) = self.lead_pages.iter_mut().take(at_once).find(|lead| lead.follow_read.is_none()) else {
+            return self.next_lead_read();
+        };
+        self.last_follow_id += 1;
+        let (id, limit) = (self.last_follow_id, self.follow_size.limit());
+        lead.follow_read = Some(id);
+        let WalkOptions { keys_only, follow_revision: revision, .. } = self.options;
+        let request = ReadRange { range: lead.page.range.clone(), limit, keys_only, revision };
+        Some((Ask { side: self.follow(), read: Read::Follow { id, limit }, took_ms: 0 }, request))
     }
 
     /// The same of the leading side only, for who has no room for a chunk now.
@@ -181,115 +148,64 @@ impl Walk {
         if self.paused {
             return None;
         }
-        self.last_id += 1;
-        self.next_lead_page().or_else(|| {
-            let range = self.parts.next_probe(self.last_id)?;
-            let probe = ReadRange { range, limit: 1, keys_only: true, revision: self.options.lead_revision };
-            Some(Ask::with(self.options.lead, self.last_id, probe))
-        })
-    }
-
-    fn next_lead_page(&mut self) -> Option<(Ask, ReadRange)> {
-        let under_way = self.lanes.iter().filter(|lane| lane.is_reading).count();
-        let lanes_max = self.lanes_max.within(self.options.page_bytes_max);
-        let pages_max = lanes_max + usize::from(self.options.prefetch);
-        let waiting = self.lead_pages.len();
-        if under_way >= lanes_max || waiting + under_way >= pages_max || waiting > FOLLOWED_AT_ONCE {
-            return None;
-        }
-        if under_way == self.lanes.len() {
-            self.open_lane();
-        }
-        let lane = self.lanes.iter_mut().find(|lane| !lane.is_reading)?;
-        lane.is_reading = true;
-        let (id, range, limit) = (lane.id, lane.rest.range.clone(), lane.limit.min(self.lead_size.limit));
-        let read = self.read(range, self.options.lead_revision, &self.lead_size);
-        Some(Ask::with(self.options.lead, id, ReadRange { limit, ..read }))
+        let (id, request) = self.lead.next_read(self.backlog())?;
+        Some((Ask { side: self.options.lead, read: Read::Lead(id), took_ms: 0 }, request))
     }
 
     /// Takes the answer to a read. Gives the chunk that is now known on both sides.
     pub fn page(&mut self, ask: Ask, page: Page) -> Option<Chunk> {
-        if let Some(part) = self.parts.take_probed(ask.id) {
-            self.expected += if part.is_new { page.count.unsigned_abs() } else { 0 };
-            self.parts.add_counted(part.range, &page, self.part_keys_max());
-            return None;
+        match ask.read {
+            Read::Lead(id) => {
+                let page = self.lead.on_response(id, page, ask.took_ms)?;
+                self.lead_pages.push_back(LeadPage { follow_read: None, page });
+                None
+            }
+            Read::Follow { id, .. } => {
+                self.follow_size.learn(&page, ask.took_ms, PageBudget::FULL.bytes);
+                self.follow_page(id, page)
+            }
         }
-        if ask.side == self.options.lead {
-            self.lanes_max.came(ask.took_ms);
-            self.lanes_max.met(page.size_bytes());
-            self.lead_page(ask, page);
-            return None;
-        }
-        self.follow_size.learn(&page, ask.took_ms, PageBudget::FULL.bytes);
-        let index = self.lead_pages.iter().position(|lead| lead.follow_read == Some(ask.id))?;
-        let lead = &mut self.lead_pages[index];
-        lead.follow_read = None;
-        let end = match page.kvs.last() {
-            Some(last) if page.more => successor(&last.key),
-            _ => lead.range.end.clone(),
-        };
-        let range = KeyRange { start: lead.range.start.clone(), end: end.clone() };
-        let count = lead.kvs.as_slice().partition_point(|kv| range.contains(&kv.key));
-        let kvs: Vec<_> = lead.kvs.by_ref().take(count).collect();
-        self.walked += kvs.len() as u64;
-        let lead_revision = lead.revision;
-        if page.more {
-            lead.range.start = end;
-        } else {
-            self.lead_pages.remove(index);
-        }
-        let follow_revision = read_at(self.options.follow_revision, &page);
-        Some(Chunk { range, lead: kvs, follow: page.kvs, lead_revision, follow_revision })
     }
 
     /// Gives the leading page that came last as a chunk without a read of the other side, if `alike` knows that to hold the same: it gives
     /// those keys of the page that count.
     pub fn take_alike(&mut self, alike: impl FnOnce(&KeyRange, &[KeyValue]) -> Option<Vec<KeyValue>>) -> Option<Chunk> {
-        let page = self.lead_pages.back().filter(|page| page.follow_read.is_none())?;
-        let lead = alike(&page.range, page.kvs.as_slice())?;
-        let LeadPage { range, kvs, revision, .. } = self.lead_pages.pop_back()?;
+        let page = &self.lead_pages.back().filter(|lead| lead.follow_read.is_none())?.page;
+        let lead = alike(&page.range, &page.kvs)?;
+        let RangePage { range, kvs, revision, .. } = self.lead_pages.pop_back()?.page;
         self.walked += kvs.len() as u64;
         Some(Chunk { range, follow: lead.clone(), lead, lead_revision: revision, follow_revision: 0 })
     }
 
     /// An answer was larger than may be received: the same range is read again with fewer keys.
     pub fn too_large(&mut self, ask: Ask) {
-        // About where its reader gives up.
-        self.lanes_max.met(3 * self.options.page_bytes_max);
-        self.read_again(ask).too_large(ask.limit);
+        match ask.read {
+            Read::Lead(id) => self.lead.on_too_large(id),
+            Read::Follow { id, limit } => {
+                self.follow_again(id);
+                self.follow_size.too_large(limit);
+                self.lead.expect_large_pages();
+            }
+        }
     }
 
     /// An answer did not come in time: the same range is read again with fewer keys, and fewer pages are read at once.
     pub fn timed_out(&mut self, ask: Ask) {
-        self.read_again(ask).timed_out();
-        if ask.side == self.options.lead || ask.side == Side::Primary {
-            self.lanes_max.timed_out();
-        }
-    }
-
-    /// Nothing came of a read. Gives the size of the pages of its side.
-    fn read_again(&mut self, ask: Ask) -> &mut PageSizer {
-        if let Some(part) = self.parts.take_probed(ask.id) {
-            self.parts.add(part.probed());
-        }
-        if ask.side == self.options.lead {
-            for lane in self.lanes.iter_mut().filter(|lane| lane.id == ask.id) {
-                // Pages of other lanes may raise the common limit again.
-                (lane.is_reading, lane.limit) = (false, (lane.limit / 4).max(1));
+        match ask.read {
+            Read::Lead(id) => self.lead.on_timeout(id),
+            Read::Follow { id, .. } => {
+                self.follow_again(id);
+                self.follow_size.timed_out();
+                if ask.side == Side::Primary {
+                    self.lead.halve_lanes();
+                }
             }
-            &mut self.lead_size
-        } else {
-            self.lead_pages
-                .iter_mut()
-                .filter(|page| page.follow_read == Some(ask.id))
-                .for_each(|page| page.follow_read = None);
-            &mut self.follow_size
         }
     }
 
     /// What the leading side's pages have come to, for a later walk to begin with.
     pub fn budget(&self) -> PageBudget {
-        PageBudget { bytes: self.lead_size.bytes(), lanes: self.lanes_max.now() }
+        self.lead.budget()
     }
 
     /// Starts no read of a leading page until [`Walk::resume`]; what is under way comes to its end.
@@ -314,38 +230,33 @@ impl Walk {
 
     /// Nothing is under way and no page is buffered: everything requested has been given out as chunks.
     pub fn at_rest(&self) -> bool {
-        !self.lanes.iter().any(|lane| lane.is_reading) && !self.parts.is_probing() && self.lead_pages.is_empty()
+        self.lead.is_idle() && self.lead_pages.is_empty()
     }
 
     /// Everything has been walked.
     pub fn finished(&self) -> bool {
-        self.alone.is_empty() && self.parts.is_empty() && self.lanes.is_empty() && self.at_rest()
+        self.lead.is_finished() && self.lead_pages.is_empty()
     }
 
     /// Whether no page of the leading side has covered `key` yet; a page under way does not count.
     pub fn is_ahead(&self, key: &[u8]) -> bool {
-        let begun = self.lanes.iter().map(|lane| &lane.rest);
-        begun.chain(&self.alone).any(|part| part.range.contains(key)) || self.parts.contains(key)
+        self.lead.is_unread(key)
     }
 
     /// Whether no chunk with `key`'s place has been given out yet.
     pub fn is_pending(&self, key: &[u8]) -> bool {
-        self.is_ahead(key) || self.lead_pages.iter().any(|page| page.range.contains(key))
+        self.is_ahead(key) || self.lead_pages.iter().any(|lead| lead.page.range.contains(key))
     }
 
     /// (keys of the leading side walked, keys it has in all as far as known)
     pub fn progress(&self) -> (u64, u64) {
-        (self.walked, self.expected.max(self.walked))
+        (self.walked, self.lead.expected_keys().max(self.walked))
     }
 
     /// Goes on at other revisions from here (the old ones were compacted); buffered pages are read again.
     pub fn rebase(&mut self, lead_revision: Revision, follow_revision: Revision) {
         (self.options.lead_revision, self.options.follow_revision) = (lead_revision, follow_revision);
-        self.parts.forget_probes();
-        let pages = self.lead_pages.drain(..).map(|page| (Part::rest(page.range), page.alone));
-        for (part, alone) in pages.chain(self.lanes.drain(..).map(|lane| (lane.rest, lane.alone))).rev() {
-            if alone { self.alone.push_front(part) } else { self.parts.add(part) }
-        }
+        self.lead.restart_at(lead_revision, self.lead_pages.drain(..).map(|lead| lead.page));
     }
 
     fn follow(&self) -> Side {
@@ -355,48 +266,35 @@ impl Walk {
         }
     }
 
-    fn read(&self, range: KeyRange, revision: Revision, size: &PageSizer) -> ReadRange {
-        ReadRange { range, limit: size.limit, keys_only: self.options.keys_only, revision }
+    fn backlog(&self) -> Backlog {
+        Backlog { pages: self.lead_pages.len(), has_ordered: self.lead_pages.iter().any(|lead| lead.page.is_ordered) }
     }
 
-    fn part_keys_max(&self) -> u64 {
-        (PART_PAGES_MAX * self.lead_size.full.unsigned_abs()).max(PART_KEYS_LEAST).min(self.options.part_keys_max)
-    }
-
-    /// Begins the next part, if it is known and its turn has come.
-    fn open_lane(&mut self) {
-        // Who takes the last chunk of a range that is walked alone may pause before anything behind it is read.
-        if self.lanes.iter().any(|lane| lane.alone) || self.lead_pages.iter().any(|page| page.alone) {
-            return;
+    fn follow_page(&mut self, id: u64, page: Page) -> Option<Chunk> {
+        let index = self.lead_pages.iter().position(|lead| lead.follow_read == Some(id))?;
+        let LeadPage { follow_read, page: lead } = &mut self.lead_pages[index];
+        *follow_read = None;
+        let end = match page.kvs.last() {
+            Some(last) if page.more => successor(&last.key),
+            _ => lead.range.end.clone(),
+        };
+        let range = KeyRange { start: lead.range.start.clone(), end: end.clone() };
+        let count = lead.kvs.partition_point(|kv| range.contains(&kv.key));
+        let kvs: Vec<_> = lead.kvs.drain(..count).collect();
+        self.walked += kvs.len() as u64;
+        let lead_revision = lead.revision;
+        if page.more {
+            lead.range.start = end;
+        } else {
+            self.lead_pages.remove(index);
         }
-        let (alone, keys_max) = (!self.alone.is_empty(), self.part_keys_max() / PART_PAGES_MAX);
-        if let Some(rest) = self.alone.pop_front().or_else(|| self.parts.take(keys_max)) {
-            let limit = self.lead_size.limit_at(&rest.sample);
-            self.lanes.push(Lane { id: self.last_id, rest, is_reading: false, alone, limit });
-        }
+        let follow_revision = page.read_at(self.options.follow_revision);
+        Some(Chunk { range, lead: kvs, follow: page.kvs, lead_revision, follow_revision })
     }
 
-    fn lead_page(&mut self, ask: Ask, page: Page) {
-        let Some(index) = self.lanes.iter().position(|lane| lane.id == ask.id && lane.is_reading) else { return };
-        self.lead_size.learn(&page, ask.took_ms, self.options.page_bytes_max);
-        let Lane { id, rest: Part { mut range, is_new, .. }, alone, .. } = self.lanes.remove(index);
-        let count = page.count.unsigned_abs();
-        self.expected += if is_new { count } else { 0 };
-        if let (Some(rest), Some(last)) = (page.rest(range.clone()), page.kvs.last()) {
-            range.end = rest.start.clone();
-            // To cut a part again takes round trips in which no further lane begins.
-            let keys_max = self.part_keys_max().saturating_mul(if is_new { 1 } else { 2 });
-            let is_long = !alone && count > page.kvs.len() as u64 + keys_max;
-            if !is_long || !self.parts.add_cut(&rest, &last.key) {
-                let (rest, limit) = (Part::rest(rest), self.lead_size.limit);
-                self.lanes.insert(index, Lane { id, rest, is_reading: false, alone, limit });
-            }
+    fn follow_again(&mut self, id: u64) {
+        for lead in self.lead_pages.iter_mut().filter(|lead| lead.follow_read == Some(id)) {
+            lead.follow_read = None;
         }
-        let revision = read_at(self.options.lead_revision, &page);
-        self.lead_pages.push_back(LeadPage { follow_read: None, range, kvs: page.kvs.into_iter(), revision, alone });
     }
-}
-
-fn read_at(requested: Revision, page: &Page) -> Revision {
-    if requested == 0 { page.revision } else { requested }
 }

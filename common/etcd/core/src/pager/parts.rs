@@ -1,4 +1,4 @@
-//! What a walk has still to read, in parts of a few pages. etcd counts every key of the range that it is asked for, whatever the limit
+//! What a pager has still to read, in parts of a few pages. etcd counts every key of the range that it is asked for, whatever the limit
 //! (`treeIndex.Revisions`), so pages of one long range cost it the square of the keys, and can only be read one after the other.
 //!
 //! A long range is cut, and each part probed: a read of its first key tells how many it has. That is repeated a little ahead of the pages.
@@ -9,8 +9,8 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::cuts::cuts;
-use crate::etcd::kv::KeyRange;
-use crate::etcd::request::Page;
+use crate::kv::KeyRange;
+use crate::request::Page;
 
 /// Probes under way at once, at most. Their ranges are disjoint: together they count no key twice.
 const PROBES_MAX: usize = 64;
@@ -30,7 +30,7 @@ pub(super) struct Parts {
 #[derive(Debug)]
 pub(super) struct Part {
     pub(super) range: KeyRange,
-    /// As the walk was given it: its keys are in no count yet.
+    /// As the pager was given it: its keys are in no count yet.
     pub(super) is_new: bool,
     /// The last key of it that was seen; empty when none was.
     pub(super) sample: Bytes,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::etcd::kv::{KeyRange, prefix_end};
+use crate::kv::{KeyRange, prefix_end};
 
 /// Cuts along one key at a time. What begins like it for longer is cut in the next round.
 const DEPTH: usize = 16;

@@ -1,6 +1,6 @@
-//! How many keys a walk reads at once, and how many pages.
+//! How many keys a pager reads at once, and how many pages.
 
-use crate::etcd::request::Page;
+use crate::request::Page;
 
 /// A page is to come within this time: over a slow link it holds fewer bytes than it might.
 const PAGE_MS: u64 = 2_000;
@@ -34,10 +34,9 @@ impl Default for PageBudget {
     }
 }
 
-/// Finds the number of keys that makes a page of about so many bytes as come over within [`PAGE_MS`], [`PAGE_BYTES`] at
-/// most.
+/// Finds the number of keys for a page that arrives within two seconds and has at most 2 MiB.
 #[derive(Debug)]
-pub(super) struct PageSizer {
+pub struct PageSizer {
     pub(super) limit: i64,
     /// What the limit is growing towards.
     pub(super) full: i64,
@@ -61,11 +60,17 @@ impl PageSizer {
     /// What a page may hold in any case: a cap in proportion to its bytes must not leave a page without keys.
     const CAP_LEAST: i64 = 16;
 
-    pub(super) fn new(keys_only: bool, bytes: usize) -> Self {
+    /// A sizer that starts with pages of about `bytes`.
+    pub fn new(keys_only: bool, bytes: usize) -> Self {
         let (limit, most_keys) =
             if keys_only { (Self::FIRST_KEYS, Self::MOST_KEYS) } else { (Self::FIRST, Self::MOST_VALUES) };
         let known = (!keys_only).then(Vec::new);
         PageSizer { limit, full: most_keys, known, most_keys, ceiling: most_keys, bytes: bytes.max(1) }
+    }
+
+    /// The number of keys to request next.
+    pub fn limit(&self) -> i64 {
+        self.limit
     }
 
     /// No small page first: neither a link nor values can surprise.
@@ -85,7 +90,7 @@ impl PageSizer {
     }
 
     /// A page has come after `took_ms`; no page should have more than `most_bytes`.
-    pub(super) fn learn(&mut self, page: &Page, took_ms: u64, most_bytes: usize) {
+    pub fn learn(&mut self, page: &Page, took_ms: u64, most_bytes: usize) {
         let Some(last) = page.kvs.last() else { return };
         let bytes: usize = page.kvs.iter().map(|kv| kv.key.len() + kv.value.len() + 32).sum();
         if took_ms > PAGE_MS {
@@ -111,13 +116,13 @@ impl PageSizer {
     }
 
     /// A page of so many keys was too large to be received.
-    pub(super) fn too_large(&mut self, keys: i64) {
+    pub fn too_large(&mut self, keys: i64) {
         self.ceiling = self.ceiling.min(keys / 4).max(1);
         self.limit = self.limit.min(self.ceiling);
     }
 
     /// A page did not come in time.
-    pub(super) fn timed_out(&mut self) {
+    pub fn timed_out(&mut self) {
         self.limit = (self.limit / 4).max(1);
         self.bytes = (self.bytes / 4).max(PAGE_BYTES_LEAST.min(self.bytes));
     }

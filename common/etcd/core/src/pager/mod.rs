@@ -1,0 +1,280 @@
+//! Reads key ranges of one cluster in pages, in bounded memory. It is a state machine: the caller sends the requests that
+//! [`Pager::next_read`] returns, and passes each response to [`Pager::on_response`].
+//!
+//! A page's start is known only when the previous page has arrived, so reading one page at a time leaves a slow link idle for a round
+//! trip each. The pager therefore cuts long ranges into parts, and reads several of them in parallel, each in its own lane.
+
+mod cuts;
+mod page_size;
+mod parts;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+
+use self::page_size::Lanes;
+pub use self::page_size::{PageBudget, PageSizer};
+use self::parts::{Part, Parts};
+use crate::kv::{KeyRange, KeyValue, Revision};
+use crate::request::{Page, ReadRange};
+
+/// A range of more pages is cut, unless it has so few keys that its probes would cost more than they save.
+const PART_PAGES_MAX: u64 = 3;
+const PART_KEYS_LEAST: u64 = 500;
+
+/// How a [`Pager`] reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PagerOptions {
+    /// Read no values.
+    pub keys_only: bool,
+    /// The revision to read at; 0 is the newest at each page.
+    pub revision: Revision,
+    /// Read one more page while the caller works on the previous ones.
+    pub prefetch: bool,
+    /// Maximum pages in flight. With more than one, pages do not arrive in key order.
+    pub lanes: usize,
+    /// This many ranges are read first, one after the other and in key order.
+    pub ordered_ranges: usize,
+    /// The budget to start with.
+    pub budget: PageBudget,
+    /// Start with full pages instead of growing them. This is safe for keys without values on a fast link.
+    pub start_full: bool,
+    /// Maximum bytes that a page should have.
+    pub page_bytes_max: usize,
+    /// A range with more keys is read in parts, even if they make only a few pages.
+    pub part_keys_max: u64,
+    /// No page is requested while the caller holds more pages than this.
+    pub backlog_max: usize,
+}
+
+impl Default for PagerOptions {
+    /// Keys and values, one page at a time in key order, each at the newest revision.
+    fn default() -> Self {
+        PagerOptions {
+            keys_only: false,
+            revision: 0,
+            prefetch: false,
+            lanes: 1,
+            ordered_ranges: 0,
+            budget: PageBudget::FULL,
+            start_full: false,
+            page_bytes_max: PageBudget::FULL.bytes,
+            part_keys_max: u64::MAX,
+            backlog_max: usize::MAX,
+        }
+    }
+}
+
+/// The pages that the caller has received and not finished. They count against the pager's limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Backlog {
+    /// Their number.
+    pub pages: usize,
+    /// Whether one of them is [ordered](RangePage::is_ordered). No further range is started until it is finished.
+    pub has_ordered: bool,
+}
+
+/// Identifies a request of the pager.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadId {
+    id: u64,
+    limit: i64,
+}
+
+/// All keys of a range.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RangePage {
+    /// The range that the page covers. The ranges of all pages together are those that the pager was given.
+    pub range: KeyRange,
+    /// Its keys, in order.
+    pub kvs: Vec<KeyValue>,
+    /// The revision that it was read at.
+    pub revision: Revision,
+    /// Whether it belongs to one of the [ordered ranges](PagerOptions::ordered_ranges).
+    pub is_ordered: bool,
+}
+
+/// The state of a paged read.
+#[derive(Debug)]
+pub struct Pager {
+    options: PagerOptions,
+    /// Ranges that no lane has started: the ordered ones, and the others.
+    ordered: VecDeque<Part>,
+    parts: Parts,
+    lanes: Vec<Lane>,
+    lanes_max: Lanes,
+    sizer: PageSizer,
+    last_id: u64,
+    expected_keys: u64,
+}
+
+/// A part that is being read.
+#[derive(Debug)]
+struct Lane {
+    id: u64,
+    /// The unread rest of the part, including a page in flight.
+    rest: Part,
+    is_reading: bool,
+    is_ordered: bool,
+    /// Keys per page in this lane. Another lane may be among smaller values.
+    limit: i64,
+}
+
+impl Pager {
+    /// A pager over disjoint ranges.
+    pub fn new(ranges: &[KeyRange], options: PagerOptions) -> Self {
+        let mut sizer = PageSizer::new(options.keys_only, options.budget.bytes.min(options.page_bytes_max));
+        if options.start_full {
+            sizer.begin_full();
+        }
+        let mut ranges = ranges.iter().cloned().map(Part::new);
+        let ordered: VecDeque<_> = ranges.by_ref().take(options.ordered_ranges).collect();
+        let mut parts = Parts::default();
+        // Ranges that have to wait anyway are counted meanwhile.
+        ranges.for_each(|part| parts.add(if ordered.is_empty() { part } else { part.probed() }));
+        let lanes_max = Lanes::new(options.lanes, options.budget.lanes);
+        Pager { options, ordered, parts, lanes: Vec::new(), lanes_max, sizer, last_id: 0, expected_keys: 0 }
+    }
+
+    /// The next request to send, if the limits allow one. Call it until it returns `None`.
+    pub fn next_read(&mut self, backlog: Backlog) -> Option<(ReadId, ReadRange)> {
+        self.last_id += 1;
+        let (id, request) = self.next_page(backlog).or_else(|| {
+            let range = self.parts.next_probe(self.last_id)?;
+            Some((self.last_id, ReadRange { range, limit: 1, keys_only: true, revision: self.options.revision }))
+        })?;
+        Some((ReadId { id, limit: request.limit }, request))
+    }
+
+    /// Takes a response that arrived after `took_ms`. Returns `None` if the request only counted keys, or is outdated.
+    pub fn on_response(&mut self, read: ReadId, page: Page, took_ms: u64) -> Option<RangePage> {
+        if let Some(part) = self.parts.take_probed(read.id) {
+            self.expected_keys += if part.is_new { page.count.unsigned_abs() } else { 0 };
+            self.parts.add_counted(part.range, &page, self.part_keys_max());
+            return None;
+        }
+        self.lanes_max.came(took_ms);
+        self.lanes_max.met(page.size_bytes());
+        let index = self.lanes.iter().position(|lane| lane.id == read.id && lane.is_reading)?;
+        self.sizer.learn(&page, took_ms, self.options.page_bytes_max);
+        let Lane { id, rest: Part { mut range, is_new, .. }, is_ordered, .. } = self.lanes.remove(index);
+        let count = page.count.unsigned_abs();
+        self.expected_keys += if is_new { count } else { 0 };
+        if let (Some(rest), Some(last)) = (page.rest(range.clone()), page.kvs.last()) {
+            range.end = rest.start.clone();
+            // Cutting a part again takes round trips in which no further lane starts.
+            let keys_max = self.part_keys_max().saturating_mul(if is_new { 1 } else { 2 });
+            let is_long = !is_ordered && count > page.kvs.len() as u64 + keys_max;
+            if !is_long || !self.parts.add_cut(&rest, &last.key) {
+                let (rest, limit) = (Part::rest(rest), self.sizer.limit);
+                self.lanes.insert(index, Lane { id, rest, is_reading: false, is_ordered, limit });
+            }
+        }
+        Some(RangePage { range, revision: page.read_at(self.options.revision), kvs: page.kvs, is_ordered })
+    }
+
+    /// A response was too large to receive. Its range is read again with fewer keys.
+    pub fn on_too_large(&mut self, read: ReadId) {
+        self.expect_large_pages();
+        self.read_again(read);
+        self.sizer.too_large(read.limit);
+    }
+
+    /// A response did not arrive in time. Its range is read again with fewer keys, and in fewer lanes.
+    pub fn on_timeout(&mut self, read: ReadId) {
+        self.read_again(read);
+        self.sizer.timed_out();
+        self.halve_lanes();
+    }
+
+    /// Uses fewer lanes for a while, because the ranges have values that made a page too large.
+    pub fn expect_large_pages(&mut self) {
+        // About the size at which a reader gives up.
+        self.lanes_max.met(3 * self.options.page_bytes_max);
+    }
+
+    /// Uses half as many lanes, because the link is congested. They grow again with pages that arrive in time.
+    pub fn halve_lanes(&mut self) {
+        self.lanes_max.timed_out();
+    }
+
+    /// Continues at another revision, as after a compaction. Requests in flight are outdated, and the `unfinished` pages, oldest first,
+    /// are read again.
+    pub fn restart_at(&mut self, revision: Revision, unfinished: impl DoubleEndedIterator<Item = RangePage>) {
+        self.options.revision = revision;
+        self.parts.forget_probes();
+        let pages = unfinished.map(|page| (Part::rest(page.range), page.is_ordered));
+        for (part, is_ordered) in pages.chain(self.lanes.drain(..).map(|lane| (lane.rest, lane.is_ordered))).rev() {
+            if is_ordered { self.ordered.push_front(part) } else { self.parts.add(part) }
+        }
+    }
+
+    /// The current page size and number of lanes, for a later pager to start with.
+    pub fn budget(&self) -> PageBudget {
+        PageBudget { bytes: self.sizer.bytes(), lanes: self.lanes_max.now() }
+    }
+
+    /// Keys in all ranges, as far as they have been counted.
+    pub fn expected_keys(&self) -> u64 {
+        self.expected_keys
+    }
+
+    /// Whether no request is in flight.
+    pub fn is_idle(&self) -> bool {
+        !self.lanes.iter().any(|lane| lane.is_reading) && !self.parts.is_probing()
+    }
+
+    /// Whether every page has been returned.
+    pub fn is_finished(&self) -> bool {
+        self.ordered.is_empty() && self.parts.is_empty() && self.lanes.is_empty() && self.is_idle()
+    }
+
+    /// Whether the page that covers `key` is still to be returned.
+    pub fn is_unread(&self, key: &[u8]) -> bool {
+        let started = self.lanes.iter().map(|lane| &lane.rest);
+        started.chain(&self.ordered).any(|part| part.range.contains(key)) || self.parts.contains(key)
+    }
+
+    fn next_page(&mut self, backlog: Backlog) -> Option<(u64, ReadRange)> {
+        let in_flight = self.lanes.iter().filter(|lane| lane.is_reading).count();
+        let lanes_max = self.lanes_max.within(self.options.page_bytes_max);
+        let pages_max = lanes_max + usize::from(self.options.prefetch);
+        if in_flight >= lanes_max || backlog.pages + in_flight >= pages_max || backlog.pages > self.options.backlog_max
+        {
+            return None;
+        }
+        // The caller may want to pause after the last page of an ordered range, before anything else is read.
+        let must_wait = backlog.has_ordered || self.lanes.iter().any(|lane| lane.is_ordered);
+        if in_flight == self.lanes.len() && !must_wait {
+            self.open_lane();
+        }
+        let lane = self.lanes.iter_mut().find(|lane| !lane.is_reading)?;
+        lane.is_reading = true;
+        let PagerOptions { keys_only, revision, .. } = self.options;
+        let limit = lane.limit.min(self.sizer.limit);
+        Some((lane.id, ReadRange { range: lane.rest.range.clone(), limit, keys_only, revision }))
+    }
+
+    /// Starts the next part, if its size is known.
+    fn open_lane(&mut self) {
+        let (is_ordered, keys_max) = (!self.ordered.is_empty(), self.part_keys_max() / PART_PAGES_MAX);
+        if let Some(rest) = self.ordered.pop_front().or_else(|| self.parts.take(keys_max)) {
+            let limit = self.sizer.limit_at(&rest.sample);
+            self.lanes.push(Lane { id: self.last_id, rest, is_reading: false, is_ordered, limit });
+        }
+    }
+
+    fn read_again(&mut self, read: ReadId) {
+        if let Some(part) = self.parts.take_probed(read.id) {
+            self.parts.add(part.probed());
+        }
+        for lane in self.lanes.iter_mut().filter(|lane| lane.id == read.id) {
+            // Pages of other lanes may raise the common limit again.
+            (lane.is_reading, lane.limit) = (false, (lane.limit / 4).max(1));
+        }
+    }
+
+    fn part_keys_max(&self) -> u64 {
+        (PART_PAGES_MAX * self.sizer.full.unsigned_abs()).max(PART_KEYS_LEAST).min(self.options.part_keys_max)
+    }
+}

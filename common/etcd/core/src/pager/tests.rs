@@ -1,0 +1,59 @@
+//! The pager against a model of one cluster.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+
+use super::*;
+
+fn serve(keys: &BTreeSet<Bytes>, request: &ReadRange) -> Page {
+    let found: Vec<&Bytes> = keys.iter().filter(|key| request.range.contains(key)).collect();
+    let kv = |key: &&Bytes| KeyValue {
+        key: (*key).clone(),
+        value: Bytes::new(),
+        create_revision: 1,
+        mod_revision: 1,
+        lease: 0,
+    };
+    let kvs: Vec<KeyValue> = found.iter().take(request.limit as usize).map(kv).collect();
+    Page { more: kvs.len() < found.len(), kvs, count: found.len() as i64, revision: 7 }
+}
+
+proptest! {
+    #[test]
+    fn every_key_is_returned_once_in_any_order_of_responses_and_failures(
+        numbers in prop::collection::btree_set(0..5_000_u32, 0..600),
+        lanes in 1..6_usize,
+        ordered_ranges in 0..3_usize,
+        part_keys_max in 10..200_u64,
+        choices in prop::collection::vec(any::<u8>(), 0..100),
+    ) {
+        let keys: BTreeSet<Bytes> = numbers.iter().map(|n| format!("/{}/key-{n}", n % 3).into()).collect();
+        let ranges = [KeyRange::prefix(b"/2/"), KeyRange::prefix(b"/0/")];
+        let mut pager = Pager::new(&ranges, PagerOptions { lanes, ordered_ranges, part_keys_max, ..PagerOptions::default() });
+        let (mut in_flight, mut seen, mut choices) = (Vec::new(), Vec::new(), choices.into_iter());
+        while !pager.is_finished() {
+            in_flight.extend(std::iter::from_fn(|| pager.next_read(Backlog::default())));
+            prop_assert!(!in_flight.is_empty(), "the pager is stuck");
+            let choice = usize::from(choices.next().unwrap_or(u8::MAX));
+            let (id, request) = in_flight.swap_remove(choice % in_flight.len());
+            match choice {
+                0..10 => pager.on_timeout(id),
+                10..20 => pager.on_too_large(id),
+                20..30 => {
+                    pager.restart_at(7, std::iter::empty());
+                    in_flight.clear();
+                }
+                _ => {
+                    let Some(page) = pager.on_response(id, serve(&keys, &request), 0) else { continue };
+                    prop_assert!(page.revision == 7 && page.kvs.iter().all(|kv| !pager.is_unread(&kv.key)));
+                    seen.extend(page.kvs.into_iter().map(|kv| kv.key));
+                }
+            }
+        }
+        seen.sort();
+        let wanted: Vec<Bytes> = keys.into_iter().filter(|key| !key.starts_with(b"/1/")).collect();
+        prop_assert_eq!(seen, wanted);
+    }
+}
