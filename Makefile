@@ -53,7 +53,7 @@ soak: export ETCD_SYNC_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM <<
 soak: require-tests ## The Rust tests in their long forms, with a random seed and the real Kubernetes 1.34 (hours, as root)
 	scripts/suite --soak
 	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-session --test simulation -- --nocapture
-	PROPTEST_RNG_SEED=$(ETCD_SYNC_SEED) PROPTEST_CASES=20000 cargo test --locked --release -p etcd-sync-core -p etcd-sync-operations --lib
+	PROPTEST_RNG_SEED=$(ETCD_SYNC_SEED) PROPTEST_CASES=20000 cargo test --locked --release -p etcd-sync-core -p etcd-sync-planner --lib
 
 .PHONY: bench
 bench: etcd-3.6 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks.md
@@ -124,7 +124,7 @@ require-node:
 
 .PHONY: packaging
 packaging: require-rust ## Shell completions and man pages into target/packaging
-	cargo run --locked -p etcd-sync-program --example packaging -- target/packaging
+	cargo run --locked -p etcd-sync-config --example packaging -- target/packaging
 
 .PHONY: clean
 clean: ## Remove target/; the tools' cache outside the tree stays

@@ -2,14 +2,14 @@
 
 mod commands;
 mod daemon;
+mod executor;
 mod facts;
-mod operations;
 mod output;
 
 use std::process::ExitCode;
 
 use common_runtime::config::ConfigError;
-use etcd_sync_program::config::{CommandConfig, Config};
+use etcd_sync_config::config::{CommandConfig, Config};
 
 /// A key takes the standby longer than it takes us, so a second thread would only cost CPU time and memory.
 const WORKER_THREADS: usize = 1;

@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::{Report, ResourceCount};
+use etcd_sync_config::config::{Config, MonitorConfig};
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_operations::verdict::Verdict;
-use etcd_sync_program::config::{Config, MonitorConfig};
+use etcd_sync_planner::verdict::Verdict;
 use etcd_sync_store::link::record::Record;
 use serde::Serialize;
 use tokio::sync::broadcast;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use common_runtime::clock::now_ms;
 use common_runtime::logging::DETAIL;
 use etcd_sync_compare::check::Report;
-use etcd_sync_program::config::{Config, MonitorConfig};
+use etcd_sync_config::config::{Config, MonitorConfig};
 use etcd_sync_store::link::compare::{Base, CompareOptions};
 use etcd_sync_store::link::cuts::Cuts;
 use etcd_sync_store::link::pace::{Pace, Paced};

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use etcd_sync_compare::check::{Finding, Kept, Report, Situation};
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_operations::verdict::Verdict as OnRecord;
+use etcd_sync_planner::verdict::Verdict as OnRecord;
 
 use crate::view::{CheckResult, Verdict};
 

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_operations::verdict::Verdict;
+use etcd_sync_planner::verdict::Verdict;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use tracing::warn;

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use common_runtime::Shutdown;
-use etcd_sync_program::config::{Config, MonitorConfig};
+use etcd_sync_config::config::{Config, MonitorConfig};
 
 use crate::board::Board;
 use crate::checks::Checks;
@@ -38,7 +38,7 @@ fn main() -> ExitCode {
 /// Observes, compares and answers until SIGTERM or SIGINT, or until one of the clusters is another one than before.
 async fn run(config: Config<MonitorConfig>) -> Result<ExitCode> {
     let stop = Shutdown::on_signals().context("cannot listen for signals")?;
-    let stop = etcd_sync_program::reload::on_new_rules(&config, stop);
+    let stop = etcd_sync_config::reload::on_new_rules(&config, stop);
     let pair = config.pair()?;
     let config = Arc::new(config);
     let board = Arc::new(Board::new(&config));

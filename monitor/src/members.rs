@@ -6,7 +6,7 @@ use std::time::Duration;
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_operations::preflight::switch::members::{REMEDY, words};
+use etcd_sync_planner::preflight::switch::members::{REMEDY, words};
 use etcd_sync_store::link::pair::Pair;
 use tokio::time::sleep;
 use tracing::{error, info};

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Identity, Replaced};
 use common_runtime::clock::now_ms;
+use etcd_sync_config::config::{Config, MonitorConfig};
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
-use etcd_sync_program::config::{Config, MonitorConfig};
 use etcd_sync_store::link::followed::is_followed;
 use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::lag::Lag;

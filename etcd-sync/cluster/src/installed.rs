@@ -1,7 +1,7 @@
 //! What the chart has installed in the standby: a Deployment's pods, and the objects whose keys they have as files.
 
 use common_kube::{Cluster, Error};
-use etcd_sync_operations::pod_files::{Content, Object};
+use etcd_sync_planner::config::{Content, Object};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PodTemplateSpec, Secret};
 use kube::Api;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use common_kube::{Cluster, Error};
-use etcd_sync_operations::restart::{
+use etcd_sync_planner::restart::{
     ClusterPlan, ClusterReport, FailedPod, OwnerReport, PlannedPod, Pod, Progress, RestartPlan, RestartReport,
     Selection, Wait,
 };

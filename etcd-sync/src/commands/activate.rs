@@ -1,10 +1,10 @@
 //! `etcd-sync activate`: puts in place what a promotion has left waiting.
 
 use anyhow::Result;
+use etcd_sync_config::config::Config;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_program::config::Config;
 
-use crate::operations::activate::Activation;
+use crate::executor::activate::Activation;
 use crate::output::{Outcome, print, refuse};
 
 /// Moves what may be live now. Exit code 1: something goes on waiting.

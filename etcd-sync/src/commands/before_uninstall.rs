@@ -5,23 +5,23 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
 use common_text::causes;
+use etcd_sync_config::config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::{How, Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
-use etcd_sync_operations::procedure::Outcome as Ended;
-use etcd_sync_operations::uninstall::{Refusal, Task, Waiting};
-use etcd_sync_operations::verdict::{Last, Verdict};
-use etcd_sync_program::config::Config;
+use etcd_sync_planner::before_uninstall::{Refusal, Task, Waiting};
+use etcd_sync_planner::procedure::Outcome as Ended;
+use etcd_sync_planner::verdict::{Last, Verdict};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use tracing::warn;
 
+use crate::executor::activate::Activation;
+use crate::executor::procedure::facts::{AtRest, at_rest};
+use crate::executor::procedure::life::primary_life;
+use crate::executor::procedure::steps::promotion;
 use crate::facts::links;
-use crate::operations::activate::Activation;
-use crate::operations::procedure::facts::{AtRest, at_rest};
-use crate::operations::procedure::life::primary_life;
-use crate::operations::procedure::steps::promotion;
 use crate::output::{Outcome, print, refuse};
 
 /// So long the standby's etcd is tried: it may just have lost its leader.

@@ -1,4 +1,4 @@
-//! The commands, one file each. Data goes to stdout, the log to stderr.
+//! The executing half of the commands. Each has a module with its name, which holds its flags and all code that only it uses.
 
 pub mod accept;
 pub mod activate;
@@ -9,12 +9,10 @@ pub mod config;
 pub mod console;
 pub mod dns;
 pub mod drill;
-mod explain;
 pub mod failover;
 pub mod journal;
 pub mod plan;
 pub mod preflight;
-mod primary;
 pub mod prune;
 pub mod rejoin;
 pub mod repair;

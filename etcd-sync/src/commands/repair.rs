@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use etcd_sync_operations::damage::{Damaged, json, text};
-use etcd_sync_operations::prune::standby;
-use etcd_sync_program::args::{ConfirmArgs, TableOutput};
-use etcd_sync_program::config::Config;
+use etcd_sync_config::args::{ConfirmArgs, TableOutput};
+use etcd_sync_config::config::Config;
+use etcd_sync_planner::damage::{Damaged, json, text};
+use etcd_sync_planner::prune::standby;
 use etcd_sync_store::link::record::Record;
 use serde_json::json;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use common_kube::lease::LeaderLease;
 use common_runtime::clock::now_ms;
-use etcd_sync_program::certificates::{Ends, Watched};
+use etcd_sync_config::certificates::{Ends, Watched};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 

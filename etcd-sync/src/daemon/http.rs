@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::routing::get;
 use common_runtime::metrics::CONTENT_TYPE;
-use etcd_sync_program::certificates::Watched;
+use etcd_sync_config::certificates::Watched;
 use tracing::{error, info};
 
 use super::health::Health;

@@ -1,8 +1,8 @@
 //! `/metrics`, in Prometheus' text format. Every gauge is set from one snapshot at the moment of the scrape.
 
 use common_runtime::metrics::Registry;
+use etcd_sync_config::certificates::Ends;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_program::certificates::Ends;
 
 use super::health::{Role, Snapshot};
 

@@ -37,14 +37,14 @@ use common_kms::{self, Encryption};
 use common_kube::lease::LeaderLease;
 use common_runtime::Shutdown;
 use etcd_sync_cluster::ApiServers;
+use etcd_sync_config::certificates::Watched;
+use etcd_sync_config::config::{Config, LeaseConfig, RunConfig};
+use etcd_sync_config::reload;
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_program::certificates::Watched;
-use etcd_sync_program::config::{Config, LeaseConfig, RunConfig};
-use etcd_sync_program::reload;
 use etcd_sync_session::batch::BatchLimits;
 use etcd_sync_session::{
     BACKLOG_LEAST, BUFFERED_BYTES_MAX, Carried, DeletionGuard, Ended, PART_KEYS_MAX, PIPELINE_FROM_MS, Refusal,

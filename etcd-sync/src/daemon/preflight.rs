@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use etcd_sync_operations::preflight::{Check, Facts, Level, judge, refusal};
+use etcd_sync_planner::preflight::{Check, Facts, Level, judge, refusal};
 use tracing::{info, warn};
 
 use super::Daemon;

@@ -6,7 +6,7 @@ use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::overlap::ScopeRecord;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_operations::preflight::{Facts, judge, refusal};
+use etcd_sync_planner::preflight::{Facts, judge, refusal};
 use etcd_sync_session::{Ended, Refusal, init_role};
 use etcd_sync_store::link::identity;
 use tracing::info;

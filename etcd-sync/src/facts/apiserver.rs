@@ -10,7 +10,7 @@ use common_text::causes;
 use etcd_sync_cluster::{ApiServers, kinds};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::paused::Served;
-use etcd_sync_operations::preflight::{ApiFact, Signer};
+use etcd_sync_planner::preflight::{ApiFact, Signer};
 use kube::Client;
 use serde_json::Value;
 

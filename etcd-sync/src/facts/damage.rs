@@ -14,7 +14,7 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{STATE_ROOT, Scope};
-use etcd_sync_operations::damage::{Damaged, Known, Trail};
+use etcd_sync_planner::damage::{Damaged, Known, Trail};
 use etcd_sync_store::link::record::{Record, damaged_keys};
 use futures_util::FutureExt;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};

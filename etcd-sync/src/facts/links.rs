@@ -9,7 +9,7 @@ use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{ROLE, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::scope::{STATE_ROOT, Scope};
-use etcd_sync_operations::bootstrap::is_receiving;
+use etcd_sync_planner::bootstrap::is_receiving;
 use etcd_sync_store::link::record::Record;
 
 /// A link of which a cluster has a record.

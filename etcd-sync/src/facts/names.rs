@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use axum::http::Uri;
 use common_etcd::{Error, Etcd};
 use etcd_sync_compare::conflicts::Names;
+use etcd_sync_config::config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_program::config::Config;
 use etcd_sync_store::link::pair::Pair;
 
 /// Keys in these end with the name of a node, and the address of an API server.

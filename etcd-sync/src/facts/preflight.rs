@@ -7,6 +7,7 @@ use common_etcd::{Error, Etcd, version_warning};
 use common_kms::Encryption;
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_compare::conflicts::cluster_ips;
+use etcd_sync_config::config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::overlap::Overlap;
 use etcd_sync_core::link::state::StateKeys;
@@ -14,8 +15,7 @@ use etcd_sync_core::object::encryption::{EncryptedBy, EncryptionConfig, Keyring,
 use etcd_sync_core::object::header;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_operations::preflight::{ApiFact, Decrypts, Facts, Member, PrefixFact, Probe, Sample};
-use etcd_sync_program::config::Config;
+use etcd_sync_planner::preflight::{ApiFact, Decrypts, Facts, Member, PrefixFact, Probe, Sample};
 use etcd_sync_store::link::waiting::waiting_bytes;
 use etcd_sync_store::link::{self, holds_kubernetes, other_prefixes, pair};
 use etcd_sync_store::{ENCRYPTED, Wanted, resource};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_sync_cluster::{ApiServers, secrets};
-use etcd_sync_operations::preflight::{Facts, Probe, Sample, lacks_proof};
+use etcd_sync_planner::preflight::{Facts, Probe, Sample, lacks_proof};
 use tokio::time::{Instant, timeout};
 
 use super::preflight::{Pair, sample};

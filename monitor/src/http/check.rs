@@ -14,7 +14,7 @@ use common_http::query::{QueryParameters, QueryParser, bad_request};
 use common_http::response::{json, text};
 use common_text::moment;
 use etcd_sync_compare::check::Report;
-use etcd_sync_operations::verdict::Last;
+use etcd_sync_planner::verdict::Last;
 use serde_json::json;
 
 use super::Server;

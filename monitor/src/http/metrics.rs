@@ -8,8 +8,8 @@ use axum::response::{IntoResponse, Response};
 use common_runtime::clock::now_ms;
 use common_runtime::metrics::Registry;
 use etcd_sync_compare::check::ResourceCount;
+use etcd_sync_config::certificates::Ends;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_program::certificates::Ends;
 
 use super::Server;
 use crate::board::Board;

@@ -20,8 +20,8 @@ use common_http::assets::asset;
 use common_http::auth::TokenAuth;
 use common_http::response::security_headers;
 use common_runtime::Shutdown;
-use etcd_sync_program::certificates::Watched;
-use etcd_sync_program::config::{Config, MonitorConfig};
+use etcd_sync_config::certificates::Watched;
+use etcd_sync_config::config::{Config, MonitorConfig};
 use tokio::sync::Semaphore;
 use tracing::info;
 

@@ -65,7 +65,7 @@ pub struct StateKeys {
     pub verdict: Bytes,
     /// Name of the run of a failover command that is not finished; absent when there is none.
     pub open_run: Bytes,
-    /// Prefix of the journal: one entry for each run of a failover command (`etcd_sync_operations::procedure::Run`).
+    /// Prefix of the journal: one entry for each run of a failover command (`etcd_sync_planner::procedure::Run`).
     pub journal_prefix: Bytes,
     /// Prefix of the keys of whoever carries a run out.
     pub runner_prefix: Bytes,

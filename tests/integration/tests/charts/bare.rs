@@ -10,7 +10,7 @@ use etcd_sync_harness::daemon::{Output, run_command_with};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::kube::Api;
 use etcd_sync_harness::sites::{NAMESPACE, Sites};
-use etcd_sync_operations::pod_files::{Files, sources};
+use etcd_sync_planner::config::{Files, sources};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

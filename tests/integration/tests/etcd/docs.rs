@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Command, CommandFactory};
-use etcd_sync_program::args::{Cli, MonitorCli};
+use etcd_sync_config::args::{Cli, MonitorCli};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")

@@ -17,8 +17,8 @@ use etcd_sync_harness::kube::objects::{config_map, namespace};
 use etcd_sync_harness::kube::{Api, ControlPlane, Kwok, NODE, PlaneOptions, STUCK, etcd_key};
 use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_harness::transcript;
-use etcd_sync_operations::nslookup::Trouble;
-use etcd_sync_operations::restart::RestartPlan;
+use etcd_sync_planner::nslookup::Trouble;
+use etcd_sync_planner::restart::RestartPlan;
 use serde_json::{Value, json};
 
 const SYSTEM: &str = "cpaas-system";

@@ -11,9 +11,9 @@ use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools;
-use etcd_sync_operations::procedure::Command as What;
-use etcd_sync_operations::procedure::Command::{Failover, Switchover};
-use etcd_sync_operations::procedure::{Outcome, State};
+use etcd_sync_planner::procedure::Command as What;
+use etcd_sync_planner::procedure::Command::{Failover, Switchover};
+use etcd_sync_planner::procedure::{Outcome, State};
 use tempfile::TempDir;
 
 use super::*;

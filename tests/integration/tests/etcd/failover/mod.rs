@@ -28,7 +28,7 @@ use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::transcript::assert_fits;
-use etcd_sync_operations::procedure::{Run, Step};
+use etcd_sync_planner::procedure::{Run, Step};
 use serde_json::Value;
 
 /// Two equal clusters, with some data, and the daemon between them.

@@ -8,8 +8,8 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_harness::daemon::run_command;
-use etcd_sync_operations::procedure::{Loss, State};
-use etcd_sync_operations::saved::{Decoder, Said};
+use etcd_sync_planner::procedure::{Loss, State};
+use etcd_sync_planner::saved::{Decoder, Said};
 use etcd_sync_store::Side;
 use serde_json::Value;
 

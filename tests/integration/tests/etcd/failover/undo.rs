@@ -1,7 +1,7 @@
 //! The primary comes back right after the promotion, and the promotion is taken back.
 
 use anyhow::{Result, ensure};
-use etcd_sync_operations::procedure::State;
+use etcd_sync_planner::procedure::State;
 
 use super::*;
 

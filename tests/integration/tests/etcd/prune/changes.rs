@@ -6,7 +6,7 @@ use etcd_sync_core::link::state::{ROLE_PRIMARY, ROLE_STANDBY};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::link::Link;
 use etcd_sync_harness::terminal::Terminal;
-use etcd_sync_operations::prune::{Fate, deletion};
+use etcd_sync_planner::prune::{Fate, deletion};
 
 use super::{SECRET, held, link};
 

@@ -30,7 +30,7 @@ use etcd_sync_harness::load::load;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::saved_keys::whole;
 use etcd_sync_harness::tools;
-use etcd_sync_operations::procedure::{Command as Of, Outcome as Ended, Run, State, Step};
+use etcd_sync_planner::procedure::{Command as Of, Outcome as Ended, Run, State, Step};
 use etcd_sync_store::Side;
 use nix::sys::signal::Signal;
 use serde_json::Value;

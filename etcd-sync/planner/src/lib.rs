@@ -1,0 +1,31 @@
+//! The deciding half of the commands: facts go in, and plans, verdicts and reports come out. No I/O, clock or async.
+//!
+//! A command's module has its name. `switchover`, `failover` and `journal` share `procedure`, and `restart-services` uses `restart`.
+
+pub mod accept;
+pub mod activate;
+pub mod before_uninstall;
+pub mod bootstrap;
+pub mod config;
+pub mod credentials;
+pub mod damage;
+pub mod dns;
+pub mod drill;
+#[cfg(test)]
+mod fixture;
+pub mod nslookup;
+pub mod plan;
+pub mod preflight;
+pub mod procedure;
+pub mod prune;
+pub mod read_back;
+pub mod redact;
+pub mod rejoin;
+pub mod restart;
+pub mod restore;
+pub mod revisions;
+pub mod saved;
+pub mod status;
+pub mod undo;
+pub mod unlink;
+pub mod verdict;

@@ -1,0 +1,167 @@
+//! The text of `etcd-sync plan`: what a synchronization would do with every key, and the conflicts it would meet.
+
+pub mod explain;
+
+use common_text::wrap;
+use etcd_sync_compare::conflicts::Report;
+use etcd_sync_compare::plan::{Outcome as Fate, Plan};
+use etcd_sync_core::scope::Scope;
+use serde_json::{Value, json};
+
+use crate::preflight::{Finding, Level};
+
+/// The plan for people. `paused`: nothing of it would be done; `phase`: where the link is.
+pub fn text(
+    plan: &Plan,
+    scope: &Scope,
+    conflicts: &Report,
+    paused: bool,
+    phase: Option<&str>,
+    findings: &[Finding],
+) -> String {
+    let table = as_table(plan, conflicts);
+    excluded(scope) + &preflight_table(findings) + &first_line(paused, phase) + &table + &rules_table(plan, scope)
+}
+
+/// The plan for programs. `paused`: why nothing of it would be done; `phase`: where the link is.
+pub fn json(
+    plan: &Plan,
+    scope: &Scope,
+    conflicts: &Report,
+    paused: Option<&str>,
+    phase: Option<&str>,
+    findings: &[Finding],
+) -> Value {
+    let rules = plan.rules(scope).map(|(rule, keys)| json!({ "rule": rule, "keys": keys }));
+    let groups = plan.groups().map(
+        |(fate, reason, group)| json!({ "outcome": fate, "reason": reason, "count": group.count, "keys": group.keys }),
+    );
+    json!({
+        "paused": paused.map(|paused| paused.split_whitespace().collect::<Vec<_>>().join(" ")),
+        "phase": phase,
+        "preflight": findings,
+        "creates": plan.count(Fate::Create),
+        "overwrites": plan.count(Fate::Overwrite),
+        "deletes": plan.count(Fate::Delete),
+        "excluded_namespaces": scope.excluded_namespaces(),
+        "rules": rules.collect::<Vec<_>>(),
+        "groups": groups.collect::<Vec<_>>(),
+        "conflicts": conflicts.groups,
+        "not_looked_into": conflicts.not_looked_into,
+    })
+}
+
+/// What people miss first, once an application in it is not there.
+fn excluded(scope: &Scope) -> String {
+    if scope.kubernetes_prefixes().next().is_none() {
+        return String::new();
+    }
+    let all = scope.excluded_namespaces();
+    let default = all.iter().filter(|name| *name == "default");
+    let names: Vec<&str> = default.chain(all.iter().filter(|name| *name != "default")).map(String::as_str).collect();
+    let text = format!(
+        "Not synchronized, because each cluster has its own: the namespaces {}. To synchronize one: --include-namespace; single objects there: --rule.",
+        names.join(", ")
+    );
+    wrap(&text, "", "") + "\n"
+}
+
+fn rules_table(plan: &Plan, scope: &Scope) -> String {
+    if scope.rules().is_empty() {
+        return String::new();
+    }
+    let row = |(rule, keys): (&str, u64)| {
+        let idle = if keys == 0 { "  MATCHES NOTHING" } else { "" };
+        format!("{keys:>9}  {rule}{idle}\n")
+    };
+    let rows: String = plan.rules(scope).map(row).collect();
+    format!("\nRules, with the number of the primary's keys that each decides for:\n{rows}")
+}
+
+fn preflight_table(findings: &[Finding]) -> String {
+    let mut text = "Preflight\n".to_owned();
+    for finding in findings {
+        text.push_str(&format!("  {}  {:13}  {}\n", finding.level.name(), finding.check.name(), finding.evidence));
+        if let Some(fix) = &finding.fix {
+            text.push_str(&format!("{:23}{fix}\n", ""));
+        }
+    }
+    if findings.iter().any(|finding| finding.level == Level::Fail) {
+        text.push_str("Nothing is written as long as something fails here.\n");
+    }
+    text.push('\n');
+    text
+}
+
+/// What the counts mean.
+fn first_line(paused: bool, phase: Option<&str>) -> String {
+    match (paused, phase) {
+        (true, _) => "Replication is paused: what follows is only what a copy would do if it were not.\n".to_owned(),
+        (false, None) => "This link has never run: what follows is its first sync.\n".to_owned(),
+        (false, Some(phase)) => format!("The link is {phase}: what follows is a resync from scratch at this moment.\n"),
+    }
+}
+
+fn as_table(plan: &Plan, conflicts: &Report) -> String {
+    let mut text = String::new();
+    for (fate, reason, group) in plan.groups() {
+        let reason = if reason.is_empty() { String::new() } else { format!("  ({reason})") };
+        text.push_str(&format!("{:>9}  {}{reason}\n", group.count, fate.name()));
+        for key in &group.keys {
+            text.push_str(&format!("             {key}\n"));
+        }
+        let more = group.count - group.keys.len() as u64;
+        if more > 0 && !group.keys.is_empty() {
+            text.push_str(&format!("             … and {more} more (--limit 0 shows all)\n"));
+        }
+    }
+    conflicts_table(&mut text, conflicts);
+    text
+}
+
+fn conflicts_table(text: &mut String, conflicts: &Report) {
+    text.push_str(match conflicts.groups.is_empty() {
+        true => "\nNo conflicts found.\n",
+        false => "\nConflicts:\n",
+    });
+    for group in &conflicts.groups {
+        text.push_str(&format!("{:>9}  {}\n", group.count, group.kind.name()));
+        text.push_str(&format!("             {}\n             {}\n", group.will_happen, group.what_to_do));
+        for example in &group.examples {
+            let detail = if example.detail.is_empty() { String::new() } else { format!("  ({})", example.detail) };
+            text.push_str(&format!("             {}{detail}\n", example.key));
+            for key in &example.standby_keys {
+                text.push_str(&format!("               standby: {key}\n"));
+            }
+        }
+        let more = group.count - group.examples.len() as u64;
+        if more > 0 && !group.examples.is_empty() {
+            text.push_str(&format!("             … and {more} more (--limit 0 shows more)\n"));
+        }
+    }
+    for gap in &conflicts.not_looked_into {
+        text.push_str(&format!("Note: {gap}\n"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_sync_core::scope::ScopeConfig;
+
+    use super::*;
+
+    #[test]
+    fn default_is_named_first_where_there_is_kubernetes() {
+        let told = |config: &ScopeConfig| excluded(&Scope::new(config).unwrap());
+        let all = told(&ScopeConfig::default());
+        assert!(
+            all.contains("the namespaces default,\ncert-manager,")
+                || all.contains("the namespaces default, cert-manager,"),
+            "{all}"
+        );
+        let included = ScopeConfig { included_namespaces: vec!["default".into()], ..ScopeConfig::default() };
+        assert!(!told(&included).contains("default"));
+        let plain = ScopeConfig { prefixes: vec![], plain_prefixes: vec!["/app/".into()], ..ScopeConfig::default() };
+        assert_eq!(told(&plain), "");
+    }
+}

@@ -1,0 +1,191 @@
+//! `etcd-sync config`: what the console's pod has, as files of this machine: for the day without a pod or without an API server.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder};
+use std::io::ErrorKind;
+use std::net::{IpAddr, UdpSocket};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, absolute};
+
+use anyhow::{Context, Result, anyhow};
+use common_kube::{Access, Cluster};
+use common_runtime::clock::now_ms;
+use common_runtime::config::parse_settings;
+use common_text::moment;
+use etcd_sync_cluster::installed;
+use etcd_sync_config::args::TableOutput;
+use etcd_sync_config::certificates;
+use etcd_sync_config::config::{Config, InstalledConfig};
+use etcd_sync_planner::config::{
+    Files, Object, Omitted, Refusal, Report, Settings, Written, environment, sources, yaml,
+};
+use serde_json::Value;
+
+use crate::executor::private_file::replace;
+use crate::output::{Outcome, print, print_json, refuse};
+
+/// The Deployment of the pods in which people run commands, and the ConfigMap with what the commands read.
+const CONSOLE: &str = "etcd-sync-console";
+
+/// Those of the synchronizer, which is there with `console.enabled=false`, too.
+const SYNCHRONIZER: &str = "etcd-sync";
+
+/// Reads everything, then writes. Exit code 1: there is nothing to make files of.
+pub async fn run(config: Config, options: InstalledConfig) -> Result<Outcome> {
+    let mut servers = config.api_servers;
+    if servers.standby.is_none() && servers.standby_kubeconfig.is_none() {
+        servers.standby_kubeconfig = Some(options.kubeconfig);
+    }
+    let cluster = servers.standby_cluster().await?.context("the API server of this cluster is not known")?;
+    let pod = Pod::read(&cluster, options.namespace).await?;
+    let folder = absolute(&options.folder).context("--folder")?;
+    let (settings, omitted) = pod.settings(&cluster, &folder).await?;
+    let report = pod.write(&folder, &settings, omitted)?;
+    match options.output {
+        TableOutput::Table => print(&report.text()),
+        TableOutput::Json => print_json(&report.json()),
+    }
+    Ok(Outcome::Success)
+}
+
+/// What the pods of a Deployment have.
+struct Pod {
+    namespace: String,
+    deployment: &'static str,
+    template: Value,
+    files: Files,
+}
+
+impl Pod {
+    async fn read(cluster: &Cluster, namespace: String) -> Result<Pod> {
+        let mut found = None;
+        for deployment in [CONSOLE, SYNCHRONIZER] {
+            if let Some(template) = installed::template(cluster, &namespace, deployment).await? {
+                found = Some((deployment, serde_json::to_value(template)?));
+                break;
+            }
+        }
+        let Some((deployment, template)) = found else { return refuse(Refusal::NotInstalled { namespace }) };
+        let mut sources = sources(&template);
+        let mut contents = BTreeMap::new();
+        for source in &mut sources {
+            if source.object == Object::ConfigMap(SYNCHRONIZER.into()) {
+                source.object = Object::ConfigMap(CONSOLE.into());
+            }
+            if !contents.contains_key(&source.object)
+                && let Some(content) = installed::content(cluster, &namespace, &source.object).await?
+            {
+                contents.insert(source.object.clone(), content);
+            }
+        }
+        let files = Files::new(&sources, &contents).or_else(refuse)?;
+        Ok(Pod { namespace, deployment, template, files })
+    }
+
+    /// The settings of the pod for a program that has its files in `folder`, and what they cannot say.
+    async fn settings(&self, cluster: &Cluster, folder: &Path) -> Result<(Settings, Vec<Omitted>)> {
+        let map = || format!("the ConfigMap {CONSOLE} in {}", self.namespace);
+        let text = std::str::from_utf8(self.files.config()).with_context(map)?;
+        let mut of_pod = parse_settings(text).map_err(|problem| anyhow!("{}: {problem}", map()))?;
+        of_pod.extend(environment(&self.template, &members(cluster).await?));
+        let (mut settings, mut omitted) = self.files.place(of_pod, text_of(folder)?);
+        if !settings.contains_key("standby-kubeconfig") && !settings.contains_key("standby-api-server") {
+            settings.extend(access(cluster.access())?);
+        }
+        if !settings.contains_key("standby-endpoints") {
+            let why = "no node is labelled as a control plane: set the chart's value standby_cluster_etcd_endpoints";
+            omitted.push(Omitted { key: "standby-endpoints".into(), why: why.into() });
+        }
+        Ok((settings, omitted))
+    }
+
+    fn write(self, folder: &Path, settings: &Settings, omitted: Vec<Omitted>) -> Result<Report> {
+        let mut files = Vec::new();
+        let mut put = |path: &Path, content: &[u8]| -> Result<()> {
+            let written = write(path, content).with_context(|| format!("cannot write {}", path.display()))?;
+            files.push((path.display().to_string(), written));
+            Ok(())
+        };
+        for (path, content) in self.files.others() {
+            put(&folder.join(path), content)?;
+        }
+        // Last: until then the old one counts.
+        let (config, text) = (folder.join("config.yaml"), yaml(settings, &self.namespace));
+        let (before, mut dropped) = keep(&config, &text, settings)?;
+        dropped.retain(|key| !omitted.iter().any(|one| one.key == *key));
+        put(&config, text.as_bytes())?;
+        let certificates = self.files.others().filter(|(path, _)| path.ends_with(".crt"));
+        Ok(Report {
+            deployment: self.deployment.to_owned(),
+            config: config.display().to_string(),
+            files,
+            before,
+            dropped,
+            omitted,
+            expiry: certificates.filter_map(|(_, pem)| certificates::end(pem)).min(),
+            namespace: self.namespace,
+        })
+    }
+}
+
+/// Where the members of this cluster's etcd are, that of this machine first: the others may be behind a firewall.
+async fn members(cluster: &Cluster) -> Result<Vec<String>> {
+    let is_here = |address: &str| address.parse::<IpAddr>().is_ok_and(|ip| UdpSocket::bind((ip, 0)).is_ok());
+    let mut nodes = installed::control_plane(cluster).await?;
+    nodes.sort_by_key(|address| !is_here(address));
+    Ok(nodes)
+}
+
+/// How this command has reached the API server: a pod has its account instead.
+fn access(access: &Access) -> Result<Settings> {
+    let mut settings = Settings::new();
+    let mut file = |key: &str, file: Option<&Path>| -> Result<()> {
+        if let Some(file) = file {
+            settings.insert(key.to_owned(), vec![text_of(&absolute(file)?)?.to_owned()]);
+        }
+        Ok(())
+    };
+    match access {
+        Access::Kubeconfig(kubeconfig) => file("standby-kubeconfig", Some(&kubeconfig.file))?,
+        // In a pod it is found there again.
+        Access::Server(server) if server.flag.is_none() => {}
+        Access::Server(server) => {
+            file("standby-api-token-file", server.token_file.as_deref())?;
+            file("standby-api-cacert", server.cacert.as_deref())?;
+            settings.insert("standby-api-server".to_owned(), vec![server.url.clone()]);
+        }
+    }
+    Ok(settings)
+}
+
+/// Copies settings that are about to be replaced by others. Returns the copy's path, and the flags that only the old ones have.
+fn keep(path: &Path, text: &str, new: &Settings) -> Result<(Option<String>, Vec<String>)> {
+    let old = match fs::read(path) {
+        Ok(old) if old != text.as_bytes() => old,
+        _ => return Ok((None, Vec::new())),
+    };
+    let copy = format!("{}.{}", path.display(), moment(now_ms()).replace([':', '-'], ""));
+    replace(Path::new(&copy), &old).with_context(|| format!("cannot write {copy}"))?;
+    let old = parse_settings(&String::from_utf8_lossy(&old)).unwrap_or_default();
+    Ok((Some(copy), old.into_keys().filter(|key| !new.contains_key(key)).collect()))
+}
+
+/// Writes a file that only its owner may read, and the folders to it.
+fn write(path: &Path, content: &[u8]) -> Result<Written> {
+    let written = match fs::read(path) {
+        Ok(found) if found == content => Written::Unchanged,
+        Ok(_) => Written::Changed,
+        Err(error) if error.kind() == ErrorKind::NotFound => Written::New,
+        Err(error) => return Err(error.into()),
+    };
+    if let Some(folder) = path.parent() {
+        DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    }
+    // Also one that is the same: its mode may be another.
+    replace(path, content)?;
+    Ok(written)
+}
+
+fn text_of(path: &Path) -> Result<&str> {
+    path.to_str().with_context(|| format!("{} is no UTF-8, which the file of settings needs", path.display()))
+}

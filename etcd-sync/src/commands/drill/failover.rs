@@ -1,0 +1,55 @@
+//! What a failover reads on the day when the primary cannot be asked.
+
+use std::time::Instant;
+
+use common_text::count;
+use etcd_sync_planner::drill::{Part, PartName, Trial};
+use etcd_sync_planner::preflight::Level;
+
+use super::trial::{part, trial};
+use crate::executor::procedure::Context;
+use crate::executor::readiness::{Readiness, monitor_knows};
+use crate::facts::damage::{Found, damaged};
+
+/// Looks for the last comparison, in the standby and at the monitor, and reads the standby's own history.
+pub async fn failover(context: &Context<'_>, looked: &Readiness) -> Part {
+    let began = Instant::now();
+    let mut trials = vec![on_record(looked)];
+    if let Some(monitor) = &context.procedure.readiness.monitor {
+        trials.push(match monitor_knows(monitor).await {
+            Ok(compared) => trial("monitor", Level::Pass, format!("it has compared {}", count(compared.keys, "key"))),
+            Err(why) => trial("monitor", Level::Fail, why),
+        });
+    }
+    trials.push(history(context).await);
+    part(PartName::Failover, began, trials)
+}
+
+fn on_record(looked: &Readiness) -> Trial {
+    let compared = looked.facts.standby.as_ref().ok().and_then(|standby| standby.compared.as_ref());
+    match compared {
+        Some(compared) => {
+            trial("verdict", Level::Pass, format!("on record in the standby: {} compared", count(compared.keys, "key")))
+        }
+        None => {
+            let what = "none is on record in the standby: nobody would know whether keys are missed. See that the monitor runs and may write there";
+            trial("verdict", Level::Warn, what)
+        }
+    }
+}
+
+async fn history(context: &Context<'_>) -> Trial {
+    let Context { pair, scope, encryption, .. } = context;
+    match damaged(&pair.standby, &pair.keys, scope, encryption).await {
+        Ok(Found { is_complete: true, damaged }) => {
+            let changed = count(damaged.len() as u64, "key");
+            trial("history", Level::Pass, format!("what others changed on the standby can be told: {changed}"))
+        }
+        Ok(_) => trial(
+            "history",
+            Level::Warn,
+            "a part of what others changed on the standby cannot be told: its history is compacted",
+        ),
+        Err(error) => trial("history", Level::Fail, format!("{error:#}")),
+    }
+}

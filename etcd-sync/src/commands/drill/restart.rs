@@ -1,0 +1,41 @@
+//! What would be restarted is found, and left alone.
+
+use std::time::Instant;
+
+use common_text::count;
+use etcd_sync_cluster::restart::Search;
+use etcd_sync_planner::drill::{Part, PartName, Trial};
+use etcd_sync_planner::preflight::Level;
+use etcd_sync_planner::restart::ClusterPlan;
+
+use super::trial::{part, trial};
+use crate::executor::procedure::Context;
+
+/// Looks for the pods, on the standby and in the workload clusters.
+pub async fn restart(context: &Context<'_>) -> Part {
+    let Some(standby) = context.standby else {
+        return Part::skipped(PartName::Restart, "no API server of the standby is known (--standby-api-server)");
+    };
+    let began = Instant::now();
+    let config = &context.procedure.restart;
+    let mut search = Search::new(config.namespace.as_deref());
+    search.add(standby, &config.labels);
+    search.add_workloads(&config.workload_kubeconfigs, &config.workload_labels).await;
+    part(PartName::Restart, began, search.plan().await.clusters.iter().map(found).collect())
+}
+
+fn found(plan: &ClusterPlan) -> Trial {
+    if let Some(error) = &plan.error {
+        return trial(&plan.cluster, Level::Fail, error);
+    }
+    let pods = |number: usize| count(number as u64, "pod");
+    let services =
+        plan.services.iter().map(|service| format!("{} ({})", pods(service.pods.len()), service.selection.selector));
+    let mut what = format!("would be restarted: {}", services.collect::<Vec<_>>().join(", "));
+    let left = plan.services.iter().flat_map(|service| &service.left).filter(|pod| pod.reason.needs_a_hand());
+    let left: Vec<String> =
+        left.map(|pod| format!("{}/{} would stay: {}", pod.namespace, pod.name, pod.reason.text())).collect();
+    let level = if left.is_empty() { Level::Pass } else { Level::Warn };
+    left.iter().for_each(|pod| what += &format!("; {pod}"));
+    trial(&plan.cluster, level, what)
+}

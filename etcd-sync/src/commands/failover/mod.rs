@@ -1,0 +1,264 @@
+//! `etcd-sync failover`: the primary is gone, and the standby takes its place.
+
+use anyhow::Result;
+use common_text::wrap;
+use etcd_sync_config::args::TableOutput;
+use etcd_sync_config::config::{Config, FailoverConfig};
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::state::PrimaryContact;
+use etcd_sync_planner::damage::{Damaged, text};
+use etcd_sync_planner::preflight::switch::{Compared, Last};
+use etcd_sync_planner::procedure::life::{Alive, Life, SERVES_NOTHING};
+use etcd_sync_planner::procedure::{
+    Accepted, Command, MissedWhy, Missing, Outcome as Ended, Question, Refusal, Run, Step, Unknown, Workloads, decide,
+    plan,
+};
+use serde_json::json;
+use tracing::warn;
+
+use crate::executor::procedure::cut::workloads;
+use crate::executor::procedure::facts::{self, AtRest};
+use crate::executor::procedure::journal::Journal;
+use crate::executor::procedure::life::{primary_life, watched};
+use crate::executor::procedure::look::look;
+use crate::executor::procedure::steps::{self, SwitchSteps};
+use crate::executor::procedure::{Begun, Context, Equipment, Executor, conduct, go_on_or_begin, intent};
+use crate::executor::readiness::{For, Readiness};
+use crate::facts::damage::{Found, damaged};
+use crate::output::{Answer, Outcome, Refused, or_refused, print, print_json, refuse, refused_as, typed};
+
+/// Damaged keys shown.
+const DAMAGED_SHOWN: usize = 20;
+
+/// Checks, says what is lost, plans, asks, and takes the steps. Exit code 1: refused, or stopped at a step.
+pub async fn run(config: Config, options: FailoverConfig) -> Result<Outcome> {
+    let procedure = &options.procedure;
+    let equipment = Equipment::for_emergency(&config, procedure).await?;
+    let context = equipment.context(&config, procedure);
+    let executor = context.executor(Command::Failover);
+    executor
+        .show(&format!("FAILOVER of link {}: the primary is gone, and the standby takes its place.\n", config.link));
+    let planned = plan(&intent(&context, Command::Failover));
+    let mut begun = match go_on_or_begin(&executor, planned).await {
+        Ok(begun) => begun,
+        Err(error) => return or_refused(error, |refusal| refused_as(procedure.output, &refusal.to_string())),
+    };
+    let is_promoted = steps::is_promoted(&context, &begun.run).await?;
+    let looked = match is_promoted {
+        true => None,
+        false => {
+            match (Judge { context: &context, options: &options, executor: &executor }).run(&mut begun.run).await {
+                Ok(looked) => Some(looked),
+                Err(error) => return or_refused(error, |refusal| show_refusal(&executor, &begun, refusal)),
+            }
+        }
+    };
+    let findings = looked.as_ref().map(|looked| &looked.findings[..]);
+    let take = async |step: Step, journal: &mut Journal| -> Result<Ended> {
+        match step {
+            Step::Preflight => Ok(decide::preflight_outcome(findings)),
+            Step::Promote => {
+                nothing_lost_since(&context, journal.run()).await?;
+                steps::promote_lost(&context, journal).await
+            }
+            other => steps::tail(&context, other, journal).await,
+        }
+    };
+    conduct(&context, &executor, begun, &mut SwitchSteps { context: &context, is_promoted, take }).await
+}
+
+/// Others may have deleted keys on the standby since the plan was confirmed: the promotion would make that the truth.
+async fn nothing_lost_since(context: &Context<'_>, run: &Run) -> Result<()> {
+    let Context { pair, scope, encryption, .. } = context;
+    let found = match damaged(&pair.standby, &pair.keys, scope, encryption).await {
+        Ok(found) => found,
+        // An emergency does not wait for it.
+        Err(error) => {
+            warn!(error = format!("{error:#}"), "what others changed on this standby since then is not known");
+            return Ok(());
+        }
+    };
+    let lost = found.damaged.iter().filter(|one| one.is_lost()).map(|one| printable(&one.before.key));
+    let lost: Vec<String> = lost.filter(|key| !run.accepted.missed_keys.contains(key)).collect();
+    if lost.is_empty() { Ok(()) } else { refuse(Refusal::LostSince { keys: lost }) }
+}
+
+/// A refusal, with what is missed where that is the reason.
+fn show_refusal(executor: &Executor<'_>, begun: &Begun, refusal: &Refused) -> Outcome {
+    let missing = match refusal.as_ref() {
+        Some(Refusal::Missed { missing, why }) => Some((missing, why)),
+        _ => None,
+    };
+    match executor.output {
+        TableOutput::Json => print_json(&json!({
+            "refused": refusal.to_string(),
+            "missing": missing.map(|(missing, _)| missing),
+            "loss": begun.run.loss,
+        })),
+        TableOutput::Table => match missing {
+            // What is missed was shown with the question.
+            None | Some((_, MissedWhy::Declined(_))) => {}
+            Some((missing, _)) => print(&format!("{}\n", missing.text())),
+        },
+    }
+    begun.refused(&refusal.to_string())
+}
+
+/// Gathers what decides whether a failover may promote.
+struct Judge<'a> {
+    context: &'a Context<'a>,
+    options: &'a FailoverConfig,
+    executor: &'a Executor<'a>,
+}
+
+impl Judge<'_> {
+    /// Notes in the run what it loses and what the operator accepts. Refuses, or gives the preflight.
+    async fn run(&self, run: &mut Run) -> Result<Readiness> {
+        let Judge { context, options, executor } = self;
+        facts::may_promote(context).await?;
+        run.accepted = Accepted {
+            checks: options.procedure.accept.clone(),
+            unchecked: options.accept_unchecked,
+            ..Accepted::default()
+        };
+        let (AtRest { checkpoint, mut loss, .. }, workloads) = self.gone(run).await?;
+        if let Err(refusal) = decide::is_fit(checkpoint.phase, options.accept_unchecked) {
+            executor.show(&format!("{}\n", loss.text()));
+            run.loss = Some(loss);
+            return refuse(refusal);
+        }
+        let looked = look(context, For::Failover).await?;
+        run.accepted.stale_clients = looked.facts.stale_clients();
+        // The monitor may have seen the primary later than the synchronizer.
+        if let Compared::Not { last: Last::Known(known), .. } = &looked.facts.compared
+            && let Some(at_ms) = known.ended_ms
+        {
+            loss.learn(PrimaryContact { revision: known.revision, at_ms });
+        }
+        executor.show(&format!("\n{}{}", looked.brief(&self.options.procedure.accept), loss.brief()));
+        if !run.accepted.live_primary {
+            executor.show(&wrap(&workloads.text(), "", ""));
+        }
+        executor.show("\n");
+        run.loss = Some(loss);
+        let found = self.damaged().await;
+        self.unchecked(&looked, found.is_complete, run)?;
+        self.missed(&looked, &found.damaged, run).await?;
+        decide::may_begin(&looked.findings, &options.procedure.accept).or_else(refuse)?;
+        Ok(looked)
+    }
+
+    /// Refuses, or asks, where the primary may be alive. Gives what the standby has once nothing comes any more, and what the workload
+    /// clusters showed meanwhile.
+    async fn gone(&self, run: &mut Run) -> Result<(AtRest, Workloads)> {
+        let Judge { context, options, executor } = self;
+        let Context { config, pair, .. } = context;
+        let (words, procedure) = (options.despite_live_primary.as_deref(), &options.procedure);
+        let life = primary_life(config, pair).await;
+        let serves = life.clone().alive(false).filter(Alive::serves);
+        decide::is_gone(serves.as_ref(), words, procedure.yes).or_else(refuse)?;
+        let watched = async {
+            if serves.is_some() {
+                return Ok(Life::Silent);
+            }
+            executor.show(&format!(
+                "Watching for {} whether the primary serves.\n",
+                humantime::format_duration(options.silent_for)
+            ));
+            anyhow::Ok(watched(config, pair, options.silent_for).await)
+        };
+        let workloads = async { Ok(workloads(&procedure.restart.workload_kubeconfigs).await) };
+        let (later, at_rest, workloads) = tokio::try_join!(watched, facts::at_rest(pair), workloads)?;
+        let alive = life.max(later).alive(at_rest.receiving);
+        let question = decide::is_gone(alive.as_ref(), words, procedure.yes).or_else(refuse)?;
+        let Some(alive) = alive else { return Ok((at_rest, workloads)) };
+        (run.accepted.live_primary, run.accepted.serves_nothing) = (alive.serves(), !alive.serves());
+        if question == Question::Ask {
+            if procedure.dry_run {
+                executor.show(&format!("PERHAPS ALIVE: {alive}. To go on needs a word.\n\n"));
+            }
+            let asked = format!("{alive}.\nType {SERVES_NOTHING} if no user is served there, anything else to stop: ");
+            if let Answer::No(why) = typed(&asked, SERVES_NOTHING, procedure.dry_run, procedure.output)? {
+                return refuse(Refusal::PerhapsAliveDeclined { alive, why: why.to_string() });
+            }
+        }
+        Ok((at_rest, workloads))
+    }
+
+    /// Refuses, or asks, where nobody knows whether keys are missed.
+    fn unchecked(&self, looked: &Readiness, is_complete: bool, run: &mut Run) -> Result<()> {
+        let procedure = &self.options.procedure;
+        let unknown = decide::unknown(&looked.facts.compared, looked.facts.contact_ms());
+        let unknown = unknown.or((!is_complete).then_some(Unknown::History));
+        let question = decide::unchecked(unknown.as_ref(), self.options.accept_unchecked, procedure.yes);
+        let (Question::Ask, Some(unknown)) = (question.or_else(refuse)?, unknown) else { return Ok(()) };
+        if procedure.dry_run {
+            self.executor.show(&format!("NOT KNOWN: {unknown}. To go on needs a word, or --accept-unchecked.\n\n"));
+        }
+        let question = format!("{unknown}. Type unchecked to go on without knowing, anything else to stop: ");
+        match typed(&question, "unchecked", procedure.dry_run, procedure.output)? {
+            Answer::Yes => run.accepted.unchecked = true,
+            Answer::No(why) => return refuse(Refusal::UncheckedDeclined { unknown, why: why.to_string() }),
+        }
+        Ok(())
+    }
+
+    /// Refuses, or asks, where keys are missed.
+    async fn missed(&self, looked: &Readiness, damaged: &[Damaged], run: &mut Run) -> Result<()> {
+        let (options, procedure) = (self.options, &self.options.procedure);
+        let known = decide::last_comparison(&looked.facts.compared);
+        let (mut missed, mut missed_keys) =
+            known.map_or((0, vec![]), |known| (known.missed, known.missed_keys.clone()));
+        // What was done here since then, and perhaps before.
+        let is_new = |one: &&Damaged| one.is_lost() && !missed_keys.contains(&printable(&one.before.key));
+        let lost: Vec<String> = damaged.iter().filter(is_new).map(|one| printable(&one.before.key)).collect();
+        // Where the comparison does not name all that it counted, these may be among the others.
+        let unnamed = missed.saturating_sub(missed_keys.len() as u64);
+        missed += (lost.len() as u64).saturating_sub(unnamed);
+        missed_keys.extend(lost);
+        if missed == 0 {
+            return Ok(());
+        }
+        (run.accepted.missed, run.accepted.missed_keys) = (missed, missed_keys.clone());
+        if options.accept_missing == Some(missed) {
+            return Ok(());
+        }
+        let going = damaged.iter().filter(|one| one.is_lost()).map(|one| one.before.key.clone()).collect();
+        let (doomed, unreadable) = facts::doomed(self.context, &going).await?;
+        let seen_ms = known.and_then(|known| known.ended_ms);
+        let missing = Missing { missed, missed_keys, seen_ms, doomed, unreadable };
+        let question = decide::missed(&missing, options.accept_missing, &procedure.accept, procedure.yes);
+        if question.or_else(refuse)? == Question::None {
+            return Ok(());
+        }
+        self.executor.show(&format!("{}\n", missing.text()));
+        let question =
+            format!("Type the number of missed keys ({missed}) to go on WITHOUT them, anything else to stop: ");
+        match typed(&question, &missed.to_string(), false, procedure.output)? {
+            Answer::Yes => Ok(()),
+            Answer::No(why) => {
+                refuse(Refusal::Missed { missing: Box::new(missing), why: MissedWhy::Declined(why.to_string()) })
+            }
+        }
+    }
+
+    /// What others have changed on the standby, by its own history.
+    async fn damaged(&self) -> Found {
+        let Context { pair, scope, encryption, .. } = self.context;
+        let found = match damaged(&pair.standby, &pair.keys, scope, encryption).await {
+            Ok(found) => found,
+            // An emergency does not wait for it.
+            Err(error) => {
+                self.executor.show(&format!("What others changed on this standby is NOT KNOWN: {error:#}\n\n"));
+                return Found { damaged: vec![], is_complete: false };
+            }
+        };
+        if !found.damaged.is_empty() {
+            self.executor.show(&format!(
+                "{}`etcd-sync repair` puts them back, from this standby's own history.\n\n",
+                text(&found.damaged, DAMAGED_SHOWN)
+            ));
+        }
+        found
+    }
+}

@@ -1,0 +1,47 @@
+//! `etcd-sync plan --explain KEY`: what decides for single keys; asks the primary only.
+
+use anyhow::{Context, Result};
+use common_etcd::Etcd;
+use common_kms::Encryption;
+use etcd_sync_config::args::TableOutput;
+use etcd_sync_config::config::Config;
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::scope::content::{self, CRDS, Kinds};
+use etcd_sync_planner::plan::explain::Explanation;
+
+use crate::output::{Outcome, print, print_json};
+
+/// CRDs read at once: they are large.
+const CRDS_PAGE: i64 = 20;
+
+/// Prints what becomes of each key.
+pub async fn run(config: &Config, keys: &[String], output: TableOutput) -> Result<Outcome> {
+    let (primary, encryption) = (config.pair()?.primary, config.encryption()?);
+    let kinds = kinds(config, &primary, &encryption).await.context("the primary cannot be read")?;
+    let mut explanations = Vec::new();
+    for key in keys {
+        let found = primary.get(key.as_bytes()).await.context("the primary cannot be read")?.0;
+        encryption.unwrap_keys(found.as_slice()).await;
+        let header = found.as_ref().and_then(|kv| content::header(&encryption.keyring, kv));
+        explanations.push(Explanation::new(&config.scope, &kinds, key.as_bytes(), found.as_ref(), header.as_ref()));
+    }
+    match output {
+        TableOutput::Json => print_json(&serde_json::json!(explanations)),
+        TableOutput::Table => print(&explanations.iter().map(Explanation::text).collect::<String>()),
+    }
+    Ok(Outcome::Success)
+}
+
+/// What the primary's CRDs define: owners are found by it.
+async fn kinds(config: &Config, primary: &Etcd, encryption: &Encryption) -> Result<Kinds, common_etcd::Error> {
+    let mut kinds = Kinds::default();
+    for range in config.scope.ranges_below(CRDS) {
+        let mut pages = primary.pages(ReadRange { range, limit: CRDS_PAGE, keys_only: false, revision: 0 });
+        while let Some(page) = pages.next().await? {
+            encryption.unwrap_keys(&page.kvs).await;
+            let plain = page.kvs.iter().filter_map(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok());
+            plain.for_each(|plain| kinds.learn(&plain));
+        }
+    }
+    Ok(kinds)
+}

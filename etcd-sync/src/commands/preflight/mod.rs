@@ -1,0 +1,49 @@
+//! `etcd-sync preflight`: everything that must hold before the roles are switched; writes nothing.
+
+use anyhow::Result;
+use etcd_sync_config::args::TableOutput;
+use etcd_sync_config::config::{Config, PreflightConfig};
+use etcd_sync_core::link::role::Role;
+use etcd_sync_planner::preflight::{Level, worst};
+use etcd_sync_store::link::followed::is_followed;
+
+use crate::executor::dns::Dns;
+use crate::executor::readiness::{Context, look};
+use crate::output::{Outcome, print, print_json, refused_as};
+
+/// Why there is nothing to check.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+enum Refusal {
+    #[error("this cluster serves users, and the other one is its standby: run it there")]
+    Followed,
+    #[error(
+        "this cluster is the primary and has no standby, so no switch is possible: make the old primary its standby with `etcd-sync rejoin`"
+    )]
+    Promoted,
+}
+
+/// Looks and prints what was found. Exit code 1: warnings, 2: something fails.
+pub async fn run(config: Config, options: PreflightConfig) -> Result<Outcome> {
+    let pair = config.pair()?;
+    if is_followed(&pair).await.unwrap_or(false) {
+        return Ok(refused_as(options.output, &Refusal::Followed.to_string()));
+    }
+    let role = pair.standby.get(&pair.keys.role).await;
+    if role.is_ok_and(|(role, _)| Role::of_key(role.as_ref()) == Role::Primary) {
+        return Ok(refused_as(options.output, &Refusal::Promoted.to_string()));
+    }
+    let dns = Dns::new(&options.dns)?;
+    let encryption = config.encryption()?;
+    let context =
+        Context { config: &config, encryption: &encryption, readiness: &options.readiness, dns: dns.as_ref() };
+    let readiness = look(&context, options.purpose).await?;
+    match options.output {
+        TableOutput::Table => print(&readiness.text()),
+        TableOutput::Json => print_json(&readiness.json()),
+    }
+    Ok(match worst(&readiness.findings) {
+        Level::Pass => Outcome::Success,
+        Level::Warn => Outcome::Differences,
+        Level::Fail => Outcome::Failed,
+    })
+}

@@ -1,0 +1,269 @@
+//! `etcd-sync prune`: deletes surplus keys of the standby, each of them saved in a file before.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, Error, Result};
+use bytes::Bytes;
+use common_etcd::WriteError;
+use common_kms::Encryption;
+use etcd_sync_compare::check::{Difference, Finding, Report, SurplusReason};
+use etcd_sync_config::args::TableOutput;
+use etcd_sync_config::config::{Config, PruneConfig};
+use etcd_sync_core::etcd::kv::{Revision, from_printable, printable};
+use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_core::scope::{Decision, Scope, content};
+use etcd_sync_planner::prune::{
+    Candidate, Fate, Outcome as Done, Plan, PlannedAt, Refusal, deletion, may_delete, may_prune,
+};
+use etcd_sync_planner::saved::{FORMAT, Head, What, file_name};
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::Record;
+use futures_util::stream::{StreamExt, TryStreamExt, iter};
+use serde_json::{Value, json};
+
+use crate::executor::primary::on_primary;
+use crate::executor::save_to::SaveTo;
+use crate::executor::saved_file::Saving;
+use crate::facts::comparison::compare;
+use crate::output::{Answer, Outcome, confirm, or_refused, print, print_json, refuse, refused};
+
+/// Values read at once: each is at most 1.5 MiB.
+const READS_AT_ONCE: usize = 16;
+
+/// Deletions under way at once.
+const DELETES_AT_ONCE: usize = 8;
+
+/// How often a deletion is tried whose outcome is unknown, and the pause in between.
+const TRIES: usize = 5;
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Plans, asks, saves, deletes. Exit code 1: refused, or something of the plan stays.
+pub async fn run(config: Config, options: PruneConfig) -> Result<Outcome> {
+    let pair = config.pair()?;
+    let encryption = config.encryption()?;
+    let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
+    let checkpoint = record.checkpoint()?;
+    may_begin(&config.link, &record, checkpoint.as_ref(), None)?;
+    let cannot = "could not tell which keys are surplus";
+    let report = compare(&pair, &config.scope, &encryption, false, None, options.timeout, cannot).await?;
+    // The comparison took its time: it may have been promoted or paused meanwhile.
+    let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
+    may_begin(&config.link, &record, checkpoint.as_ref(), report.at.paused.as_deref())?;
+    let candidates = look_up(&pair, &encryption, &config.scope, &report).await?;
+    let at = PlannedAt {
+        link: config.link.clone(),
+        primary_revision: report.at.primary_revision,
+        standby_revision: report.at.standby_revision,
+        surplus: report.surplus.count,
+        now_s: i64::try_from(unix_time().as_secs()).unwrap_or(i64::MAX),
+    };
+    let plan = Plan::new(candidates, &options.selection, &config.scope, at);
+    if options.output == TableOutput::Table {
+        print(&plan.text(options.limit.unwrap_or(usize::MAX)));
+    }
+    let tell = |refused: Option<&str>, error: Option<&Error>, done: Option<Value>| {
+        if options.output == TableOutput::Json {
+            let error = error.map(|error| format!("{error:#}"));
+            print_json(&json!({ "plan": plan.json(), "refused": refused, "error": error, "result": done }));
+        }
+    };
+    if let Err(error) = permitted(&options, plan.count()) {
+        return or_refused(error, |refusal| {
+            tell(Some(&refusal.to_string()), None, None);
+            refused(&format!("nothing was deleted: {refusal}"))
+        });
+    }
+    if options.dry_run || plan.count() == 0 {
+        tell(None, None, None);
+        return Ok(Outcome::Success);
+    }
+    let mut done = Done::default();
+    let (file, outcome) = match execute(&pair, &config, &options, &plan, &mut done).await {
+        Ok(file) => (file, Ok(())),
+        Err((file, error)) => (file, Err(error)),
+    };
+    tell(None, outcome.as_ref().err(), Some(done.json(file.as_deref())));
+    if options.output == TableOutput::Table {
+        print(&done.text(file.as_deref()));
+    }
+    outcome?;
+    Ok(if done.is_complete() { Outcome::Success } else { Outcome::Differences })
+}
+
+/// Refuses what can be pruned here at no time. `paused`: why, by the comparison.
+fn may_begin(link: &str, record: &Record, checkpoint: Option<&Checkpoint>, paused: Option<&str>) -> Result<()> {
+    let role = record.role.as_ref().map(|role| &role.value[..]);
+    let paused = paused.or(record.condition.as_ref().map(|condition| &condition.paused[..]));
+    may_prune(link, role, paused, checkpoint.map(|checkpoint| checkpoint.phase)).or_else(refuse)
+}
+
+/// Refuses the plan, or asks whether it may be carried out.
+fn permitted(options: &PruneConfig, count: u64) -> Result<()> {
+    may_delete(count, options.deletion_limit, options.accepted).or_else(refuse)?;
+    if options.dry_run || count == 0 {
+        return Ok(());
+    }
+    match confirm(count, "delete them", options.yes, options.output)? {
+        Answer::Yes => Ok(()),
+        Answer::No(why) => refuse(why),
+    }
+}
+
+/// Reads the surplus keys, with their values for as long as it takes to read their headers.
+async fn look_up(pair: &Pair, encryption: &Encryption, scope: &Scope, report: &Report) -> Result<Vec<Candidate>> {
+    let standby = &pair.standby;
+    let read = |finding: &Finding| {
+        let reason = match finding.difference {
+            Difference::Surplus(reason) => reason,
+            _ => SurplusReason::Leftover,
+        };
+        let key = from_printable(&finding.key);
+        async move {
+            let Some(key) = key else { return anyhow::Ok(None) };
+            let (Some(kv), _) = standby.get(&key).await? else { return Ok(None) };
+            if scope.decide_kv(&kv) != Decision::InScope && reason != SurplusReason::Orphan {
+                return Ok(None);
+            }
+            encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
+            let header = scope.split(&kv.key).and_then(|_| content::header(&encryption.keyring, &kv));
+            Ok(Some(Candidate::new(&kv, reason, header.as_ref())))
+        }
+    };
+    let reads = iter(&report.surplus.first).map(read).buffered(READS_AT_ONCE);
+    reads.try_filter_map(|found| async { Ok(found) }).try_collect().await.context("the surplus keys cannot be read")
+}
+
+/// Saves, then deletes. Gives the file if there is one, also with an error.
+async fn execute(
+    pair: &Pair,
+    config: &Config,
+    options: &PruneConfig,
+    plan: &Plan,
+    done: &mut Done,
+) -> Result<Option<String>, (Option<String>, Error)> {
+    let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+    let place = SaveTo::new(options.backup.clone(), options.in_pod, || file_name(What::Prune, &config.link, &now));
+    let name = place.name(&place.path);
+    let saved = save(pair, &config.link, &place, now, plan, done).await.map_err(|error| (None, error))?;
+    if saved.is_empty() {
+        return Ok(None);
+    }
+    let failed = AtomicBool::new(false);
+    let delete = |(key, mod_revision): (Bytes, Revision)| {
+        let failed = &failed;
+        async move {
+            if failed.load(Ordering::Relaxed) {
+                return None;
+            }
+            let fate = delete(pair, &config.scope, &key, mod_revision).await;
+            failed.fetch_or(fate.is_err(), Ordering::Relaxed);
+            Some((key, fate))
+        }
+    };
+    let mut deletions = iter(saved).map(delete).buffered(DELETES_AT_ONCE);
+    let mut first_error = None;
+    while let Some(deleted) = deletions.next().await {
+        match deleted {
+            Some((key, Ok(fate))) => {
+                if config.log.detail {
+                    tracing::info!(key = %printable(&key), ?fate, "pruned");
+                }
+                done.add(&key, fate);
+            }
+            Some((_, Err(error))) => first_error = first_error.or(Some(error)),
+            None => {}
+        }
+    }
+    let Some(error) = first_error else { return Ok(Some(name)) };
+    let told = format!(
+        "stopped in the middle, with {} keys deleted; all that may be gone are saved in {name}; another `etcd-sync prune` goes on",
+        done.count(Fate::Deleted)
+    );
+    Err((Some(name), error.context(told)))
+}
+
+/// Saves the keys that are still as they were planned, and gives them with the revision saved.
+async fn save(
+    pair: &Pair,
+    link: &str,
+    place: &SaveTo,
+    at: String,
+    plan: &Plan,
+    done: &mut Done,
+) -> Result<Vec<(Bytes, Revision)>> {
+    let identity = pair.standby.identity().await?;
+    let head = Head {
+        etcd_sync_saved_keys: FORMAT,
+        what: What::Prune,
+        link: link.to_owned(),
+        cluster: cluster_id_text(identity.cluster_id),
+        revision: identity.revision,
+        at,
+        keys: plan.count(),
+    };
+    let mut file = Saving::create(&place.path, &head)?;
+    let planned = plan.selected.iter().map(|row| &row.candidate);
+    let read = |planned: &'_ Candidate| {
+        let planned = planned.clone();
+        async move {
+            let read = pair.standby.get(&planned.key).await;
+            (planned, read)
+        }
+    };
+    let mut reads = iter(planned).map(read).buffered(READS_AT_ONCE);
+    let mut saved = Vec::new();
+    while let Some((planned, read)) = reads.next().await {
+        match read.context("a key cannot be read: nothing was deleted")?.0 {
+            None => done.add(&planned.key, Fate::Gone),
+            Some(kv) if kv.mod_revision != planned.mod_revision => done.add(&planned.key, Fate::Changed),
+            Some(kv) => {
+                file.add(&kv)?;
+                saved.push((planned.key.clone(), kv.mod_revision));
+            }
+        }
+    }
+    if !saved.is_empty() {
+        file.finish()?;
+        place.settle(&place.path, pair, &is_standby(&pair.keys), Refusal::InPod).await?;
+    }
+    Ok(saved)
+}
+
+/// Deletes a key as it was saved, unless the primary has it now.
+async fn delete(pair: &Pair, scope: &Scope, key: &Bytes, mod_revision: Revision) -> Result<Fate> {
+    // An orphan is none any more when its namespace is back.
+    let namespace = content::namespace_key(scope, key).filter(|_| !scope.in_scope(key));
+    if on_primary(&pair.primary, scope, namespace.as_ref().unwrap_or(key)).await? {
+        return Ok(Fate::OnPrimary);
+    }
+    let (mut tries, mut sent) = (1, false);
+    loop {
+        let error = match pair.standby.txn(deletion(&pair.keys, key, mod_revision)).await {
+            Ok(reply) => {
+                // An earlier one may have been applied late.
+                let fate = Fate::of(&reply)?;
+                return Ok(if sent && fate == Fate::Gone { Fate::Deleted } else { fate });
+            }
+            Err(WriteError::NotApplied(error)) => error,
+            Err(WriteError::Unknown(error)) => {
+                sent = true;
+                error
+            }
+        };
+        // Nothing is claimed before the key was read again; what is left is tried with the same guard.
+        match pair.standby.get(key).await?.0 {
+            None if sent => return Ok(Fate::Deleted),
+            None => return Ok(Fate::Gone),
+            Some(kv) if kv.mod_revision != mod_revision => return Ok(Fate::Changed),
+            Some(_) if tries < TRIES && error.is_transient() => tries += 1,
+            Some(_) => return Err(error.into()),
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+fn unix_time() -> Duration {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+}

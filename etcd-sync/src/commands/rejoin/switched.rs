@@ -1,0 +1,62 @@
+//! A switch that people made by hand, as the platform's page describes it: the new primary still has the role of a standby of the old one.
+
+use anyhow::{Context, Result, bail};
+use etcd_sync_core::link::role::{How, Promotion, Role};
+use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_planner::procedure::Outcome;
+use etcd_sync_planner::rejoin::{Refusal, Switched};
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::Record;
+
+use super::context::Rejoin;
+use crate::executor::activate::Activation;
+use crate::executor::procedure::steps::promotion;
+use crate::output::refuse;
+
+impl Rejoin<'_> {
+    /// What the new primary has on record, if it was a standby of this cluster and nobody has promoted it.
+    ///
+    /// # Errors
+    /// A synchronizer still runs there; or a cluster cannot be read.
+    pub async fn switched(&self) -> Result<Option<Switched>> {
+        let Pair { primary: new, standby: old, keys } = &self.pair;
+        let record = Record::read(new, keys).await.context("the new primary's record cannot be read")?;
+        let (Role::Standby, Ok(Some(checkpoint))) = (Role::of_key(record.role.as_ref()), record.checkpoint()) else {
+            return Ok(None);
+        };
+        let this = cluster_id_text(old.identity().await.context("the old primary cannot be read")?.cluster_id);
+        if checkpoint.primary != this {
+            return Ok(None);
+        }
+        if let Some(runs) = record.candidates.into_iter().next() {
+            return refuse(Refusal::StillSynchronized { holder: runs.holder });
+        }
+        let (revision, at_ms) = (checkpoint.revision, checkpoint.at_ms);
+        Ok(Some(Switched { endpoints: self.config.primary.endpoints().join(", "), revision, at_ms }))
+    }
+
+    /// Gives the new primary its role, and puts in place what waits there.
+    ///
+    /// # Errors
+    /// Somebody synchronizes into it again; or a cluster cannot be read or written.
+    pub async fn promote_switched(&self) -> Result<String> {
+        let pair = self.pair.turned();
+        let may = async |record: &Record, _: &Checkpoint| match record.candidates.first() {
+            Some(runs) => refuse(Refusal::StillSynchronized { holder: runs.holder.clone() }),
+            None => Ok(()),
+        };
+        let promoted = match promotion(&pair, How::Failover, Promotion::BY_HAND, may).await? {
+            Outcome::Done(what) => what,
+            other => bail!("{}", other.what()),
+        };
+        let placed = Activation {
+            etcd: &pair.standby,
+            keys: &pair.keys,
+            scope: &self.config.scope,
+            encryption: &self.encryption,
+        }
+        .run()
+        .await?;
+        Ok(format!("{}: {promoted}; {placed}", self.config.primary.endpoints().join(", ")))
+    }
+}

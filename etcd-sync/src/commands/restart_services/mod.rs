@@ -1,0 +1,62 @@
+//! `etcd-sync restart-services`: restarts what holds old state after a switch.
+
+use anyhow::{Context, Result, bail};
+use etcd_sync_cluster::restart::{self, Search};
+use etcd_sync_config::args::TableOutput;
+use etcd_sync_config::config::{Config, RestartConfig, RestartServicesConfig};
+use etcd_sync_planner::restart::{RestartPlan, RestartReport};
+use serde_json::json;
+
+use crate::output::{Answer, Outcome, print, print_json, refused, typed};
+
+const NO_API_SERVER: &str = "the address of the standby's API server is not known: give --standby-kubeconfig FILE, or \
+                             --standby-api-server and --standby-api-token-file, or run this command in a pod of the standby";
+
+/// Plans, asks, deletes, waits. Exit code 1: refused, or something is not ready again; an error: a cluster could not be asked,
+/// and the others were restarted all the same.
+pub async fn run(config: Config, options: RestartServicesConfig) -> Result<Outcome> {
+    let RestartConfig { labels, workload_labels, workload_kubeconfigs, timeout, namespace, .. } = &options.restart;
+    let mut search = Search::new(namespace.as_deref());
+    if !labels.is_empty() {
+        search.add(&config.api_servers.standby_cluster().await?.context(NO_API_SERVER)?, labels);
+    }
+    search.add_workloads(workload_kubeconfigs, workload_labels).await;
+    let plan = search.plan().await;
+    let count = plan.count();
+    if options.output == TableOutput::Table {
+        print(&plan.text());
+    }
+    let tell = |refused: Option<&str>, result: Option<&RestartReport>| {
+        if options.output == TableOutput::Json {
+            print_json(&json!({ "plan": plan, "refused": refused, "result": result }));
+        }
+    };
+    if options.dry_run || count == 0 {
+        tell(None, None);
+        return outcome(&plan, None);
+    }
+    let question = format!("Type the number of pods ({count}) to restart them, anything else to leave them: ");
+    if let Answer::No(why) = typed(&question, &count.to_string(), options.yes, options.output)? {
+        tell(Some(&why.to_string()), None);
+        return Ok(refused(&format!("nothing was restarted: {why}")));
+    }
+    let report = restart::execute(&search.clusters(), &plan, *timeout, &|step| tracing::info!("{step}")).await?;
+    tell(None, Some(&report));
+    if options.output == TableOutput::Table {
+        print(&format!("\n{}", report.text()));
+    }
+    outcome(&plan, Some(&report))
+}
+
+fn outcome(plan: &RestartPlan, report: Option<&RestartReport>) -> Result<Outcome> {
+    let mut failed = plan.unasked();
+    failed.extend(report.map(RestartReport::failed).unwrap_or_default());
+    if !failed.is_empty() {
+        bail!(
+            "not everything could be done in {} (see above); run it again when the reason is gone",
+            failed.join(", ")
+        );
+    }
+    let good = !plan.needs_a_hand() && report.is_none_or(RestartReport::is_complete);
+    Ok(if good { Outcome::Success } else { Outcome::Differences })
+}

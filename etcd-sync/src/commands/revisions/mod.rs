@@ -1,0 +1,72 @@
+//! `etcd-sync revisions`: whether clients survive a switch, and how the standby gets there.
+
+use anyhow::{Context, Result};
+use common_etcd::{Etcd, MemberEntry};
+use common_runtime::clock::now_ms;
+use etcd_sync_config::args::{EtcdLayout, RevisionsArgs, TableOutput};
+use etcd_sync_config::config::Config;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_planner::revisions::{Layout, Member, Refusal, Revisions, marking, steps};
+use etcd_sync_store::link::record::Record;
+
+use super::rejoin::is_of_before;
+use crate::facts::links::links;
+use crate::output::{Outcome, print, print_json, refuse};
+
+/// Shows the revisions and what is to be done. Exit code 1: clients do not survive a switch yet.
+pub async fn run(config: Config, options: RevisionsArgs) -> Result<Outcome> {
+    // After a rejoin it is given where that was.
+    let config = if is_of_before(&config).await { config.turned() } else { config };
+    let pair = config.pair()?;
+    let primary = pair.primary.identity().await.context("the primary's revision cannot be read")?;
+    let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
+    let revisions = Revisions { primary: primary.revision, standby: record.revision };
+    let (mut marked, mut to_do) = (false, vec![]);
+    let role = Role::of_key(record.role.as_ref());
+    if !revisions.survives() && !matches!(role, Role::None | Role::Standby) {
+        return refuse(Refusal::NoStandby);
+    }
+    if !revisions.survives() {
+        let known = record.band().ok().flatten().filter(|mark| mark.is_good(now_ms()) && mark.bump == revisions.bump());
+        marked = known.is_some();
+        if options.prepare {
+            mark(&pair.standby, &revisions).await?;
+            marked = true;
+        }
+        let members = pair.standby.members().await.context("the members of the standby's etcd cannot be read")?;
+        let members: Vec<Member> = members.into_iter().map(member).collect();
+        to_do = steps(layout(options.layout), &members, revisions.standby, revisions.bump(), marked).or_else(refuse)?;
+    }
+    match options.output {
+        TableOutput::Json => print_json(&revisions.json(&to_do, marked)),
+        TableOutput::Table => print(&revisions.text(&to_do, marked)),
+    }
+    Ok(if revisions.survives() || options.prepare { Outcome::Success } else { Outcome::Differences })
+}
+
+/// Writes the mark for every link of the standby: each of them judges the restore by itself.
+async fn mark(standby: &Etcd, revisions: &Revisions) -> Result<()> {
+    let links = links(standby).await.context("the links of the standby cannot be read")?;
+    if links.is_empty() {
+        // Nobody has a record that the restore could contradict.
+        return Ok(());
+    }
+    let keys: Vec<StateKeys> = links.iter().map(|link| StateKeys::new(&link.name)).collect();
+    let marked = standby.txn(marking(&keys, &revisions.mark(now_ms()))).await;
+    match marked.context("whether the mark was written is not known: run this again")?.succeeded {
+        true => Ok(()),
+        false => refuse(Refusal::NoStandby),
+    }
+}
+
+fn member(MemberEntry { name, peer_urls, is_learner }: MemberEntry) -> Member {
+    Member { name, peer_urls, votes: !is_learner }
+}
+
+fn layout(layout: EtcdLayout) -> Layout {
+    match layout {
+        EtcdLayout::Kubeadm => Layout::Kubeadm,
+        EtcdLayout::K3s => Layout::K3s,
+    }
+}

@@ -1,0 +1,19 @@
+//! `etcd-sync sign`: what the bootstrap's pod does on a control-plane node of the primary. Its output is all that leaves the node.
+
+use std::path::Path;
+use std::time::SystemTime;
+
+use anyhow::{Context, Result};
+use etcd_sync_config::args::SignArgs;
+use zeroize::Zeroizing;
+
+use crate::executor::credentials::sign::sign;
+use crate::output::{Outcome, print};
+
+/// Prints the certificate, and behind it the authority's.
+pub fn run(args: &SignArgs) -> Result<Outcome> {
+    let read = |file: &Path| std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()));
+    let (ca, key) = (read(&args.ca_cert)?, Zeroizing::new(read(&args.ca_key)?));
+    print(&format!("{}{ca}", sign(&args.public_key, &ca, &key, SystemTime::now())?));
+    Ok(Outcome::Success)
+}

@@ -1,0 +1,250 @@
+//! `etcd-sync undo`: the old primary is back, and takes over again; the promoted cluster is its standby as before.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use common_etcd::{Error, WatchError};
+use common_kms::Encryption;
+use common_text::{count, moment, wrap};
+use etcd_sync_config::args::TableOutput;
+use etcd_sync_config::config::{Config, DnsConfig, UndoConfig};
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::request::{Op, ReadRange};
+use etcd_sync_core::link::fence::{is_primary, other_role};
+use etcd_sync_core::link::role::{Role, take_back};
+use etcd_sync_core::link::state::cluster_id_text;
+use etcd_sync_planner::dns::list;
+use etcd_sync_planner::procedure::{Left, Run, State, Step};
+use etcd_sync_planner::undo::{Refusal, What, Written, judge_key, may_serve, text};
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::Record;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::executor::dns::Dns;
+use crate::executor::procedure::PRIMARY_PATIENCE;
+use crate::executor::procedure::journal::Journal;
+use crate::executor::procedure::runner::Runner;
+use crate::executor::procedure::steps::{changes_since, clear_demoted};
+use crate::executor::save_to::{Kept, keep};
+use crate::facts::links::others;
+use crate::output::{Answer, Outcome, print, print_json, refuse, typed};
+
+/// Keys shown.
+const SHOWN: usize = 20;
+
+/// Shows what was written since, asks, saves it, and changes the role back. Exit code 3: people have to point users at the old primary.
+pub async fn run(config: Config, UndoConfig { confirm: options, dns }: UndoConfig) -> Result<Outcome> {
+    let (pair, encryption) = (config.pair()?, config.encryption()?);
+    let Pair { standby, keys, .. } = &pair;
+    let record = Record::read(standby, keys).await.context("this cluster's record cannot be read")?;
+    let (role, found) = (record.role.as_ref(), record.checkpoint.as_ref());
+    let (Role::Primary, Some(role), Some(promotion), Some(found)) =
+        (Role::of_key(role), role, &record.promotion, found)
+    else {
+        return refuse(Refusal::NotPromoted(
+            other_role(role.map(|role| &role.value[..])).unwrap_or_else(|| "standby".into()),
+        ));
+    };
+    let (told, checkpoint) =
+        (record.promotion()?.context("it was read")?, record.checkpoint()?.context("it was read")?);
+    old_primary(&pair, &told.primary).await?;
+    let others = others(standby, keys).await.context("the links of this cluster cannot be read")?;
+    if !others.is_empty() {
+        let names: Vec<String> = others.into_iter().map(|link| link.name).collect();
+        return refuse(Refusal::OtherLinks(names.join(", ")));
+    }
+    let since = Since { config: &config, pair: &pair, encryption: &encryption, promoted: promotion.mod_revision };
+    let written = since.written().await?;
+
+    let is_table = options.output == TableOutput::Table;
+    if is_table {
+        let when = format!(
+            "UNDO the promotion of {} (run {}): this cluster becomes the standby again.",
+            moment(told.at_ms),
+            told.run
+        );
+        print(&format!("{}\n{}\n", wrap(&when, "", ""), text(&written, SHOWN)));
+    }
+    if options.dry_run {
+        return Ok(Outcome::Success);
+    }
+    let question = "Type undo to go on, anything else to leave everything as it is: ";
+    if let Answer::No(why) = typed(question, "undo", options.yes, options.output)? {
+        return refuse(why);
+    }
+    let shown: Vec<&Written> = written.iter().filter(|one| !one.is_silent()).collect();
+    let runner = Runner::take(standby, keys, "etcd-sync undo").await?;
+    let undo = async {
+        // A run that was not finished does nothing to the roles any more.
+        if let Some(mut journal) = Journal::open(standby, keys, None).await? {
+            journal.abandon().await?;
+        }
+        let written = since.written().await?;
+        if !written.iter().filter(|one| !one.is_silent()).eq(shown.iter().copied()) {
+            return refuse(Refusal::WrittenMeanwhile);
+        }
+        let saved = since.save(&written).await?;
+        // It was asked before the question.
+        let old_role = old_primary(&pair, &told.primary).await?;
+        if let Role::Demoted { token } = &old_role {
+            clear_demoted(&pair, token).await?;
+        }
+        let mut txn = take_back(keys, role, promotion, found, &checkpoint);
+        let entry = keys.journal_entry(&told.run);
+        let run = standby.get(&entry).await.context("the journal cannot be read")?.0;
+        if let Some(mut run) = run.and_then(|kv| Run::decode(&kv.value).ok()) {
+            run.state = State::Undone;
+            txn.success.push(Op::Put { key: entry, value: run.encode(), lease: 0 });
+        }
+        let reply = standby.txn(txn).await;
+        let reply = reply.context("whether the role was changed is not known: look at `etcd-sync status`")?;
+        if reply.succeeded { Ok((old_role, saved)) } else { refuse(Refusal::Changed) }
+    };
+    let undone = runner.during(undo).await;
+    runner.done().await;
+    let (old_role, saved) = undone?;
+    let mut left = Vec::new();
+    let mut add = |urgent, what: &str| left.push(Left { what: what.to_owned(), urgent });
+    if matches!(old_role, Role::Demoted { .. }) {
+        add(true, "start the API servers of the old primary, if they were stopped");
+    }
+    match point_back(&pair, dns, &told.run).await {
+        Back::Points(addresses) if is_table => {
+            print(&format!("\nThe domain points at the old primary again: {addresses}.\n"))
+        }
+        Back::Points(_) => {}
+        Back::Unknown(what) => add(true, &what),
+    }
+    add(
+        false,
+        "restart clients that have reached this cluster meanwhile: they may wait for revisions that the old primary has not reached",
+    );
+    match is_table {
+        true => print(&format!(
+            "\nThis cluster is the standby again, and its synchronizer goes on by itself\n(`etcd-sync status`).\n{}",
+            Left::text(&left)
+        )),
+        false => print_json(&json!({ "undone": told.run, "saved": saved, "leftToYou": left })),
+    }
+    Ok(Outcome::LeftToPeople)
+}
+
+/// Where the domain leads after an undo.
+enum Back {
+    /// At the old primary, with these addresses.
+    Points(String),
+    /// Nobody knows, or it does not: what people have to do.
+    Unknown(String),
+}
+
+/// Points the domain at where the run that is taken back found it.
+async fn point_back(pair: &Pair, mut config: DnsConfig, run: &str) -> Back {
+    let Some(target) = &mut config.target else {
+        return Back::Unknown("see that the platform's domain points at the old primary".to_owned());
+    };
+    let runs = Journal::all(&pair.standby, &pair.keys).await.unwrap_or_default();
+    let run = runs.iter().find(|known| known.id == run);
+    let was = run.and_then(|run| BTreeSet::<IpAddr>::deserialize(&run.note(Step::DnsSwitch)?["was"]).ok());
+    let Some(was) = was.filter(|was| !was.is_empty()) else {
+        let here = list(&target.addresses);
+        return Back::Unknown(format!(
+            "see that {} does not lead to this cluster ({here}): `etcd-sync dns switch --dns-address` and the old primary's address",
+            target.name
+        ));
+    };
+    let (name, addresses) = (target.name.clone(), list(&was));
+    target.addresses = was;
+    let switched = async {
+        let dns = Dns::new(&config)?.context("there is a domain")?;
+        dns.switch().await?;
+        let answers = dns.verify(&|_| ()).await?;
+        anyhow::ensure!(dns.points_at_target(&answers), "{}", dns.report(&answers).summary());
+        anyhow::Ok(())
+    };
+    match switched.await {
+        Ok(()) => Back::Points(addresses),
+        Err(error) => Back::Unknown(format!(
+            "point {name} at the old primary: `etcd-sync dns switch --dns-address {addresses}` ({error:#})"
+        )),
+    }
+}
+
+/// The old primary's role, if it serves and is the one that was left.
+async fn old_primary(pair: &Pair, cluster: &str) -> Result<Role> {
+    let asked = async {
+        let identity = pair.primary.identity().await?;
+        let (role, _) = pair.primary.get(&pair.keys.role).await?;
+        Ok::<_, Error>((cluster_id_text(identity.cluster_id), Role::of_key(role.as_ref())))
+    };
+    let (found, role) = match tokio::time::timeout(PRIMARY_PATIENCE, asked).await {
+        Ok(Ok(found)) => found,
+        Ok(Err(error)) => return refuse(Refusal::Silent(error.to_string())),
+        Err(_) => return refuse(Refusal::Silent(format!("no answer within {PRIMARY_PATIENCE:?}"))),
+    };
+    if found == cluster && may_serve(&role) { Ok(role) } else { refuse(Refusal::OtherPrimary) }
+}
+
+/// This cluster's history since its promotion.
+struct Since<'a> {
+    config: &'a Config,
+    pair: &'a Pair,
+    encryption: &'a Encryption,
+    promoted: Revision,
+}
+
+impl Since<'_> {
+    /// What people and others wrote in scope.
+    async fn written(&self) -> Result<Vec<Written>> {
+        let mut keys = BTreeSet::new();
+        let told = changes_since(&self.pair.standby, &self.config.scope, self.promoted, |event| {
+            keys.insert(event.key().clone());
+            true
+        });
+        told.await.or_else(|error| match error.downcast_ref() {
+            Some(WatchError::Compacted { .. }) => refuse(Refusal::Compacted),
+            _ => Err(error),
+        })?;
+        let mut written = Vec::new();
+        for key in keys {
+            let entry = self.pair.keys.waiting_entry(&key);
+            let (live, waited, now) =
+                tokio::try_join!(self.at(&key, self.promoted), self.at(&entry, self.promoted), self.at(&key, 0))?;
+            // What waited then the promotion has put in place.
+            let before = live.or(waited.map(|entry| KeyValue { key: key.clone(), ..entry }));
+            let values: Vec<KeyValue> = before.iter().chain(&now).cloned().collect();
+            self.encryption.unwrap_keys(&values).await;
+            written.extend(judge_key(&self.encryption.keyring, before.as_ref(), now.as_ref()));
+        }
+        Ok(written)
+    }
+
+    async fn at(&self, key: &Bytes, revision: Revision) -> Result<Option<KeyValue>> {
+        match self.pair.standby.read(ReadRange::single(key.clone(), false, revision)).await {
+            Err(Error::Compacted { .. }) => refuse(Refusal::Compacted),
+            page => Ok(page.context("this cluster cannot be read")?.kvs.into_iter().next()),
+        }
+    }
+
+    /// Keeps the values that the copy replaces, where `etcd-sync restore --saved` finds them. Gives how many.
+    async fn save(&self, written: &[Written]) -> Result<usize> {
+        let Pair { primary, keys, .. } = self.pair;
+        let mut replaced = Vec::new();
+        for Written { what, kv, .. } in written {
+            let is_replaced = match what {
+                What::Changed => true,
+                // Somebody may have made the same on the old primary.
+                What::Made => primary.get(&kv.key).await.context("the old primary cannot be read")?.0.is_some(),
+                What::Deleted => false,
+            };
+            replaced.extend(is_replaced.then_some(kv));
+        }
+        match keep(self.pair, &is_primary(keys), &replaced).await? {
+            Kept::Done => Ok(replaced.len()),
+            Kept::TooMany => refuse(Refusal::TooMany(count(replaced.len() as u64, "key"))),
+            Kept::Changed => refuse(Refusal::Changed),
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! `etcd-sync unlink`: removes the record of a link that is not used any more.
+
+use anyhow::{Context, Result};
+use common_etcd::Etcd;
+use common_runtime::clock::now_ms;
+use etcd_sync_config::args::TableOutput;
+use etcd_sync_config::config::{Config, UnlinkConfig};
+use etcd_sync_core::etcd::kv::{KeyRange, printable};
+use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_planner::unlink::{Plan, Refusal, remove};
+use etcd_sync_store::link::record::{Record, saved_keys, waiting_keys};
+
+use crate::facts::links::links;
+use crate::output::{Answer, Outcome, print, print_json, refuse, typed};
+
+/// Entries removed in one transaction: etcd takes 128 operations.
+const ENTRIES_AT_ONCE: i64 = 120;
+
+/// Shows the record, asks, and removes it. Exit code 1: refused, or not confirmed.
+pub async fn run(config: Config, options: UnlinkConfig) -> Result<Outcome> {
+    let (standby, link) = (config.standby.etcd()?, options.link);
+    let keys = StateKeys::new(&link);
+    let range = KeyRange::prefix(&keys.root);
+    let known = links(&standby).await.context("the links of this cluster cannot be read")?;
+    let record = Record::read(&standby, &keys).await.context("the record of this link cannot be read")?;
+    let (scope, _) = standby.get(&keys.scope).await?;
+    let all = ReadRange { range: range.clone(), limit: 1, keys_only: true, revision: 0 };
+    let count = standby.read(all).await?.count.unsigned_abs();
+    if count == 0 {
+        let known: Vec<String> = known.iter().map(|link| link.text()).collect();
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+        return refuse(Refusal::Unknown { link, known });
+    }
+    if let Some(leader) = record.candidates.first() {
+        return refuse(Refusal::Runs { link, holder: leader.holder.clone() });
+    }
+    if let Some(run) = &record.open_run {
+        return refuse(Refusal::OpenRun { link, run: printable(&run.value) });
+    }
+    let plan = Plan {
+        prefixes: known.iter().find(|found| found.name == link).and_then(|found| found.prefixes()),
+        checkpoint: record.checkpoint().ok().flatten(),
+        role: Role::of_key(record.role.as_ref()),
+        others: known.iter().filter(|found| found.name != link).map(|found| found.name.clone()).collect(),
+        keys: count,
+        saved: saved_keys(&standby, &keys).await?.len() as u64,
+        waiting: waiting_keys(&standby, &keys).await?.len() as u64,
+        now_ms: now_ms(),
+        link,
+    };
+    let show = |removed| match options.output {
+        TableOutput::Json => print_json(&plan.json(removed)),
+        TableOutput::Table if removed => print("Removed.\n"),
+        TableOutput::Table => print(&plan.text()),
+    };
+    if options.output == TableOutput::Table || options.dry_run {
+        show(false);
+    }
+    if options.dry_run {
+        return Ok(Outcome::Success);
+    }
+    let question = format!("Type {} to remove this record, anything else to leave it: ", plan.link);
+    if let Answer::No(why) = typed(&question, &plan.link, options.yes, options.output)? {
+        return refuse(why);
+    }
+    let txn = remove(&keys, scope.as_ref(), record.checkpoint.as_ref(), plan.ends_role());
+    let removed = standby.txn(txn).await.context("whether the record was removed is not known: run this again")?;
+    if !removed.succeeded {
+        return refuse(Refusal::Changed { link: plan.link });
+    }
+    clear(&standby, range).await.context("a part of the record is left: run this again")?;
+    show(true);
+    Ok(Outcome::Success)
+}
+
+/// Deletes what is left, a transaction at a time.
+async fn clear(standby: &Etcd, range: KeyRange) -> Result<()> {
+    loop {
+        let request = ReadRange { range: range.clone(), limit: ENTRIES_AT_ONCE, keys_only: true, revision: 0 };
+        let page = standby.read(request).await?;
+        if page.kvs.is_empty() {
+            return Ok(());
+        }
+        let success = page.kvs.into_iter().map(|kv| Op::Delete { key: kv.key }).collect();
+        standby.txn(Txn { success, ..Txn::default() }).await?;
+    }
+}

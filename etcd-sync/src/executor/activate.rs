@@ -1,0 +1,254 @@
+//! Puts in place what waits beside its keys, on a cluster that is primary now. It can be interrupted at any moment, and goes on.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use anyhow::{Context as _, Result, bail};
+use bytes::Bytes;
+use common_etcd::{Error, Etcd, WriteError};
+use common_kms::Encryption;
+use common_text::count;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable, successor};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
+use etcd_sync_core::link::waiting::{Until, kind_of, volume_of};
+use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_planner::activate::{Fate, Why, claim_of, decide, is_anothers, place};
+use etcd_sync_planner::restore::{GENERATION, Item, order};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use tokio::time::sleep;
+
+/// Values read at once, and moved in one transaction: each takes two operations, and etcd 128.
+const PAGE: i64 = 50;
+/// Bytes in one transaction.
+const BYTES_MAX: usize = 1_200 * 1024;
+const READS_AT_ONCE: usize = 16;
+/// What changes under a transaction is read again, so often.
+const TRIES: usize = 5;
+/// Keys named for each reason.
+const NAMED_MAX: usize = 5;
+
+/// What was done.
+#[derive(Debug, Default)]
+pub struct Activated {
+    placed: u64,
+    dropped: u64,
+    kept: BTreeMap<Why, (u64, Vec<String>)>,
+}
+
+impl Activated {
+    /// Nothing waits any more.
+    pub fn is_complete(&self) -> bool {
+        self.kept.is_empty()
+    }
+
+    /// Nothing has waited.
+    pub fn is_nothing(&self) -> bool {
+        self.is_complete() && self.placed + self.dropped == 0
+    }
+
+    fn count(&mut self, kv: &KeyValue, fate: Fate) {
+        match fate {
+            Fate::Placed => self.placed += 1,
+            Fate::Dropped => self.dropped += 1,
+            Fate::Kept(why) => {
+                let (count, keys) = self.kept.entry(why).or_default();
+                *count += 1;
+                if keys.len() < NAMED_MAX {
+                    keys.push(printable(&kv.key));
+                }
+            }
+        }
+    }
+}
+
+impl fmt::Display for Activated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} put in place", count(self.placed, "object"))?;
+        if self.dropped > 0 {
+            write!(f, "; {} dropped, because this cluster has its own", count(self.dropped, "object"))?;
+        }
+        for (why, (number, keys)) in &self.kept {
+            let more = if *number > keys.len() as u64 { ", …" } else { "" };
+            write!(f, "; {} still waiting ({why}): {}{more}", count(*number, "object"), keys.join(", "))?;
+        }
+        Ok(())
+    }
+}
+
+/// What the move works with.
+pub struct Activation<'a> {
+    /// The cluster.
+    pub etcd: &'a Etcd,
+    /// The link's keys there.
+    pub keys: &'a StateKeys,
+    /// What is synchronized.
+    pub scope: &'a Scope,
+    /// Decrypts values.
+    pub encryption: &'a Encryption,
+}
+
+impl Activation<'_> {
+    /// Moves everything that may be live: claims, then the volumes that need them, then what was deferred, belongs to any of these, or was finished here.
+    ///
+    /// # Errors
+    /// The cluster cannot be read or written, or is not primary.
+    pub async fn run(&self) -> Result<Activated> {
+        let mut done = Activated::default();
+        let mut belongings = Vec::new();
+        for volumes in [false, true] {
+            let mut range = KeyRange::prefix(&self.keys.waiting_prefix);
+            loop {
+                let page = self.read(&range).await?;
+                let Some(last) = page.last().map(|kv| self.keys.waiting_entry(&kv.key)) else { break };
+                let of_storage =
+                    |kv: &KeyValue| kind_of(self.scope, &kv.key).is_some_and(|kind| kind.until != Until::Deferred);
+                let (kinds, others): (Vec<_>, Vec<_>) = page.into_iter().partition(of_storage);
+                let now = kinds.into_iter().filter(|kv| self.is_volume(kv) == volumes).collect();
+                self.move_all(now, &mut done).await?;
+                if volumes {
+                    belongings.extend(others);
+                }
+                range = range.from(successor(&last));
+            }
+        }
+        self.move_belongings(belongings, &mut done).await?;
+        Ok(done)
+    }
+
+    /// Owners first: the garbage collector must know of each generation before the next one comes.
+    async fn move_belongings(&self, waiting: Vec<KeyValue>, done: &mut Activated) -> Result<()> {
+        let header = |kv: &KeyValue| content::header(&self.encryption.keyring, kv);
+        let items: Vec<Item> = waiting.iter().map(|kv| Item::new(kv, header(kv).as_ref(), false)).collect();
+        let all: Vec<usize> = (0..waiting.len()).collect();
+        for generation in order(&items, &all).into_iter().filter(|generation| !generation.is_empty()) {
+            sleep(GENERATION).await;
+            let now = generation.into_iter().flatten().map(|index| waiting[index].clone()).collect();
+            self.move_all(now, done).await?;
+        }
+        Ok(())
+    }
+
+    fn is_volume(&self, kv: &KeyValue) -> bool {
+        kind_of(self.scope, &kv.key).is_some_and(|kind| kind.until == Until::Promotion)
+    }
+
+    /// Why a value goes on waiting where this cluster has another one live.
+    fn taken(&self, kv: &KeyValue) -> Option<Why> {
+        match kind_of(self.scope, &kv.key)?.until {
+            Until::Promotion => Some(Why::Taken),
+            Until::Deferred => Some(Why::Own),
+            Until::Bound => None,
+        }
+    }
+
+    /// The first entries of a range, under the keys that they wait for.
+    async fn read(&self, range: &KeyRange) -> Result<Vec<KeyValue>> {
+        let request = ReadRange { range: range.clone(), limit: PAGE, keys_only: false, revision: 0 };
+        let page = self.etcd.read(request).await.context("what waits cannot be read")?;
+        let under_its_key = |kv: KeyValue| KeyValue { key: kv.key.slice(self.keys.waiting_prefix.len()..), ..kv };
+        let entries: Vec<KeyValue> = page.kvs.into_iter().map(under_its_key).collect();
+        self.encryption.unwrap_keys(&entries).await;
+        Ok(entries)
+    }
+
+    async fn move_all(&self, mut waiting: Vec<KeyValue>, done: &mut Activated) -> Result<()> {
+        for _ in 0..TRIES {
+            let decided = stream::iter(waiting).map(|kv| self.decide(kv)).buffered(READS_AT_ONCE);
+            let decided: Vec<(KeyValue, Fate)> = decided.try_collect().await?;
+            let (kept, moved): (Vec<_>, Vec<_>) =
+                decided.into_iter().partition(|(_, fate)| matches!(fate, Fate::Kept(_)));
+            kept.iter().for_each(|(kv, fate)| done.count(kv, *fate));
+            waiting = Vec::new();
+            for some in in_parts(moved) {
+                if self.commit(&some).await? {
+                    some.iter().for_each(|(kv, fate)| done.count(kv, *fate));
+                } else {
+                    waiting.extend(self.still_waiting(some).await?);
+                }
+            }
+            if waiting.is_empty() {
+                return Ok(());
+            }
+        }
+        bail!("what waits keeps changing while it is put in place: give the same command again")
+    }
+
+    async fn decide(&self, kv: KeyValue) -> Result<(KeyValue, Fate)> {
+        let keyring = &self.encryption.keyring;
+        let live = self.live(&kv.key).await?;
+        let fate = match claim_of(self.scope, keyring, &kv) {
+            Err(why) => Fate::Kept(why),
+            // The claim would be bound to what this cluster has of its own.
+            Ok(None) if live.is_none() && self.names_anothers_volume(&kv).await? => Fate::Kept(Why::Taken),
+            Ok(None) => decide(keyring, &kv, self.taken(&kv), live.as_ref(), None),
+            Ok(Some((key, needed))) => {
+                let claim = self.live(&key).await?;
+                decide(keyring, &kv, Some(Why::Taken), live.as_ref(), Some((&needed, claim.as_ref())))
+            }
+        };
+        Ok((kv, fate))
+    }
+
+    async fn names_anothers_volume(&self, claim: &KeyValue) -> Result<bool> {
+        let keyring = &self.encryption.keyring;
+        let header = content::header(keyring, claim);
+        let Some(volume) = header.and_then(|header| volume_of(self.scope, &claim.key, &header)) else {
+            return Ok(false);
+        };
+        let live = self.live(&volume).await?;
+        Ok(live.is_some_and(|volume| is_anothers(self.scope, keyring, &volume, &claim.key)))
+    }
+
+    async fn live(&self, key: &Bytes) -> Result<Option<KeyValue>> {
+        let (found, _) = self.etcd.get(key).await.context("what is live cannot be read")?;
+        Ok(found)
+    }
+
+    /// False when something has changed since it was read, or when that is not known.
+    async fn commit(&self, some: &[(KeyValue, Fate)]) -> Result<bool> {
+        let reply = match self.etcd.txn(place(self.keys, some)).await {
+            Ok(reply) => reply,
+            // Trying again makes no room.
+            Err(WriteError::Unknown(error)) if error.is_transient() && !matches!(error, Error::NoSpace { .. }) => {
+                return Ok(false);
+            }
+            Err(failure) => {
+                return Err(anyhow::Error::new(failure))
+                    .context("what waits cannot be put in place (nothing of it is lost: give the same command again)");
+            }
+        };
+        let role = reply.gets.first().and_then(Option::as_ref).map(|kv| &kv.value[..]);
+        if !reply.succeeded && role != Some(ROLE_PRIMARY) {
+            bail!("this cluster is not primary: nothing is put in place on a standby");
+        }
+        Ok(reply.succeeded)
+    }
+
+    /// Those that a transaction has not moved after all, as they are now.
+    async fn still_waiting(&self, some: Vec<(KeyValue, Fate)>) -> Result<Vec<KeyValue>> {
+        let mut left = Vec::new();
+        for (kv, _) in some {
+            let found = self.live(&self.keys.waiting_entry(&kv.key)).await?;
+            left.extend(found.map(|found| KeyValue { key: kv.key, ..found }));
+        }
+        Ok(left)
+    }
+}
+
+/// Cuts what is moved into transactions.
+fn in_parts(moved: Vec<(KeyValue, Fate)>) -> Vec<Vec<(KeyValue, Fate)>> {
+    let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for (kv, fate) in moved {
+        let size = 3 * kv.key.len() + kv.value.len();
+        if part.len() >= PAGE as usize || (!part.is_empty() && bytes + size > BYTES_MAX) {
+            parts.push(std::mem::take(&mut part));
+            bytes = 0;
+        }
+        bytes += size;
+        part.push((kv, fate));
+    }
+    parts.push(part);
+    parts.retain(|part| !part.is_empty());
+    parts
+}

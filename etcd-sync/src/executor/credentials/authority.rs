@@ -1,0 +1,105 @@
+//! Where the authority of the primary's etcd has its key, and its signature. Cluster API keeps it in a Secret, kubeadm on the control-plane nodes
+//! only.
+
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, Result, bail};
+use aws_lc_rs::digest::{SHA256, digest};
+use common_kube::Cluster;
+use etcd_sync_cluster::ApiServers;
+use etcd_sync_cluster::once::{Ended, run_once};
+use etcd_sync_cluster::secrets::{self, TlsPair};
+use etcd_sync_config::config::{BootstrapConfig, Config};
+use etcd_sync_planner::credentials::{SIGNER, SIGNER_NAMESPACE, signer};
+use futures_util::future::join_all;
+use rcgen::KeyPair;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use zeroize::Zeroizing;
+
+use super::{Identity, Made, connection, sign};
+use crate::output::print;
+
+/// How long an etcd may take to accept a certificate.
+const TRY: Duration = Duration::from_secs(15);
+/// How long the pod may take, with its image: the Job has four minutes for all.
+const POD: Duration = Duration::from_secs(100);
+
+/// A certificate of this authority.
+pub fn signed(authority: &TlsPair, key: &KeyPair) -> Result<Identity> {
+    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().context("it is no text in PEM form");
+    let of_secret = || format!("the CA in the Secret {}", authority.place);
+    let (ca, ca_key) = (text(&authority.cert).with_context(of_secret)?, text(&authority.key).map(Zeroizing::new));
+    let cert = sign::sign(&key.public_key_pem(), &ca, &ca_key.with_context(of_secret)?, SystemTime::now());
+    Ok(Identity { cert: cert.with_context(of_secret)?, ca, key: Zeroizing::new(key.serialize_pem()) })
+}
+
+/// Whether the primary's etcd can be reached with it. `name` is for its files.
+pub async fn accepts(config: &Config, identity: &Identity, name: &str) -> bool {
+    let Some(etcd) = connection(config, identity, name).ok().and_then(|connection| connection.etcd().ok()) else {
+        return false;
+    };
+    matches!(tokio::time::timeout(TRY, etcd.identity()).await, Ok(Ok(_)))
+}
+
+/// Cluster API's. A cluster that manages others holds theirs as well: the one that the primary's etcd accepts is right.
+pub async fn of_secrets(config: &Config, primary: &Cluster, key: &KeyPair) -> Result<Option<Made>> {
+    let mut found = match secrets::etcd_authorities(primary).await {
+        Ok(found) => found,
+        Err(error) if error.status() == Some(403) => {
+            print("The token may not read the Secrets of Cluster API: they are taken for none.\n");
+            return Ok(None);
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let tried = found.iter().enumerate().map(async |(at, authority)| {
+        let made = signed(authority, key).ok()?;
+        accepts(config, &made, &format!("try-{at}")).await.then_some((at, made))
+    });
+    let accepted = join_all(tried).await.into_iter().flatten().next();
+    let Some((at, identity)) = accepted else {
+        if !found.is_empty() {
+            print(&format!("The primary's etcd accepts none of the {} CAs in Secrets of Cluster API.\n", found.len()));
+        }
+        return Ok(None);
+    };
+    let authority = found.swap_remove(at);
+    print(&format!("The CA of the primary's etcd, with its key, is in its Secret {}.\n", authority.place));
+    Ok(Some(Made { identity, authority: Some(authority) }))
+}
+
+/// kubeadm's, on a control-plane node. The key does not leave it.
+pub async fn of_node(primary: &Cluster, image: &str, key: &KeyPair) -> Result<Identity> {
+    let place = format!("{SIGNER_NAMESPACE}/{SIGNER}");
+    print(&format!("The key of the CA is on the primary's control-plane nodes: the pod {place} signs there.\n"));
+    let log = match run_once(primary, &signer(image, &key.public_key_pem()), POD).await? {
+        Ended::Well(log) => log,
+        Ended::Failed(log) => bail!("the pod {place} of the primary failed: {}", log.trim()),
+        Ended::NoImage(why) => bail!(
+            "the primary cannot pull the image {image} ({why}): name one that it can, with both programs of this version \
+             (bootstrap.primaryImage in the chart)"
+        ),
+        Ended::Late(why) => bail!("the pod {place} of the primary did not end within {}s: {why}", POD.as_secs()),
+    };
+    let end = "-----END CERTIFICATE-----\n";
+    let (cert, ca) =
+        log.split_once(end).filter(|(_, ca)| ca.contains(end)).context("the pod printed no certificates")?;
+    Ok(Identity { cert: format!("{cert}{end}"), ca: ca.to_owned(), key: Zeroizing::new(key.serialize_pem()) })
+}
+
+/// Tells whom this first connection trusts, and keeps it beside the token, for all others.
+pub async fn trusted(found: &[u8], servers: &ApiServers, options: &BootstrapConfig) -> Result<()> {
+    let der = CertificateDer::from_pem_slice(found).ok().context("the primary's API server names no CA certificate")?;
+    let hash: Vec<String> = digest(&SHA256, &der).as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
+    print(&format!(
+        "warn: nothing here says which CA the primary's API server has, so this first connection, with the token, took the one that it \
+         named. Its SHA-256 fingerprint is\n  {}\nand must be that of `openssl x509 -noout -fingerprint -sha256 -in \
+         /etc/kubernetes/pki/ca.crt` on the primary. If not, revoke the token.\n",
+        hash.join(":")
+    ));
+    let (Some(secret), Some(namespace)) = (&options.token_secret, &options.namespace) else { return Ok(()) };
+    let standby = servers.standby_cluster().await?.context("the API server of this cluster is not known")?;
+    secrets::complete(&standby, namespace, secret, "ca.crt", found.to_vec()).await?;
+    print(&format!("Secret {namespace}/{secret}: ca.crt added\n"));
+    Ok(())
+}

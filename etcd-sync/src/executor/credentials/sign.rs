@@ -1,0 +1,70 @@
+//! Signs the certificate that a client shows to etcd.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result};
+use etcd_sync_planner::credentials::VALID_S;
+use rcgen::{
+    CertificateParams, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair, KeyUsagePurpose, SubjectPublicKeyInfo,
+    date_time_ymd,
+};
+
+/// The clocks of two sites differ.
+const EARLIER: Duration = Duration::from_secs(3600);
+
+/// A certificate of `ca` (both PEM) for the client with this public key, valid from now on.
+pub fn sign(public_key: &str, ca: &str, ca_key: &str, now: SystemTime) -> Result<String> {
+    // What is wrong with a key is told without a byte of it.
+    let key =
+        KeyPair::from_pem(ca_key).ok().context("the CA's key cannot be used: it is no private key in PEM form")?;
+    let issuer = Issuer::from_ca_cert_pem(ca, key).context("the CA's certificate cannot be used")?;
+    let public_key = SubjectPublicKeyInfo::from_pem(public_key).context("the public key cannot be used")?;
+    let mut params = CertificateParams::new(Vec::new())?;
+    // With authentication enabled, etcd takes this for the user's name.
+    params.distinguished_name = Default::default();
+    params.distinguished_name.push(DnType::CommonName, "etcd-sync");
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    params.use_authority_key_identifier_extension = true;
+    let begin = date_time_ymd(1970, 1, 1) + (now.duration_since(UNIX_EPOCH)? - EARLIER);
+    (params.not_before, params.not_after) = (begin, begin + EARLIER + Duration::from_secs(VALID_S));
+    Ok(params.signed_by(&public_key, &issuer).context("the CA's key cannot sign")?.pem())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use etcd_sync_config::certificates;
+
+    use super::*;
+
+    /// As kubeadm makes it: an RSA key in its old form, and names that other libraries write in another way than ours.
+    #[test]
+    fn openssl_accepts_what_a_ca_of_kubeadm_s_kind_has_signed() {
+        let folder = tempfile::tempdir().unwrap();
+        let openssl = |args: &str| {
+            let run = Command::new("openssl").args(args.split(' ')).current_dir(folder.path()).output().unwrap();
+            assert!(run.status.success(), "{args}: {}", String::from_utf8_lossy(&run.stderr));
+        };
+        openssl("genrsa -traditional -out ca.key 2048");
+        let usage = "-addext keyUsage=critical,digitalSignature,keyEncipherment,keyCertSign";
+        openssl(&format!("req -x509 -new -key ca.key -subj /CN=etcd-ca -days 3650 -out ca.crt {usage}"));
+        let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
+        assert!(read("ca.key").contains("BEGIN RSA PRIVATE KEY"));
+        let client = KeyPair::generate().unwrap();
+        let now = SystemTime::now();
+        let signed = sign(&client.public_key_pem(), &read("ca.crt"), &read("ca.key"), now).unwrap();
+        std::fs::write(folder.path().join("client.crt"), &signed).unwrap();
+        openssl("verify -x509_strict -purpose sslclient -CAfile ca.crt client.crt");
+        let ends = now.duration_since(UNIX_EPOCH).unwrap().as_secs() + VALID_S;
+        assert_eq!(certificates::end(signed.as_bytes()), i64::try_from(ends).ok());
+    }
+
+    #[test]
+    fn a_key_that_cannot_be_used_is_not_shown() {
+        let error = sign("", "", "-----BEGIN PRIVATE KEY-----\nczNjcjN0\n-----END PRIVATE KEY-----", SystemTime::now());
+        let told = format!("{:?}", error.unwrap_err());
+        assert!(told.contains("the CA's key cannot be used") && !told.contains("czNjcjN0"), "{told}");
+    }
+}

@@ -1,0 +1,13 @@
+//! What several commands do to clusters, name servers and files: journaled runs and their steps, readiness checks, saved values.
+
+pub mod activate;
+pub mod credentials;
+pub mod dns;
+pub mod primary;
+pub mod private_file;
+pub mod procedure;
+pub mod readiness;
+pub mod save_to;
+pub mod saved_file;
+pub mod saved_values;
+mod shell;

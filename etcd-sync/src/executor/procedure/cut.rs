@@ -1,0 +1,42 @@
+//! Whether the workload clusters answer from here, while the primary is silent.
+
+use std::path::PathBuf;
+
+use axum::http::Request;
+use common_kube::Cluster;
+use etcd_sync_planner::procedure::Workloads;
+use futures_util::future::join_all;
+use tokio::time::timeout;
+use tracing::instrument::WithSubscriber;
+use tracing::subscriber::NoSubscriber;
+use tracing::warn;
+
+use super::PRIMARY_PATIENCE;
+
+/// Asks all at once. What cannot be asked is counted: nothing here may stop a failover.
+pub async fn workloads(kubeconfigs: &[PathBuf]) -> Workloads {
+    let mut seen = Workloads::default();
+    let mut clusters = Vec::new();
+    for (name, cluster) in etcd_sync_cluster::workloads(kubeconfigs).await {
+        match cluster {
+            Ok(cluster) => clusters.push(cluster),
+            Err(error) => {
+                warn!(%error, "workload cluster {name} is not asked");
+                seen.unusable += 1;
+            }
+        }
+    }
+    for answers in join_all(clusters.iter().map(answers)).await {
+        *(if answers { &mut seen.answering } else { &mut seen.silent }) += 1;
+    }
+    seen
+}
+
+/// Whatever it says: one that is not ready, or refuses the credentials, is reached all the same.
+async fn answers(cluster: &Cluster) -> bool {
+    let request = Request::get("/readyz").body(Vec::new()).expect("the path is one");
+    // What fails is the answer, and no matter for the log.
+    let client = cluster.client();
+    let asked = client.request_text(request).with_subscriber(NoSubscriber::new());
+    matches!(timeout(PRIMARY_PATIENCE, asked).await, Ok(Ok(_) | Err(kube::Error::Api(_))))
+}

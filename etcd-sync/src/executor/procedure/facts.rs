@@ -1,0 +1,165 @@
+//! What a failover must know before it can say what is lost.
+
+use std::collections::HashSet;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+use axum::http::Request;
+use bytes::Bytes;
+use common_etcd::Error;
+use common_runtime::clock::now_ms;
+use etcd_sync_core::etcd::kv::{KeyRange, printable};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::object::object_key::namespace_of;
+use etcd_sync_core::scope::content::{self, Decoded, NAMESPACES, decode};
+use etcd_sync_planner::procedure::{Loss, Orphans, Refusal, decide};
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::Record;
+use serde_json::Value;
+
+use super::Context;
+use crate::output::refuse;
+
+/// A synchronizer may still write what it received before the primary was gone: its checkpoint must stay unchanged for so long.
+const SETTLED: Duration = Duration::from_secs(3);
+const SETTLED_MAX: Duration = Duration::from_secs(60);
+const SLICE: Duration = Duration::from_secs(1);
+
+/// How long the standby's API server is asked whose it is.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// A leader records contact with the primary every five seconds even when nothing happens there.
+const CONTACTS: Duration = Duration::from_secs(8);
+
+/// Values read at once when owners are looked for; halved when they are too large.
+const PAGE: i64 = 500;
+
+/// The link's record in the standby, now.
+///
+/// # Errors
+/// The standby cannot be read.
+pub async fn record(pair: &Pair) -> Result<Record> {
+    Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")
+}
+
+/// Whether the role of this cluster lets it be promoted.
+///
+/// # Errors
+/// A refusal; or the standby cannot be read.
+pub async fn may_promote(context: &Context<'_>) -> Result<()> {
+    let record = context.record().await?;
+    let promoted_by = record.promotion().ok().flatten().map(|promotion| promotion.run);
+    decide::may_promote(&Role::of_key(record.role.as_ref()), promoted_by.as_deref()).or_else(refuse)
+}
+
+/// Refuses a switch that would end itself: in the pod of the cluster that hands over, with its endpoints as the other one's.
+///
+/// # Errors
+/// A refusal. Whatever cannot be asked forbids nothing.
+pub async fn is_outside(context: &Context<'_>) -> Result<()> {
+    let (Some(cluster), Some(prefix)) = (context.standby, context.scope.kubernetes_prefixes().next()) else {
+        return Ok(());
+    };
+    let request = Request::get("/api/v1/namespaces?fieldSelector=metadata.name%3Dkube-system").body(Vec::new())?;
+    let asked = async {
+        let listed = cluster.client().request::<Value>(request).await.ok()?;
+        let found = context.pair.primary.get(&Bytes::from(format!("{prefix}namespaces/kube-system"))).await.ok()?;
+        let header = content::header(&context.encryption.keyring, &found.0?)?;
+        Some(listed["items"][0]["metadata"]["uid"] == *header.uid)
+    };
+    match tokio::time::timeout(PATIENCE, asked).await {
+        Ok(Some(true)) => refuse(Refusal::ThroughPrimary),
+        _ => Ok(()),
+    }
+}
+
+/// What a failover loses, and whether the synchronizer still receives from the primary.
+pub struct AtRest {
+    /// The checkpoint that no longer moves.
+    pub checkpoint: Checkpoint,
+    /// What is lost if the standby is promoted now.
+    pub loss: Loss,
+    /// The synchronizer still receives from the primary: the checkpoint may move on.
+    pub receiving: bool,
+}
+
+/// Waits until the checkpoint no longer moves, or until it is seen that the synchronizer still receives from the primary.
+pub async fn at_rest(pair: &Pair) -> Result<AtRest> {
+    let began = Instant::now();
+    let (first, mut checkpoint) = recorded(pair).await?;
+    let (mut record, contact) = (first.clone(), first.primary_contact.clone());
+    let (mut unchanged_since, mut receiving) = (Instant::now(), false);
+    // A leader that is connected to the primary records contact at least so often; how old the last record is, only two clocks
+    // together could tell. Nobody is left to write when nobody leads.
+    while !receiving
+        && !record.candidates.is_empty()
+        && (unchanged_since.elapsed() < SETTLED || began.elapsed() < CONTACTS)
+    {
+        pair.checkpoint_moves(record.revision + 1, Instant::now() + SLICE).await?;
+        let at = (checkpoint.revision, checkpoint.offset);
+        (record, checkpoint) = recorded(pair).await?;
+        if (checkpoint.revision, checkpoint.offset) != at {
+            unchanged_since = Instant::now();
+        }
+        receiving = record.primary_contact != contact || began.elapsed() > SETTLED_MAX;
+    }
+    let loss = Loss::new(&checkpoint, record.primary_contact, now_ms());
+    Ok(AtRest { checkpoint, loss, receiving })
+}
+
+/// The record with its checkpoint.
+pub async fn recorded(pair: &Pair) -> Result<(Record, Checkpoint)> {
+    let record = record(pair).await?;
+    let checkpoint = record
+        .checkpoint()?
+        .context("nothing was ever synchronized into this standby: check --standby-endpoints and --link")?;
+    Ok((record, checkpoint))
+}
+
+/// The keys of the standby that its controllers delete because their owners are not there or going (`going`), or their namespace is, and how
+/// many values could not be read.
+pub async fn doomed(context: &Context<'_>, going: &HashSet<Bytes>) -> Result<(Vec<Box<str>>, u64)> {
+    let Context { pair, scope, encryption, .. } = context;
+    let (mut orphans, mut unreadable, mut contained) = (Orphans::default(), 0, Vec::new());
+    let is_contained = |key: &Bytes| {
+        let Some((prefix, relative)) = scope.split(key) else { return false };
+        let container = namespace_of(relative).map(|name| [prefix.as_bytes(), NAMESPACES.as_bytes(), name].concat());
+        container.is_some_and(|container| going.contains(&container[..]))
+    };
+    // All at one moment: an owner and what it owns must not be seen apart.
+    let revision = pair.standby.identity().await.context("the standby cannot be read")?.revision;
+    for prefix in scope.kubernetes_prefixes() {
+        let (mut range, mut limit) = (KeyRange::prefix(prefix.as_bytes()), PAGE);
+        loop {
+            let request = ReadRange { range: range.clone(), limit, keys_only: false, revision };
+            let page = match pair.standby.read(request).await {
+                Err(Error::MessageTooLarge { .. }) if limit > 1 => {
+                    limit /= 2;
+                    continue;
+                }
+                page => page.context("the standby's objects cannot be read")?,
+            };
+            encryption.unwrap_keys(&page.kvs).await;
+            for kv in &page.kvs {
+                if going.contains(&kv.key) {
+                    continue;
+                }
+                if is_contained(&kv.key) {
+                    contained.extend(scope.in_scope(&kv.key).then(|| printable(&kv.key).into_boxed_str()));
+                    continue;
+                }
+                match decode(&encryption.keyring, kv) {
+                    Decoded { header: Some(header), .. } => orphans.see(&printable(&kv.key), &header),
+                    Decoded { undecryptable, .. } => unreadable += u64::from(undecryptable),
+                }
+            }
+            let Some(rest) = page.rest(range) else { break };
+            range = rest;
+        }
+    }
+    contained.extend(orphans.doomed());
+    contained.sort();
+    Ok((contained, unreadable))
+}

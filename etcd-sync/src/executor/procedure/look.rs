@@ -1,0 +1,16 @@
+//! The preflight of a switch.
+
+use anyhow::Result;
+
+use super::Context;
+use crate::executor::readiness::{self, For, Readiness};
+
+/// Checks everything that must hold.
+///
+/// # Errors
+/// The flags or the files they name cannot be used.
+pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
+    let Context { config, procedure, encryption, dns, .. } = context;
+    let context = readiness::Context { config, encryption, readiness: &procedure.readiness, dns: *dns };
+    readiness::look(&context, purpose).await
+}

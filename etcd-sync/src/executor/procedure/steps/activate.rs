@@ -1,0 +1,40 @@
+//! What waited on the standby is put in place: volumes, and claims that were not bound.
+
+use anyhow::{Context as _, Result};
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_planner::procedure::Outcome;
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::waiting_keys;
+
+use crate::executor::activate::Activation;
+use crate::executor::procedure::Context;
+use crate::facts::links::others;
+
+/// Moves what is left to move.
+pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
+    let Context { pair, scope, encryption, .. } = context;
+    let done = Activation { etcd: &pair.standby, keys: &pair.keys, scope, encryption }.run().await?;
+    let left = waiting_elsewhere(pair).await.context("what waits on other links cannot be read")?;
+    if !left.is_empty() {
+        let links = left.join(", ");
+        return Ok(Outcome::Warned(format!(
+            "{done}; other links have volumes or claims that wait, too ({links}): give `etcd-sync activate` with --link and the scope of each"
+        )));
+    }
+    Ok(match done.is_complete() {
+        _ if done.is_nothing() => Outcome::Skipped("nothing waits".into()),
+        true => Outcome::Done(done.to_string()),
+        false => Outcome::Warned(done.to_string()),
+    })
+}
+
+/// The other links of this cluster with something that waits: their promotion was this one.
+async fn waiting_elsewhere(pair: &Pair) -> Result<Vec<String>> {
+    let mut left = Vec::new();
+    for link in others(&pair.standby, &pair.keys).await? {
+        if !waiting_keys(&pair.standby, &StateKeys::new(&link.name)).await?.is_empty() {
+            left.push(link.name);
+        }
+    }
+    Ok(left)
+}

@@ -1,0 +1,208 @@
+//! The standby becomes primary: one transaction, from which on no synchronizer of any of its links can write.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use common_etcd::WriteError;
+use common_runtime::clock::now_ms;
+use common_text::count;
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::fence::other_role;
+use etcd_sync_core::link::role::{How, Promotion, Role, promote};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_planner::procedure::{Accepted, Life, Loss, Outcome, Refusal, Run, Step, decide};
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::Record;
+use tracing::warn;
+
+use super::compare::{Proved, compared};
+use super::since::{lost_since, written_since};
+use crate::executor::procedure::Context;
+use crate::executor::procedure::facts::{record, recorded};
+use crate::executor::procedure::journal::Journal;
+use crate::executor::procedure::life::primary_life;
+use crate::facts::links::leaders;
+use crate::output::refuse;
+
+/// The checkpoint of an idle link is written every now and then, and each write makes one try fail.
+const TRIES: usize = 20;
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Promotes a standby that has everything, if nothing in scope was written to the primary since that was proved.
+pub async fn promote_drained(context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
+    let Proved { primary: proved, standby } = compared(journal).context("what was compared is not in the journal")?;
+    let outcome =
+        promotion(context.pair, How::Switchover, &journal.run().id, async |_: &Record, checkpoint: &Checkpoint| {
+            decide::is_drained(checkpoint, proved).or_else(refuse)?;
+            if let Some(what) = written_since(context, proved).await? {
+                return refuse(Refusal::WrittenAgain { what });
+            }
+            match lost_since(context, standby).await? {
+                None => Ok(()),
+                Some(key) => refuse(Refusal::DeletedSince { key }),
+            }
+        })
+        .await?;
+    let Outcome::Done(what) = outcome else { return Ok(outcome) };
+    Ok(with_last_writes(context, proved, what).await)
+}
+
+/// Whoever wrote to the old primary between the last look and the promotion: it is said, for it is lost.
+async fn with_last_writes(context: &Context<'_>, proved: Revision, what: String) -> Outcome {
+    match written_since(context, proved).await {
+        Ok(None) => Outcome::Done(what),
+        Ok(Some(lost)) => Outcome::Warned(format!(
+            "{what}; but the old primary took writes in the last moment ({lost}): they are lost here, and `etcd-sync rejoin` \
+             finds and saves them"
+        )),
+        Err(error) => Outcome::Warned(format!(
+            "{what}; but whether the old primary took writes in the last moment is not known ({error:#})"
+        )),
+    }
+}
+
+/// Promotes a standby whose primary is gone; what the run says is lost is brought up to date.
+pub async fn promote_lost(context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
+    let id = journal.run().id.clone();
+    let Accepted { unchecked, live_primary, serves_nothing, .. } = journal.run().accepted;
+    let told = journal.run().loss.as_ref().and_then(|loss| loss.seen.clone());
+    let outcome = promotion(context.pair, How::Failover, &id, async |record: &Record, checkpoint: &Checkpoint| {
+        decide::is_fit(checkpoint.phase, unchecked).or_else(refuse)?;
+        if live_primary {
+            return Ok(());
+        }
+        // It may have come back since it was checked: to us, or to the synchronizer.
+        let receiving = record.primary_contact != told;
+        let life = if receiving { Life::Silent } else { primary_life(context.config, context.pair).await };
+        decide::is_still_gone(life.alive(receiving), serves_nothing).or_else(refuse)
+    })
+    .await?;
+    told_loss(context, journal).await?;
+    Ok(outcome)
+}
+
+/// How the promotion ended that an interrupted attempt made and did not write down; `None`: it made none. Then nothing that
+/// leads up to it is checked again.
+pub async fn promoted_already(context: &Context<'_>, journal: &mut Journal) -> Result<Option<Outcome>> {
+    let Some(record) = promoted_by(context, journal.run()).await? else { return Ok(None) };
+    told_loss(context, journal).await?;
+    Ok(Some(match (promoted(&record, &journal.run().id)?, compared(journal)) {
+        (Outcome::Done(what), Some(proved)) => with_last_writes(context, proved.primary, what).await,
+        (outcome, _) => outcome,
+    }))
+}
+
+/// Whether a run has changed the roles: then there is nothing left to decide.
+pub async fn is_promoted(context: &Context<'_>, run: &Run) -> Result<bool> {
+    Ok(run.is_settled(Step::Promote) || promoted_by(context, run).await?.is_some())
+}
+
+/// The record of the promotion that a run has made; `None`: it has made none yet.
+async fn promoted_by(context: &Context<'_>, run: &Run) -> Result<Option<Record>> {
+    if run.last(Step::Promote).is_none() {
+        return Ok(None);
+    }
+    let record = context.record().await?;
+    let is_ours = record.promotion()?.is_some_and(|promotion| promotion.run == run.id);
+    Ok((Role::of_key(record.role.as_ref()) == Role::Primary && is_ours).then_some(record))
+}
+
+/// Says in the journal what the promotion that was made loses, where the primary was gone.
+async fn told_loss(context: &Context<'_>, journal: &mut Journal) -> Result<()> {
+    let (record, checkpoint) = recorded(context.pair).await?;
+    let is_ours = |promotion: Promotion| promotion.run == journal.run().id && promotion.how == How::Failover;
+    if record.promotion()?.is_some_and(is_ours) {
+        let mut loss = Loss::new(&checkpoint, record.primary_contact, now_ms());
+        // The monitor is not asked again: what it knew stands.
+        if let Some(compared) = journal.run().loss.as_ref().and_then(|told| told.compared.clone()) {
+            loss.learn(compared);
+        }
+        journal.change(|run| run.loss = Some(loss)).await?;
+    }
+    Ok(())
+}
+
+/// Promotes, unless this run has done so already. `may` refuses the record, or not, and the checkpoint in it that the transaction is then bound to.
+///
+/// # Errors
+/// A refusal of `may`; or the standby cannot be read or written.
+pub async fn promotion(
+    pair: &Pair,
+    how: How,
+    run: &str,
+    mut may: impl AsyncFnMut(&Record, &Checkpoint) -> Result<()>,
+) -> Result<Outcome> {
+    let Pair { standby, keys, .. } = pair;
+    let mut trouble = "the standby's record keeps changing, so the promotion could not be bound to it".to_owned();
+    for _ in 0..TRIES {
+        let record = record(pair).await?;
+        match Role::of_key(record.role.as_ref()) {
+            Role::Standby => {}
+            Role::Primary => return promoted(&record, run),
+            Role::None | Role::Demoted { .. } | Role::Other(_) => {
+                let found = other_role(record.role.as_ref().map(|role| &role.value[..])).unwrap_or_default();
+                return Ok(Outcome::Failed(format!("the role of this cluster is {found}, not \"standby\"")));
+            }
+        }
+        let checkpoint = record.checkpoint()?.context("nothing was ever synchronized into this standby")?;
+        may(&record, &checkpoint).await?;
+        let Checkpoint { primary, revision, offset, phase, .. } = checkpoint;
+        let promotion = Promotion {
+            format: Promotion::FORMAT,
+            run: run.to_owned(),
+            how,
+            primary,
+            revision,
+            offset,
+            at_ms: now_ms(),
+        };
+        let leaders = leaders(standby).await?;
+        let found = record.checkpoint.as_ref().context("the checkpoint was read before")?;
+        match standby.txn(promote(keys, found, &leaders, &promotion)).await {
+            Ok(reply) if reply.succeeded => return Ok(done((phase, revision, offset), reply.revision)),
+            // The checkpoint has moved: it is judged again.
+            Ok(_) => {}
+            // What became of it is read.
+            Err(WriteError::Unknown(error) | WriteError::NotApplied(error)) if error.is_transient() => {
+                warn!(%error, "the promotion may not have been applied: looking");
+                trouble = error.to_string();
+                tokio::time::sleep(PAUSE).await;
+            }
+            Err(failure) => return Err(failure.error().clone()).context("the standby cannot be promoted"),
+        }
+    }
+    Ok(Outcome::Failed(format!("the standby was not promoted: {trouble}; give the same command again")))
+}
+
+/// It is primary: by this run, or not.
+fn promoted(record: &Record, run: &str) -> Result<Outcome> {
+    let Some(found) = &record.promotion else {
+        return Ok(Outcome::Failed(
+            "the role of the standby is primary, but no promotion is on record: find out who wrote the role".into(),
+        ));
+    };
+    let promotion = Promotion::decode(&found.value)?;
+    Ok(match promotion.run == run {
+        true => {
+            // Nobody has moved the record since.
+            let phase = record.checkpoint()?.map_or(Phase::Streaming, |checkpoint| checkpoint.phase);
+            done((phase, promotion.revision, promotion.offset), found.mod_revision)
+        }
+        false => Outcome::Failed(format!("the standby is primary already, promoted by run {}", promotion.run)),
+    })
+}
+
+fn done((phase, revision, offset): (Phase, Revision, u64), here: Revision) -> Outcome {
+    let stands = match (phase, offset) {
+        (Phase::Streaming, 0) => format!("it is consistent with revision {revision} of the old primary"),
+        (Phase::Streaming, _) => {
+            let first = count(offset, "change");
+            format!("of revision {revision} of the old primary it has the first {first}, of earlier ones everything")
+        }
+        _ => format!(
+            "a {} was under way: it is not consistent with any single revision of the old primary",
+            phase.name()
+        ),
+    };
+    Outcome::Done(format!("this cluster is primary since its revision {here}; {stands}"))
+}

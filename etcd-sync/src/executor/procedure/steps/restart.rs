@@ -1,0 +1,89 @@
+//! What holds old state is restarted.
+
+use anyhow::{Context as _, Result};
+use common_text::count;
+use etcd_sync_cluster::restart::{self, Search};
+use etcd_sync_planner::procedure::{Outcome, Restarting, Step};
+use etcd_sync_planner::redact::redacted_command;
+use etcd_sync_planner::restart::{ELASTICSEARCH, OwnerReport};
+use tracing::info;
+
+use crate::executor::procedure::Context;
+use crate::executor::procedure::journal::Journal;
+use crate::executor::shell;
+
+/// Restarts the pods with the labels of a step: [`Step::RestartFirst`] or [`Step::RestartServices`]. Which pods that are is
+/// noted before the first is deleted, so that another attempt deletes no others; it only asks clusters that gave no answer.
+pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut Journal) -> Result<Outcome> {
+    let config = &context.procedure.restart;
+    let Some(standby) = context.standby else {
+        return Ok(Outcome::Skipped("no API server of the standby is known".into()));
+    };
+    let first = [ELASTICSEARCH.to_owned()];
+    let labels = match step {
+        Step::RestartFirst if !config.labels.contains(&first[0]) => &first[..0],
+        Step::RestartFirst => &first[..],
+        _ => &config.labels[..],
+    };
+    if labels.is_empty() && (step == Step::RestartFirst || config.workload_kubeconfigs.is_empty()) {
+        return Ok(Outcome::Skipped("nothing is to be restarted".into()));
+    }
+    let mut search = Search::new(config.namespace.as_deref());
+    search.add(standby, labels);
+    if step != Step::RestartFirst {
+        search.add_workloads(&config.workload_kubeconfigs, &config.workload_labels).await;
+    }
+    let mut noted: Restarting = match journal.run().note(step) {
+        Some(note) => serde_json::from_value(note.clone()).context("the journal's list of pods cannot be read")?,
+        None => Restarting::default(),
+    };
+    let found = search.plan_others(&noted.plan).await;
+    if !found.clusters.is_empty() {
+        noted.plan.complete(found);
+        journal.note(serde_json::to_value(&noted)?).await?;
+    }
+    if noted.plan.finds_nothing() {
+        return Ok(Outcome::Skipped(format!("nothing of {} is installed", labels.join("; "))));
+    }
+    let unprepared = before_elasticsearch(context, &mut noted, journal).await?;
+    let plan = noted.plan;
+    let report = restart::execute(&search.clusters(), &plan, config.timeout, &|line| info!("{line}")).await?;
+    let mut wrong: Vec<String> = Vec::new();
+    for part in &plan.clusters {
+        wrong.extend(part.error.as_ref().map(|error| format!("{}: {error}", part.cluster)));
+        let left = part.services.iter().flat_map(|service| &service.left).filter(|pod| pod.reason.needs_a_hand());
+        wrong.extend(left.map(|pod| format!("{}/{} {}", pod.namespace, pod.name, pod.reason.text())));
+    }
+    let named = |(cluster, owner): (&str, &OwnerReport)| {
+        format!("{cluster}: {}: {}", owner.title(), owner.waiting().unwrap_or_default())
+    };
+    wrong.extend(report.waiting().map(named));
+    wrong.extend(report.failed().iter().map(|cluster| format!("{cluster}: not all pods could be deleted")));
+    let restarted = match wrong.is_empty() {
+        true => format!("{} restarted and ready", count(plan.count(), "pod")),
+        false => format!("not all is restarted: {}; see `etcd-sync restart-services`", wrong.join("; ")),
+    };
+    Ok(match unprepared {
+        Some(why) => Outcome::Warned(format!("{why}; {restarted}")),
+        None if wrong.is_empty() => Outcome::Done(restarted),
+        None => Outcome::Warned(restarted),
+    })
+}
+
+/// Runs the operator's command where pods of Elasticsearch are about to be deleted, unless it has ended well before. Gives how it
+/// failed, and what to do.
+async fn before_elasticsearch(
+    context: &Context<'_>,
+    noted: &mut Restarting,
+    journal: &mut Journal,
+) -> Result<Option<String>> {
+    let Some(command) = &context.procedure.before_elasticsearch_command else { return Ok(None) };
+    if !noted.has_elasticsearch() || noted.prepared == Some(true) {
+        return Ok(None);
+    }
+    let (name, variables) = ("before-elasticsearch-command", [("ETCD_SYNC_RUN", journal.run().id.clone())]);
+    let ended = shell::run(command, name, &[], &variables, context.procedure.restart.timeout).await;
+    noted.prepared = Some(ended.is_ok());
+    journal.note(serde_json::to_value(&noted)?).await?;
+    Ok(ended.err().map(|why| format!("{} {why}: run it again once Elasticsearch is ready", redacted_command(command))))
+}

@@ -1,0 +1,70 @@
+//! Nobody writes to the primary any more.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use common_text::wrap;
+use etcd_sync_config::args::TableOutput;
+use etcd_sync_planner::procedure::{Outcome, STOP_API_SERVER};
+use etcd_sync_planner::redact::redacted_command;
+use tracing::info;
+
+use crate::executor::procedure::Context;
+use crate::executor::procedure::journal::Journal;
+use crate::executor::procedure::quiet::{Quiet, SILENCE, await_quiet};
+use crate::executor::shell;
+use crate::output::{Answer, print, typed};
+
+/// Has the writers stopped, and waits until they are.
+pub async fn stop_writers(
+    context: &Context<'_>,
+    command: Option<&str>,
+    limit: Duration,
+    journal: &mut Journal,
+) -> Result<Outcome> {
+    match command {
+        // In every attempt: somebody may have started them again since.
+        Some(command) => {
+            let variables = [("ETCD_SYNC_RUN", journal.run().id.clone())];
+            if let Err(why) = shell::run(command, "stop-writers-command", &[], &variables, limit).await {
+                let command = redacted_command(command);
+                return Ok(Outcome::Failed(format!("{command} {why}: fix it, or stop the API servers by hand")));
+            }
+        }
+        None => {
+            let text = "Stop everything that writes to the primary's etcd now. On each of its control-plane nodes:";
+            let rest = "or close its etcd's port 2379 to all but this command and the synchronizer. An API server may take half a minute to end.";
+            let text = format!(
+                "{}        {STOP_API_SERVER}\n{}",
+                wrap(text, "      ", "      "),
+                wrap(rest, "      ", "      ")
+            );
+            match context.procedure.output {
+                TableOutput::Table => print(&text),
+                TableOutput::Json => eprint!("{text}"),
+            }
+            if !context.procedure.yes
+                && let Answer::No(why) =
+                    typed("Type stopped when they are: ", "stopped", false, context.procedure.output)?
+            {
+                return Ok(Outcome::Failed(why.to_string()));
+            }
+        }
+    }
+    let api = context.api_servers.primary.as_ref();
+    let prefixes: Vec<&str> = context.scope.kubernetes_prefixes().collect();
+    info!(
+        "waiting until nothing is written to the primary any more: that takes up to {} s of silence",
+        SILENCE.as_secs()
+    );
+    let quiet = await_quiet(&context.pair.primary, api, &prefixes, command.is_some(), limit, |last| {
+        info!("the primary is still written to, so the wait begins again: {last}")
+    })
+    .await?;
+    Ok(match quiet {
+        Quiet::At(revision) => {
+            Outcome::Done(format!("nothing is written to the primary any more; its last revision is {revision}"))
+        }
+        Quiet::Not(unquiet) => Outcome::Failed(unquiet.text(limit)),
+    })
+}

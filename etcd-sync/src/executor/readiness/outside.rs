@@ -1,0 +1,56 @@
+//! What the standby has from the primary and what acts in the world outside there, as it does on the primary.
+
+use std::collections::BTreeSet;
+
+use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
+use etcd_sync_compare::conflicts::{Outside, may_act_outside, needs_value};
+use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::object::object_key::ObjectKey;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_planner::preflight::Sample;
+
+/// Keys read at once, or values of Services.
+const PAGE: i64 = 1_000;
+
+/// Counts it, by resource. `samples`: at least one object of every resource that is synchronized. Of each resource that may act outside the
+/// keys are read, and only of Services the values.
+///
+/// # Errors
+/// The standby cannot be read.
+pub async fn outside(
+    standby: &Etcd,
+    scope: &Scope,
+    encryption: &Encryption,
+    samples: &[Sample],
+) -> Result<Vec<(String, u64)>, Error> {
+    let mut found = Outside::default();
+    // The whole beginning of its keys, and whether values are needed.
+    let resources: BTreeSet<(String, bool)> = samples
+        .iter()
+        .filter_map(|sample| {
+            let (prefix, relative) = scope.split(sample.key.as_bytes())?;
+            let name = ObjectKey::parse(relative).filter(may_act_outside)?;
+            Some((format!("{prefix}{}/", sample.resource), needs_value(&name)))
+        })
+        .collect();
+    for (resource, values) in resources {
+        let range = KeyRange::prefix(resource.as_bytes());
+        let mut pages = standby.pages(ReadRange { range, limit: PAGE, keys_only: !values, revision: 0 });
+        while let Some(page) = pages.next().await? {
+            if values {
+                encryption.unwrap_keys(&page.kvs).await;
+            }
+            for kv in page.kvs.iter().filter(|kv| scope.in_scope(&kv.key)) {
+                let Some(name) = scope.split(&kv.key).and_then(|(_, relative)| ObjectKey::parse(relative)) else {
+                    continue;
+                };
+                // One that cannot be decrypted is another check's matter.
+                let plain = encryption.keyring.decrypt(&kv.key, &kv.value).unwrap_or_default();
+                found.live(&kv.key, &name, &plain);
+            }
+        }
+    }
+    Ok(found.counts())
+}
