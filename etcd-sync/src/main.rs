@@ -1,9 +1,7 @@
 //! The daemon and command line of etcd-sync.
 
 mod commands;
-mod daemon;
 mod executor;
-mod facts;
 mod output;
 
 use std::process::ExitCode;

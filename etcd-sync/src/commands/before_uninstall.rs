@@ -10,6 +10,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::{How, Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
+use etcd_sync_facts::links;
 use etcd_sync_planner::before_uninstall::{Refusal, Task, Waiting};
 use etcd_sync_planner::procedure::Outcome as Ended;
 use etcd_sync_planner::verdict::{Last, Verdict};
@@ -21,7 +22,6 @@ use crate::executor::activate::Activation;
 use crate::executor::procedure::facts::{AtRest, at_rest};
 use crate::executor::procedure::life::primary_life;
 use crate::executor::procedure::steps::promotion;
-use crate::facts::links;
 use crate::output::{Outcome, print, refuse};
 
 /// So long the standby's etcd is tried: it may just have lost its leader.

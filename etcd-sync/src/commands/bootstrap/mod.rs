@@ -14,6 +14,7 @@ use etcd_sync_config::certificates;
 use etcd_sync_config::config::{BootstrapConfig, Config};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
+use etcd_sync_facts::{links, preflight};
 use etcd_sync_planner::bootstrap::{self, Link, Refusal, Verdict};
 use etcd_sync_planner::preflight::{judge, refusal, text};
 use etcd_sync_store::link::pair::Pair;
@@ -21,7 +22,6 @@ use etcd_sync_store::link::record::Record;
 use zeroize::Zeroizing;
 
 use crate::executor::credentials;
-use crate::facts::{links, preflight};
 use crate::output::{Outcome, print, refuse};
 
 /// The EncryptionConfiguration of a cluster that encrypts nothing: the pods are given some file in any case.

@@ -3,8 +3,8 @@
 use anyhow::Result;
 use etcd_sync_config::args::CheckOutput;
 use etcd_sync_config::config::{CheckConfig, Config};
+use etcd_sync_facts::comparison::compare;
 
-use crate::facts::comparison::compare;
 use crate::output::{Outcome, print};
 
 /// Compares both clusters and prints the report.

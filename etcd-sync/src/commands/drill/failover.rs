@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use common_text::count;
+use etcd_sync_facts::damage::{Found, damaged};
 use etcd_sync_planner::drill::{Part, PartName, Trial};
 use etcd_sync_planner::preflight::Level;
 
 use super::trial::{part, trial};
 use crate::executor::procedure::Context;
 use crate::executor::readiness::{Readiness, monitor_knows};
-use crate::facts::damage::{Found, damaged};
 
 /// Looks for the last comparison, in the standby and at the monitor, and reads the standby's own history.
 pub async fn failover(context: &Context<'_>, looked: &Readiness) -> Part {

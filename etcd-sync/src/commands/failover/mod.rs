@@ -6,6 +6,7 @@ use etcd_sync_config::args::TableOutput;
 use etcd_sync_config::config::{Config, FailoverConfig};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::state::PrimaryContact;
+use etcd_sync_facts::damage::{Found, damaged};
 use etcd_sync_planner::damage::{Damaged, text};
 use etcd_sync_planner::preflight::switch::{Compared, Last};
 use etcd_sync_planner::procedure::life::{Alive, Life, SERVES_NOTHING};
@@ -24,7 +25,6 @@ use crate::executor::procedure::look::look;
 use crate::executor::procedure::steps::{self, SwitchSteps};
 use crate::executor::procedure::{Begun, Context, Equipment, Executor, conduct, go_on_or_begin, intent};
 use crate::executor::readiness::{For, Readiness};
-use crate::facts::damage::{Found, damaged};
 use crate::output::{Answer, Outcome, Refused, or_refused, print, print_json, refuse, refused_as, typed};
 
 /// Damaged keys shown.

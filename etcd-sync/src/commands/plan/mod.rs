@@ -15,6 +15,7 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::{Walk, WalkOptions};
+use etcd_sync_facts::{names, preflight, start};
 use etcd_sync_planner::preflight::{ApiFact, Level, judge};
 use etcd_sync_planner::{plan, status};
 use etcd_sync_session::Refusal;
@@ -22,7 +23,6 @@ use etcd_sync_store::link::identity;
 use etcd_sync_store::link::record::{Record, local_keys};
 use etcd_sync_store::link::skew::SkewReader;
 
-use crate::facts::{names, preflight, start};
 use crate::output::{Outcome, print, print_json};
 
 /// Reads both clusters and prints the plan. Exit code 1: the preflight fails or `run` would pause, so nothing of it would be

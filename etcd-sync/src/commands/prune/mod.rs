@@ -14,6 +14,7 @@ use etcd_sync_core::etcd::kv::{Revision, from_printable, printable};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
 use etcd_sync_core::scope::{Decision, Scope, content};
+use etcd_sync_facts::comparison::compare;
 use etcd_sync_planner::prune::{
     Candidate, Fate, Outcome as Done, Plan, PlannedAt, Refusal, deletion, may_delete, may_prune,
 };
@@ -26,7 +27,6 @@ use serde_json::{Value, json};
 use crate::executor::primary::on_primary;
 use crate::executor::save_to::SaveTo;
 use crate::executor::saved_file::Saving;
-use crate::facts::comparison::compare;
 use crate::output::{Answer, Outcome, confirm, or_refused, print, print_json, refuse, refused};
 
 /// Values read at once: each is at most 1.5 MiB.

@@ -9,6 +9,8 @@ use etcd_sync_config::config::{DeletionLimits, RunConfig};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_daemon::Health;
+use etcd_sync_facts::comparison::compare;
 use etcd_sync_planner::rejoin::Proof;
 use etcd_sync_session::BrakeLimits;
 use etcd_sync_store::link::record::Record;
@@ -17,8 +19,6 @@ use tokio::time::sleep;
 use tracing::info;
 
 use super::context::Rejoin;
-use crate::daemon::{self, Health};
-use crate::facts::comparison::compare;
 
 const LOOK: Duration = Duration::from_millis(200);
 
@@ -61,7 +61,7 @@ impl Synchronizer {
         };
         let (switch, stop) = stop.child();
         let health = Arc::new(Health::new(run.ready_lag));
-        let task = tokio::spawn(daemon::inside(rejoin.config, run, health, stop)?);
+        let task = tokio::spawn(etcd_sync_daemon::inside(rejoin.config, run, health, stop)?);
         Ok(Synchronizer { task, switch, holder })
     }
 

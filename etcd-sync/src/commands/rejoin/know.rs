@@ -6,12 +6,12 @@ use etcd_sync_core::link::history::survivors;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_facts::preflight;
 use etcd_sync_planner::preflight::{judge, refusal};
 use etcd_sync_planner::rejoin::{Facts, Refusal, Stand, stand};
 use etcd_sync_store::link::record::{Record, ask_witness, sight};
 
 use super::context::Rejoin;
-use crate::facts::preflight;
 use crate::output::refuse;
 
 /// What is known of both.

@@ -9,12 +9,12 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::{Rejoining, ledger_changes, take_role};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_facts::links::others;
 use etcd_sync_store::link::record::local_keys;
 
 use super::context::Rejoin;
 use super::know::Known;
 use super::look::Saved;
-use crate::facts::links::others;
 
 /// Ledger entries changed in one transaction: etcd takes 128 operations.
 const ENTRIES_AT_ONCE: usize = 120;

@@ -9,11 +9,11 @@ use etcd_sync_config::config::{Config, StatusConfig};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::cluster_id_text;
+use etcd_sync_facts::links::{Link, others};
 use etcd_sync_planner::status::{Candidate, Head, Status};
 use etcd_sync_planner::verdict::Verdict;
 use etcd_sync_store::link::record::{Record, damaged_keys, saved_keys, waiting_keys};
 
-use crate::facts::links::{Link, others};
 use crate::output::{Outcome, print, print_json};
 
 /// A primary that is away must not keep the operator from the rest.

@@ -15,6 +15,7 @@ use etcd_sync_core::etcd::request::{Op, ReadRange};
 use etcd_sync_core::link::fence::{is_primary, other_role};
 use etcd_sync_core::link::role::{Role, take_back};
 use etcd_sync_core::link::state::cluster_id_text;
+use etcd_sync_facts::links::others;
 use etcd_sync_planner::dns::list;
 use etcd_sync_planner::procedure::{Left, Run, State, Step};
 use etcd_sync_planner::undo::{Refusal, What, Written, judge_key, may_serve, text};
@@ -29,7 +30,6 @@ use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::runner::Runner;
 use crate::executor::procedure::steps::{changes_since, clear_demoted};
 use crate::executor::save_to::{Kept, keep};
-use crate::facts::links::others;
 use crate::output::{Answer, Outcome, print, print_json, refuse, typed};
 
 /// Keys shown.

@@ -9,10 +9,10 @@ use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_facts::links::links;
 use etcd_sync_planner::unlink::{Plan, Refusal, remove};
 use etcd_sync_store::link::record::{Record, saved_keys, waiting_keys};
 
-use crate::facts::links::links;
 use crate::output::{Answer, Outcome, print, print_json, refuse, typed};
 
 /// Entries removed in one transaction: etcd takes 128 operations.

@@ -8,9 +8,8 @@ use common_etcd::{Etcd, WatchMessage};
 use common_kube::ApiServer;
 use common_text::span;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
+use etcd_sync_facts::apiserver;
 use tokio::time::{Instant, timeout_at};
-
-use crate::facts::apiserver;
 
 /// How long nothing may be written: where the writers are known to be stopped, and where nobody knows. A Kubernetes
 /// control plane that lives writes at least every ten seconds (its own lease: IdentityLease in

@@ -9,6 +9,8 @@ use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_facts::links::{receiving, standby_links};
+use etcd_sync_facts::preflight;
 use etcd_sync_planner::preflight::switch::{Comparison, For, HistoryFact, LagFact, PrimaryFact, Sides, StandbyFact};
 use etcd_sync_planner::preflight::{self as judged, Check, Finding, Level};
 use etcd_sync_planner::read_back;
@@ -22,8 +24,6 @@ use super::outside::outside;
 use super::{Context, within};
 use crate::executor::procedure::life::{BROKEN_PAUSE, BROKEN_TRIES};
 use crate::executor::procedure::quiet::everything;
-use crate::facts::links::{receiving, standby_links};
-use crate::facts::preflight;
 
 /// A cluster that takes longer for a few small reads is away.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use axum::http::Request;
 use common_text::causes;
+use etcd_sync_facts::apiserver;
 use etcd_sync_planner::preflight::switch::{ApiServerFact, Sides};
 
 use super::{Clusters, PRIMARY_FLAG, Reached, STANDBY_FLAG, within};
-use crate::facts::apiserver;
 
 /// One that takes longer is not ready.
 const READY_LIMIT: Duration = Duration::from_secs(5);

@@ -3,13 +3,13 @@
 use anyhow::Result;
 use etcd_sync_compare::check::{Finding, Report};
 use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_facts::comparison::compare as compare_pair;
 use etcd_sync_planner::procedure::{Outcome, Step};
 use serde::{Deserialize, Serialize};
 
 use super::since::written_since;
 use crate::executor::procedure::Context;
 use crate::executor::procedure::journal::Journal;
-use crate::facts::comparison::compare as compare_pair;
 
 /// Keys named in a refusal.
 const NAMED_MAX: usize = 5;

@@ -10,6 +10,7 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::fence::other_role;
 use etcd_sync_core::link::role::{How, Promotion, Role, promote};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_facts::links::leaders;
 use etcd_sync_planner::procedure::{Accepted, Life, Loss, Outcome, Refusal, Run, Step, decide};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
@@ -21,7 +22,6 @@ use crate::executor::procedure::Context;
 use crate::executor::procedure::facts::{record, recorded};
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::life::primary_life;
-use crate::facts::links::leaders;
 use crate::output::refuse;
 
 /// The checkpoint of an idle link is written every now and then, and each write makes one try fail.

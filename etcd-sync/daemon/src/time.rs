@@ -23,7 +23,7 @@ mod tests {
     /// The wall clock is only written down.
     #[test]
     fn what_drives_a_session_does_not_ask_the_wall_clock() {
-        for source in [include_str!("drive.rs"), include_str!("mod.rs"), include_str!("retry.rs")] {
+        for source in [include_str!("drive.rs"), include_str!("lib.rs"), include_str!("retry.rs")] {
             let asks = |line: &&str| line.contains("now_ms()") || line.contains("SystemTime");
             for line in source.lines().filter(asks) {
                 assert!(line.contains("at_ms: now_ms()"), "{line}");

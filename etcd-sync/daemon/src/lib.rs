@@ -45,6 +45,7 @@ use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_facts::probe::Prober;
 use etcd_sync_session::batch::BatchLimits;
 use etcd_sync_session::{
     BACKLOG_LEAST, BUFFERED_BYTES_MAX, Carried, DeletionGuard, Ended, PART_KEYS_MAX, PIPELINE_FROM_MS, Refusal,
@@ -61,7 +62,6 @@ use self::pause::Words;
 use self::repair::Repair;
 use self::room::Room;
 use self::time::clocks;
-use crate::facts::probe::Prober;
 
 /// Pauses between attempts after failures: doubled from the first to the second.
 const RETRY_FIRST: Duration = Duration::from_millis(200);

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use etcd_sync_facts::preflight::{self, Pair};
 use etcd_sync_planner::preflight::{Check, Facts, Level, judge, refusal};
 use tracing::{info, warn};
 
 use super::Daemon;
 use super::drive::Outcome;
-use crate::facts::preflight::{self, Pair};
 
 impl Daemon {
     /// What the preflight judges. Only reads.

@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::fence::{Fence, other_role};
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Phase, cluster_id_text};
+use etcd_sync_facts::apiserver::built_in;
 use etcd_sync_session::{Ended, Refusal, Session};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::skew::SkewReader;
@@ -19,7 +20,6 @@ use super::drive::{Driver, Outcome};
 use super::read_back::Reader;
 use super::time::clocks;
 use super::{Daemon, role};
-use crate::facts::apiserver::built_in;
 
 impl Daemon {
     /// One session, and the phase it came to.
@@ -94,8 +94,15 @@ impl Daemon {
         }
         let mut stop = self.stop.clone();
         let (sides, least) = (Sides { primary: &primary, standby: &self.standby }, self.session.backlog_least);
-        let facts =
-            crate::facts::start::gather(sides, &self.scope, fence.clone(), force_copy, &self.carried, least, clocks());
+        let facts = etcd_sync_facts::start::gather(
+            sides,
+            &self.scope,
+            fence.clone(),
+            force_copy,
+            &self.carried,
+            least,
+            clocks(),
+        );
         // A link that has never run begins with a copy: its preflight shares the round trips.
         let early = async {
             let is_new = self.standby.get(&self.keys.checkpoint).await?.0.is_none();

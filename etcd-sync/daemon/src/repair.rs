@@ -16,13 +16,12 @@ use etcd_sync_core::link::foreign::Touch;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_facts::damage::{Followed, History};
 use etcd_sync_planner::damage::{Damaged, Trail, putting_back};
 use etcd_sync_planner::restore::{GENERATION, Item, order};
 use etcd_sync_store::link::record::{Record, damaged_keys};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
-
-use crate::facts::damage::{Followed, History};
 
 /// What the collector has queued it deletes for sure: so long nothing is put back that it may have deleted. Doubled each time.
 const QUIET: Duration = Duration::from_millis(400);

@@ -6,13 +6,13 @@ use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::overlap::ScopeRecord;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_facts::links::{Link, others, overlap, standby_links};
 use etcd_sync_planner::preflight::{Facts, judge, refusal};
 use etcd_sync_session::{Ended, Refusal, init_role};
 use etcd_sync_store::link::identity;
 use tracing::info;
 
 use super::drive::Outcome;
-use crate::facts::links::{Link, others, overlap, standby_links};
 
 /// Makes the role of a cluster that has none yet (`no_role`), and records the link's scope when that is new. What was judged before is
 /// then looked at once more: of two that start at once each has looked before the other wrote anything.

@@ -16,6 +16,8 @@ use etcd_sync_core::link::paused::{Paused, Skew};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Phase, PrimaryContact};
 use etcd_sync_core::scope::content::crd_name;
+use etcd_sync_facts::apiserver::built_in;
+use etcd_sync_facts::links::standby_links;
 use etcd_sync_session::{Carried, Effect, Ended, Input, ReadFailure, Refusal, RequestId, Session};
 use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::skew::SkewReader;
@@ -30,8 +32,6 @@ use super::notes::NoteLimit;
 use super::retry::{Asked, Commits, open, read};
 use super::room::Room;
 use super::time::clocks;
-use crate::facts::apiserver::built_in;
-use crate::facts::links::standby_links;
 
 const TICK: Duration = Duration::from_millis(100);
 const HEAD_INTERVAL: Duration = Duration::from_secs(1);

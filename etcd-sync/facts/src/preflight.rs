@@ -20,8 +20,8 @@ use etcd_sync_store::link::waiting::waiting_bytes;
 use etcd_sync_store::link::{self, holds_kubernetes, other_prefixes, pair};
 use etcd_sync_store::{ENCRYPTED, Wanted, resource};
 
-use crate::facts::apiserver;
-use crate::facts::links::{self, Link, overlap};
+use crate::apiserver;
+use crate::links::{self, Link, overlap};
 
 /// How long a member may take to tell its state.
 const MEMBER_PATIENCE: Duration = Duration::from_secs(1);
