@@ -124,7 +124,7 @@ require-node:
 
 .PHONY: packaging
 packaging: require-rust ## Shell completions and man pages into target/packaging
-	cargo run --locked -p etcd-sync-config --example packaging -- target/packaging
+	cargo run --locked -p etcd-sync-packaging -- target/packaging
 
 .PHONY: clean
 clean: ## Remove target/; the tools' cache outside the tree stays

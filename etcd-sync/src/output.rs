@@ -7,7 +7,8 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Error, Result};
 use common_runtime::EXIT_FAILURE;
-use etcd_sync_config::args::TableOutput;
+
+use crate::flags::output::TableOutput;
 
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::{Report, ResourceCount};
-use etcd_sync_config::config::{Config, MonitorConfig};
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
@@ -15,6 +14,7 @@ use serde::Serialize;
 use tokio::sync::broadcast;
 
 use crate::depth::ByDepth;
+use crate::flags::MonitorConfig;
 use crate::history::{Ended, History};
 use crate::view::{CheckResult, Observed, Running, Sample, State};
 
@@ -55,10 +55,10 @@ pub struct Event {
 
 impl Board {
     /// Nothing is known yet.
-    pub fn new(config: &Config<MonitorConfig>) -> Self {
+    pub fn new(config: &MonitorConfig) -> Self {
         Board {
-            link: config.link.clone(),
-            check_interval_ms: config.command.check_interval.as_millis() as u64,
+            link: config.shared.link.clone(),
+            check_interval_ms: config.check_interval.as_millis() as u64,
             started_ms: now_ms(),
             known: Mutex::default(),
             events: broadcast::Sender::new(EVENTS_MAX),

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use common_runtime::clock::now_ms;
 use common_runtime::logging::DETAIL;
 use etcd_sync_compare::check::Report;
-use etcd_sync_config::config::{Config, MonitorConfig};
 use etcd_sync_store::link::compare::{Base, CompareOptions};
 use etcd_sync_store::link::cuts::Cuts;
 use etcd_sync_store::link::pace::{Pace, Paced};
@@ -18,6 +17,7 @@ use tokio::time::{MissedTickBehavior, interval, interval_at, timeout};
 use tracing::{info, warn};
 
 use crate::board::Board;
+use crate::flags::MonitorConfig;
 use crate::follow::{Following, mismatched};
 use crate::history::{Ended, History};
 use crate::keep::Keeper;
@@ -94,7 +94,7 @@ struct Turns {
 struct Lane {
     way: Way,
     following: Following,
-    config: Arc<Config<MonitorConfig>>,
+    config: Arc<MonitorConfig>,
     pair: Pair,
     board: Arc<Board>,
     pace: Arc<Pace>,
@@ -105,8 +105,8 @@ struct Lane {
 
 impl Checks {
     /// Begins to compare at the configured intervals.
-    pub fn start(config: Arc<Config<MonitorConfig>>, pair: Pair, board: Arc<Board>) -> Checks {
-        let pace = Arc::new(Pace::new(config.command.keys_per_second, config.command.bytes_per_second));
+    pub fn start(config: Arc<MonitorConfig>, pair: Pair, board: Arc<Board>) -> Checks {
+        let pace = Arc::new(Pace::new(config.keys_per_second, config.bytes_per_second));
         let following = Following::start(Arc::clone(&config), pair.clone());
         let cuts = watch::Sender::default();
         let lane = |way| {
@@ -127,7 +127,7 @@ impl Checks {
         };
         let lanes = [Way::Changes, Way::Keys, Way::Values].map(lane);
         let checks = Checks { lanes };
-        tokio::spawn(checks.clone().compare_keys(config.command.check_interval));
+        tokio::spawn(checks.clone().compare_keys(config.check_interval));
         tokio::spawn(checks.clone().compare_all_keys());
         tokio::spawn(checks.clone().compare_values(config, board));
         checks
@@ -182,9 +182,9 @@ impl Checks {
     }
 
     /// At their interval, and more often while some are known to differ: whether they still do must not stay unknown.
-    async fn compare_values(self, config: Arc<Config<MonitorConfig>>, board: Arc<Board>) {
-        let soon = config.command.check_interval * CHECKS_BETWEEN_DEEP;
-        let every = config.command.deep_check_interval;
+    async fn compare_values(self, config: Arc<MonitorConfig>, board: Arc<Board>) {
+        let soon = config.check_interval * CHECKS_BETWEEN_DEEP;
+        let every = config.deep_check_interval;
         let pause = every.map_or(soon, |every| every.min(soon));
         let mut looked: Option<Instant> = None;
         loop {
@@ -277,11 +277,11 @@ impl Lane {
         cuts: &mut Cuts,
     ) -> Result<(Report, Option<Base>), String> {
         // The file may have a new key since the last time.
-        let encryption = self.config.encryption().map_err(|error| error.to_string())?;
+        let encryption = self.config.shared.encryption().map_err(|error| error.to_string())?;
         let progress = (AtomicU64::new(0), AtomicU64::new(0));
-        let limit = self.config.command.check_timeout * if deep { VALUES_TAKE } else { 1 };
+        let limit = self.config.check_timeout * if deep { VALUES_TAKE } else { 1 };
         let options = CompareOptions {
-            scope: &self.config.scope,
+            scope: &self.config.shared.scope,
             encryption: &encryption,
             deep,
             since: None,

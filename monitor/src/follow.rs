@@ -8,7 +8,6 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::Report;
-use etcd_sync_config::config::{Config, MonitorConfig};
 use etcd_sync_core::etcd::kv::from_printable;
 use etcd_sync_store::link::compare::Base;
 use etcd_sync_store::link::follow::Follower;
@@ -16,6 +15,8 @@ use etcd_sync_store::link::pair::Pair;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tracing::info;
+
+use crate::flags::MonitorConfig;
 
 /// So often the changes are judged although nobody asks: then little is left for who does.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -36,7 +37,7 @@ enum Call {
 }
 
 struct Task {
-    config: Arc<Config<MonitorConfig>>,
+    config: Arc<MonitorConfig>,
     pair: Pair,
     calls: mpsc::Receiver<Call>,
     /// As of the last verdict.
@@ -45,7 +46,7 @@ struct Task {
 
 impl Following {
     /// It follows nothing yet.
-    pub fn start(config: Arc<Config<MonitorConfig>>, pair: Pair) -> Following {
+    pub fn start(config: Arc<MonitorConfig>, pair: Pair) -> Following {
         let (sender, calls) = mpsc::channel(1);
         let (found, mismatched) = watch::channel(BTreeSet::new());
         tokio::spawn(Task { config, pair, calls, mismatched: found }.run());
@@ -83,7 +84,7 @@ impl Task {
 
     async fn follow(&mut self, base: Base) -> Result<()> {
         let mut follower = self.begin(base).await?;
-        let mut encryption = self.config.encryption()?;
+        let mut encryption = self.config.shared.encryption()?;
         let mut ticks = interval(INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -103,8 +104,8 @@ impl Task {
                             },
                         };
             let began = Instant::now();
-            encryption = encryption.renewed(self.config.encryption_config.as_deref())?.unwrap_or(encryption);
-            let patience = PATIENCE.min(self.config.command.check_timeout);
+            encryption = encryption.renewed(self.config.shared.encryption_config.as_deref())?.unwrap_or(encryption);
+            let patience = PATIENCE.min(self.config.check_timeout);
             timeout(patience, follower.advance(&encryption)).await.context("a cluster is slow or silent")??;
             let report = follower.report(began);
             self.mismatched.send_replace(mismatched(&report).collect());
@@ -116,7 +117,7 @@ impl Task {
     }
 
     async fn begin(&self, base: Base) -> Result<Follower> {
-        Ok(Follower::begin(self.pair.clone(), Arc::clone(&self.config.scope), base, now_ms()).await?)
+        Ok(Follower::begin(self.pair.clone(), Arc::clone(&self.config.shared.scope), base, now_ms()).await?)
     }
 }
 

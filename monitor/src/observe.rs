@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Identity, Replaced};
 use common_runtime::clock::now_ms;
-use etcd_sync_config::config::{Config, MonitorConfig};
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
@@ -17,6 +16,7 @@ use etcd_sync_store::link::record::Record;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::Board;
+use crate::flags::MonitorConfig;
 use crate::view;
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -31,7 +31,7 @@ const HEADROOM_INTERVAL: Duration = Duration::from_secs(10);
 const WRITES_WITHIN: Duration = Duration::from_secs(60);
 
 /// Reads the state of both etcds, until one of them turns out to be another cluster than before: only a new process sees that one.
-pub async fn run(pair: Pair, config: Arc<Config<MonitorConfig>>, board: Arc<Board>) -> Replaced {
+pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<Board>) -> Replaced {
     let began = Instant::now();
     let mut seen = Seen::default();
     let history = Arc::new(History::default());
@@ -89,8 +89,8 @@ impl History {
 }
 
 /// Beside the observation: the first search takes many reads, one after the other.
-async fn history_of(pair: Pair, config: Arc<Config<MonitorConfig>>, history: Arc<History>) {
-    let key = config.scope.covering_range().start;
+async fn history_of(pair: Pair, config: Arc<MonitorConfig>, history: Arc<History>) {
+    let key = config.shared.scope.covering_range().start;
     let mut ticks = interval(HEADROOM_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut known = 0;

@@ -12,7 +12,8 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use x509_parser::parse_x509_certificate;
 
-use crate::config::{Config, Connection};
+use crate::config::Config;
+use crate::connection::Connection;
 
 /// How long files may take.
 const FILES: Duration = Duration::from_secs(2);
@@ -33,7 +34,7 @@ pub struct Ends {
 
 impl Watched {
     /// The files that the flags of both sides name.
-    pub fn new<C>(config: &Config<C>) -> Self {
+    pub fn new(config: &Config) -> Self {
         let of = |connection: &Connection| connection.options().tls.unwrap_or_default();
         Watched { primary: of(&config.primary), standby: of(&config.standby) }
     }

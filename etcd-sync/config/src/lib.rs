@@ -1,11 +1,19 @@
-//! What the programs of a link share: flags and their validated configuration.
+//! The flags that all programs of a link share (both clusters, the scope, encryption), and their validated [`Config`].
+//! A program adds its own flags beside [`args::GlobalArgs`], and parses them with [`SOURCES`].
 
+mod api_servers;
 pub mod args;
 pub mod certificates;
-pub mod config;
+mod config;
+mod connection;
+pub mod environment;
 mod file_keys;
 pub mod reload;
+mod rules_file;
 mod sources;
 
+pub use config::{Config, NeedsEtcd};
+pub use connection::{Connection, ConnectionFiles};
 pub use file_keys::FILE_KEYS;
-pub use sources::{SOURCES, environment};
+pub use rules_file::RulesFile;
+pub use sources::SOURCES;

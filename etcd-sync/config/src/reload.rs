@@ -7,12 +7,13 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{error, info};
 
-use crate::config::{Config, RulesFile};
+use crate::config::Config;
+use crate::rules_file::RulesFile;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// A wish to stop that also comes when `--rules-file` has other rules. With a mistake in them the old ones stay.
-pub fn on_new_rules<C>(config: &Config<C>, mut stop: Shutdown) -> Shutdown {
+pub fn on_new_rules(config: &Config, mut stop: Shutdown) -> Shutdown {
     let Some(file) = config.rules_file.clone() else { return stop };
     let (switch, part) = stop.child();
     let in_force = config.scope.fingerprint();

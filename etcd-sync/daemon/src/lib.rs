@@ -6,6 +6,7 @@ mod contact;
 mod drive;
 mod encrypted;
 mod events;
+pub mod flags;
 mod health;
 mod http;
 mod metrics;
@@ -38,8 +39,7 @@ use common_kube::lease::LeaderLease;
 use common_runtime::Shutdown;
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_config::certificates::Watched;
-use etcd_sync_config::config::{Config, LeaseConfig, RunConfig};
-use etcd_sync_config::reload;
+use etcd_sync_config::{Config, reload};
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
@@ -62,6 +62,7 @@ use self::pause::Words;
 use self::repair::Repair;
 use self::room::Room;
 use self::time::clocks;
+use crate::flags::{LeaseConfig, RunConfig};
 
 /// Pauses between attempts after failures: doubled from the first to the second.
 const RETRY_FIRST: Duration = Duration::from_millis(200);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::http::Uri;
 use common_etcd::{Error, Etcd};
 use etcd_sync_compare::conflicts::Names;
-use etcd_sync_config::config::Config;
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;

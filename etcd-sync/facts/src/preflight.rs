@@ -7,7 +7,7 @@ use common_etcd::{Error, Etcd, version_warning};
 use common_kms::Encryption;
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_compare::conflicts::cluster_ips;
-use etcd_sync_config::config::Config;
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::overlap::Overlap;
 use etcd_sync_core::link::state::StateKeys;

@@ -1,7 +1,7 @@
 //! `etcd-sync activate`: puts in place what a promotion has left waiting.
 
 use anyhow::Result;
-use etcd_sync_config::config::Config;
+use etcd_sync_config::Config;
 use etcd_sync_core::link::state::StateKeys;
 
 use crate::executor::activate::Activation;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result, bail};
 use common_text::causes;
-use etcd_sync_config::config::Config;
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::{How, Promotion, Role};

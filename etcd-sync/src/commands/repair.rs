@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use etcd_sync_config::args::{ConfirmArgs, TableOutput};
-use etcd_sync_config::config::Config;
+use etcd_sync_config::Config;
 use etcd_sync_daemon::put_back;
 use etcd_sync_facts::damage::{Found, damaged};
 use etcd_sync_planner::damage::{Damaged, json, text};
@@ -12,6 +11,8 @@ use etcd_sync_planner::prune::standby;
 use etcd_sync_store::link::record::Record;
 use serde_json::json;
 
+use crate::flags::confirm::ConfirmArgs;
+use crate::flags::output::TableOutput;
 use crate::output::{Answer, Outcome, confirm, print, print_json, refuse};
 
 /// Said where more may be damaged.

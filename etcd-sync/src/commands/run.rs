@@ -1,7 +1,8 @@
 //! `etcd-sync run`
 
 use anyhow::Result;
-use etcd_sync_config::config::{Config, RunConfig};
+use etcd_sync_config::Config;
+use etcd_sync_daemon::flags::RunConfig;
 
 use crate::output::Outcome;
 

@@ -34,7 +34,7 @@ pub async fn guard(State(server): State<Arc<Server>>, mut request: Request, next
     // A foreign page that reaches this address under its own name never has the token, so a request with the token may use any name.
     if authentication != Authentication::Authenticated
         && path != METRICS
-        && let Err(host) = check_host(&request, &server.config.command.allowed_hosts)
+        && let Err(host) = check_host(&request, &server.config.allowed_hosts)
     {
         return text(StatusCode::FORBIDDEN, host_refusal(&host));
     }

@@ -68,7 +68,7 @@ pub async fn differences(State(server): State<Arc<Server>>, parameters: QueryPar
         (history.known(), ids)
     });
     let since = |finding: &_| server.board.history(|history| history.since_ms(finding));
-    let found = filter::apply(&filter, &known, ids, &server.config.scope, since);
+    let found = filter::apply(&filter, &known, ids, &server.config.shared.scope, since);
     json(StatusCode::OK, board::json(&found))
 }
 

@@ -77,7 +77,7 @@ pub async fn check(
     let limit = asked.limit.unwrap_or(usize::MAX);
     let more = if asked.json { String::new() } else { more(&asked, &report, &url) };
     let render = || match asked.json {
-        true => server.board.report_json(&report, &server.config.scope, limit, ended_ms),
+        true => server.board.report_json(&report, &server.config.shared.scope, limit, ended_ms),
         false => {
             let console = if report.is_paused() { console(&server) } else { String::new() };
             Ok((asked.dated(report.text(limit, &more), ended_ms) + &console).into_bytes())
@@ -143,7 +143,7 @@ fn unknown(asked: &Asked, why: &str) -> Response {
 
 /// How to run the command that the text names.
 fn console(server: &Server) -> String {
-    let console = server.config.command.console.as_ref();
+    let console = server.config.console.as_ref();
     console.map(|console| format!("  # Commands run here: {console} etcd-sync status\n")).unwrap_or_default()
 }
 

@@ -21,7 +21,6 @@ use common_http::auth::TokenAuth;
 use common_http::response::security_headers;
 use common_runtime::Shutdown;
 use etcd_sync_config::certificates::Watched;
-use etcd_sync_config::config::{Config, MonitorConfig};
 use tokio::sync::Semaphore;
 use tracing::info;
 
@@ -29,13 +28,14 @@ use self::metrics::Metrics;
 use self::rendered::Rendered;
 use crate::board::Board;
 use crate::checks::Checks;
+use crate::flags::MonitorConfig;
 
 /// Pages that may be open at once.
 const PAGES_MAX: usize = 100;
 
 /// What the answers need.
 struct Server {
-    config: Arc<Config<MonitorConfig>>,
+    config: Arc<MonitorConfig>,
     board: Arc<Board>,
     checks: Checks,
     metrics: Metrics,
@@ -48,22 +48,17 @@ struct Server {
 }
 
 /// Answers until the process should end.
-pub async fn serve(
-    config: Arc<Config<MonitorConfig>>,
-    board: Arc<Board>,
-    checks: Checks,
-    stop: Shutdown,
-) -> Result<()> {
-    let listen = config.command.listen;
+pub async fn serve(config: Arc<MonitorConfig>, board: Arc<Board>, checks: Checks, stop: Shutdown) -> Result<()> {
+    let listen = config.listen;
     let listener = common_http::bind(listen)
         .await
         .with_context(|| format!("cannot listen on {listen}: give a free address with --listen ADDR:PORT"))?;
     info!(address = %listener.local_addr()?, "serving /, /check, /metrics, /healthz and /readyz");
-    let auth = Arc::new(TokenAuth::new(access::REALM, config.command.token_file.clone()).context("--token-file")?);
-    let identity = config.command.tls.clone().map(|(cert, key)| ServerCertificate::load(cert, key)).transpose();
+    let auth = Arc::new(TokenAuth::new(access::REALM, config.token_file.clone()).context("--token-file")?);
+    let identity = config.tls.clone().map(|(cert, key)| ServerCertificate::load(cert, key)).transpose();
     let identity = identity.context("--tls-cert, --tls-key")?;
     let metrics = Metrics::new();
-    let certificates = Watched::new(&config);
+    let certificates = Watched::new(&config.shared);
     let pages = Arc::new(Semaphore::new(PAGES_MAX));
     let server = Arc::new(Server {
         config,

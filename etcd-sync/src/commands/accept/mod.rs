@@ -1,5 +1,6 @@
 //! `etcd-sync accept`: shows what a paused link asks and what a yes would take away, saves that, and gives the answer.
 
+pub mod flags;
 mod losses;
 
 use std::io::IsTerminal;
@@ -8,8 +9,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Error, Result, bail};
 use common_etcd::WriteError;
 use common_runtime::clock::now_ms;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{AcceptConfig, BackupPlace, Config};
+use etcd_sync_config::Config;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::question::{Acceptance, Question, Topic};
@@ -21,9 +21,11 @@ use etcd_sync_store::link::record::Record;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+use self::flags::AcceptConfig;
 use self::losses::Look;
 use crate::executor::save_to::SaveTo;
 use crate::executor::saved_file::Saving;
+use crate::flags::output::{BackupPlace, TableOutput};
 use crate::output::{Answer, Outcome, or_refused, print, print_json, refuse, refused, typed};
 
 /// How often the answer is written where the outcome is unknown or another replica has asked again, and the pause in between.

@@ -1,6 +1,8 @@
 //! `etcd-sync bootstrap`: what the Helm chart's hook does before the pods start. The pods may read no file of their host, so what
 //! they need of it is put into Secrets; and what would pause a copy is reported while the installer still watches.
 
+pub mod flags;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,8 +12,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use common_runtime::Shutdown;
 use common_runtime::clock::now_ms;
 use etcd_sync_cluster::secrets::{Content, Written, write};
-use etcd_sync_config::certificates;
-use etcd_sync_config::config::{BootstrapConfig, Config};
+use etcd_sync_config::{Config, certificates};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
 use etcd_sync_facts::{links, preflight};
@@ -21,6 +22,7 @@ use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use zeroize::Zeroizing;
 
+use self::flags::BootstrapConfig;
 use crate::executor::credentials;
 use crate::output::{Outcome, print, refuse};
 

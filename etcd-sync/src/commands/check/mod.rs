@@ -1,10 +1,12 @@
 //! `etcd-sync check`
 
+pub mod flags;
+
 use anyhow::Result;
-use etcd_sync_config::args::CheckOutput;
-use etcd_sync_config::config::{CheckConfig, Config};
+use etcd_sync_config::Config;
 use etcd_sync_facts::comparison::compare;
 
+use self::flags::{CheckConfig, CheckOutput};
 use crate::output::{Outcome, print};
 
 /// Compares both clusters and prints the report.

@@ -1,5 +1,7 @@
 //! `etcd-sync config`: what the console's pod has, as files of this machine: for the day without a pod or without an API server.
 
+pub mod flags;
+
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
@@ -13,15 +15,15 @@ use common_runtime::clock::now_ms;
 use common_runtime::config::parse_settings;
 use common_text::moment;
 use etcd_sync_cluster::installed;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::certificates;
-use etcd_sync_config::config::{Config, InstalledConfig};
+use etcd_sync_config::{Config, certificates};
 use etcd_sync_planner::config::{
     Files, Object, Omitted, Refusal, Report, Settings, Written, environment, sources, yaml,
 };
 use serde_json::Value;
 
+use self::flags::InstalledConfig;
 use crate::executor::private_file::replace;
+use crate::flags::output::TableOutput;
 use crate::output::{Outcome, print, print_json, refuse};
 
 /// The Deployment of the pods in which people run commands, and the ConfigMap with what the commands read.

@@ -1,19 +1,22 @@
 //! `etcd-sync dns verify` and `etcd-sync dns switch`.
 
+pub mod flags;
+
 use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use common_text::wrap;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, DnsAction, DnsCommandConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_planner::dns::{Answer as DnsAnswer, Verdict, list};
 use etcd_sync_store::link::pair::Pair;
 use serde_json::{Value, json};
 use tracing::info;
 
+use self::flags::{DnsAction, DnsCommandConfig};
 use crate::executor::dns::{Dns, Stale, Switched};
+use crate::flags::output::TableOutput;
 use crate::output::{Answer, Outcome, print, print_json, refused, typed};
 
 /// How long the standby's etcd is asked for its role.

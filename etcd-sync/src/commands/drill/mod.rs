@@ -2,6 +2,7 @@
 
 mod dns;
 mod failover;
+pub mod flags;
 mod kinds;
 mod restart;
 mod trial;
@@ -11,18 +12,19 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result};
 use common_runtime::clock::now_ms;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, DrillConfig};
+use etcd_sync_config::Config;
 use etcd_sync_planner::drill::{Drill, Part, PartName};
 use etcd_sync_planner::procedure::{Command, plan};
 
 use self::dns::dns;
 use self::failover::failover;
+use self::flags::DrillConfig;
 use self::kinds::kinds;
 use self::restart::restart;
 use crate::executor::procedure::look::look;
 use crate::executor::procedure::{Equipment, intent};
 use crate::executor::readiness::For;
+use crate::flags::output::TableOutput;
 use crate::output::{Outcome, print, print_json};
 
 /// Rehearses part by part, prints and writes the report. Exit code 1: a switch may not be expected to work.

@@ -1,9 +1,10 @@
 //! `etcd-sync failover`: the primary is gone, and the standby takes its place.
 
+pub mod flags;
+
 use anyhow::Result;
 use common_text::wrap;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, FailoverConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_facts::damage::{Found, damaged};
@@ -17,6 +18,7 @@ use etcd_sync_planner::procedure::{
 use serde_json::json;
 use tracing::warn;
 
+use self::flags::FailoverConfig;
 use crate::executor::procedure::cut::workloads;
 use crate::executor::procedure::facts::{self, AtRest};
 use crate::executor::procedure::journal::Journal;
@@ -25,6 +27,7 @@ use crate::executor::procedure::look::look;
 use crate::executor::procedure::steps::{self, SwitchSteps};
 use crate::executor::procedure::{Begun, Context, Equipment, Executor, conduct, go_on_or_begin, intent};
 use crate::executor::readiness::{For, Readiness};
+use crate::flags::output::TableOutput;
 use crate::output::{Answer, Outcome, Refused, or_refused, print, print_json, refuse, refused_as, typed};
 
 /// Damaged keys shown.

@@ -1,9 +1,10 @@
 //! `etcd-sync journal`: what the failover commands have done.
 
+pub mod flags;
+
 use anyhow::Result;
 use common_text::wrap;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, JournalConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
@@ -13,10 +14,12 @@ use etcd_sync_store::link::record::Record;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
+use self::flags::JournalConfig;
 use crate::executor::procedure::PRIMARY_PATIENCE;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::runner::Runner;
 use crate::executor::procedure::steps::{clear_demoted, demoted_by};
+use crate::flags::output::TableOutput;
 use crate::output::{Outcome, print, print_json, refuse};
 
 /// The mark that the runbook's commands put by hand.

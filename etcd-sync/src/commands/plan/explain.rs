@@ -3,12 +3,12 @@
 use anyhow::{Context, Result};
 use common_etcd::Etcd;
 use common_kms::Encryption;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::Config;
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_planner::plan::explain::Explanation;
 
+use crate::flags::output::TableOutput;
 use crate::output::{Outcome, print, print_json};
 
 /// CRDs read at once: they are large.

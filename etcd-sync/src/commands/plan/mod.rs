@@ -1,13 +1,13 @@
 //! `etcd-sync plan`: what a synchronization would do with every key, and the conflicts it would meet; writes nothing.
 
 mod explain;
+pub mod flags;
 
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use etcd_sync_compare::plan::Plan;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, PlanConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::provenance::Moments;
 use etcd_sync_core::link::role::Role;
@@ -23,6 +23,8 @@ use etcd_sync_store::link::identity;
 use etcd_sync_store::link::record::{Record, local_keys};
 use etcd_sync_store::link::skew::SkewReader;
 
+use self::flags::PlanConfig;
+use crate::flags::output::TableOutput;
 use crate::output::{Outcome, print, print_json};
 
 /// Reads both clusters and prints the plan. Exit code 1: the preflight fails or `run` would pause, so nothing of it would be

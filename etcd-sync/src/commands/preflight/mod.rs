@@ -1,14 +1,17 @@
 //! `etcd-sync preflight`: everything that must hold before the roles are switched; writes nothing.
 
+pub mod flags;
+
 use anyhow::Result;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, PreflightConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_planner::preflight::{Level, worst};
 use etcd_sync_store::link::followed::is_followed;
 
+use self::flags::PreflightConfig;
 use crate::executor::dns::Dns;
 use crate::executor::readiness::{Context, look};
+use crate::flags::output::TableOutput;
 use crate::output::{Outcome, print, print_json, refused_as};
 
 /// Why there is nothing to check.

@@ -1,5 +1,7 @@
 //! `etcd-sync prune`: deletes surplus keys of the standby, each of them saved in a file before.
 
+pub mod flags;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
@@ -8,8 +10,7 @@ use bytes::Bytes;
 use common_etcd::WriteError;
 use common_kms::Encryption;
 use etcd_sync_compare::check::{Difference, Finding, Report, SurplusReason};
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, PruneConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{Revision, from_printable, printable};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
@@ -24,9 +25,11 @@ use etcd_sync_store::link::record::Record;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::{Value, json};
 
+use self::flags::PruneConfig;
 use crate::executor::primary::on_primary;
 use crate::executor::save_to::SaveTo;
 use crate::executor::saved_file::Saving;
+use crate::flags::output::TableOutput;
 use crate::output::{Answer, Outcome, confirm, or_refused, print, print_json, refuse, refused};
 
 /// Values read at once: each is at most 1.5 MiB.

@@ -6,11 +6,12 @@
 use anyhow::{Context, Result};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
-use etcd_sync_config::config::{Config, RejoinConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_planner::procedure::Command;
 use etcd_sync_store::link::pair::Pair;
 
+use super::flags::RejoinConfig;
 use crate::executor::procedure::Executor;
 
 /// What every step works with.

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use common_runtime::{Shutdown, ShutdownGuard};
-use etcd_sync_config::config::{DeletionLimits, RunConfig};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_daemon::Health;
+use etcd_sync_daemon::flags::{DeletionLimits, RunConfig};
 use etcd_sync_facts::comparison::compare;
 use etcd_sync_planner::rejoin::Proof;
 use etcd_sync_session::BrakeLimits;

@@ -2,6 +2,7 @@
 
 mod context;
 mod converge;
+pub mod flags;
 mod follow;
 mod know;
 mod look;
@@ -16,8 +17,7 @@ use anyhow::{Context, Error, Result};
 use common_etcd::Etcd;
 use common_runtime::Shutdown;
 use common_text::wrap;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, RejoinConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Phase, cluster_id_text};
@@ -29,11 +29,13 @@ use etcd_sync_store::link::record::Record;
 use serde_json::json;
 
 use self::context::Rejoin;
+use self::flags::RejoinConfig;
 use self::know::Known;
 use self::steps::{From, RejoinSteps};
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::{Attempted, Begun, Executor};
 use crate::executor::save_to::SaveTo;
+use crate::flags::output::TableOutput;
 use crate::output::{
     Answer, Outcome, Unconfirmed, confirm, is_refusal, or_refused, print_json, refuse, refused, typed,
 };

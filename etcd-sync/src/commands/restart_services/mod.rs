@@ -1,12 +1,16 @@
 //! `etcd-sync restart-services`: restarts what holds old state after a switch.
 
+pub mod flags;
+
 use anyhow::{Context, Result, bail};
 use etcd_sync_cluster::restart::{self, Search};
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, RestartConfig, RestartServicesConfig};
+use etcd_sync_config::Config;
 use etcd_sync_planner::restart::{RestartPlan, RestartReport};
 use serde_json::json;
 
+use self::flags::RestartServicesConfig;
+use crate::flags::output::TableOutput;
+use crate::flags::restart::RestartConfig;
 use crate::output::{Answer, Outcome, print, print_json, refused, typed};
 
 const NO_API_SERVER: &str = "the address of the standby's API server is not known: give --standby-kubeconfig FILE, or \

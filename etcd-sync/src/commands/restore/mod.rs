@@ -1,13 +1,14 @@
 //! `etcd-sync restore`: puts keys back that were saved before they were taken away, in a file or on the standby itself.
 
+pub mod flags;
+
 use std::slice::from_ref;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use common_etcd::{Error, Etcd, WriteError};
 use common_kms::Encryption;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, RestoreConfig, RestoreSource};
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::Role;
@@ -23,9 +24,11 @@ use etcd_sync_store::link::record::{Record, saved_keys, saved_values};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::json;
 
+use self::flags::{RestoreConfig, RestoreSource};
 use crate::executor::primary::Primary;
 use crate::executor::saved_file::Saved;
 use crate::executor::saved_values::SavedValues;
+use crate::flags::output::TableOutput;
 use crate::output::{Answer, Outcome, confirm, print, print_json, refuse, refused};
 
 /// Keys looked at at once.

@@ -1,17 +1,20 @@
 //! `etcd-sync revisions`: whether clients survive a switch, and how the standby gets there.
 
+pub mod flags;
+
 use anyhow::{Context, Result};
 use common_etcd::{Etcd, MemberEntry};
 use common_runtime::clock::now_ms;
-use etcd_sync_config::args::{EtcdLayout, RevisionsArgs, TableOutput};
-use etcd_sync_config::config::Config;
+use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::links::links;
 use etcd_sync_planner::revisions::{Layout, Member, Refusal, Revisions, marking, steps};
 use etcd_sync_store::link::record::Record;
 
+use self::flags::{EtcdLayout, RevisionsArgs};
 use super::rejoin::is_of_before;
+use crate::flags::output::TableOutput;
 use crate::output::{Outcome, print, print_json, refuse};
 
 /// Shows the revisions and what is to be done. Exit code 1: clients do not survive a switch yet.

@@ -1,12 +1,14 @@
 //! `etcd-sync sign`: what the bootstrap's pod does on a control-plane node of the primary. Its output is all that leaves the node.
 
+pub mod flags;
+
 use std::path::Path;
 use std::time::SystemTime;
 
 use anyhow::{Context, Result};
-use etcd_sync_config::args::SignArgs;
 use zeroize::Zeroizing;
 
+use self::flags::SignArgs;
 use crate::executor::credentials::sign::sign;
 use crate::output::{Outcome, print};
 

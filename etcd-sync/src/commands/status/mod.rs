@@ -1,11 +1,12 @@
 //! `etcd-sync status`: from the record in the standby, so it works while no daemon does.
 
+pub mod flags;
+
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use common_runtime::clock::now_ms;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, StatusConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::cluster_id_text;
@@ -14,6 +15,8 @@ use etcd_sync_planner::status::{Candidate, Head, Status};
 use etcd_sync_planner::verdict::Verdict;
 use etcd_sync_store::link::record::{Record, damaged_keys, saved_keys, waiting_keys};
 
+use self::flags::StatusConfig;
+use crate::flags::output::TableOutput;
 use crate::output::{Outcome, print, print_json};
 
 /// A primary that is away must not keep the operator from the rest.

@@ -1,17 +1,20 @@
 //! `etcd-sync switchover`: the roles change while both clusters live, and nothing is lost.
 
+pub mod flags;
+
 use anyhow::Result;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, SwitchoverConfig};
+use etcd_sync_config::Config;
 use etcd_sync_planner::preflight::Check;
 use etcd_sync_planner::preflight::switch::Compared;
 use etcd_sync_planner::procedure::{Command, Intent, Outcome as Ended, Run, Step, WritersHow, decide, plan};
 
+use self::flags::SwitchoverConfig;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::look::look;
 use crate::executor::procedure::steps::{self, SwitchSteps};
 use crate::executor::procedure::{Context, Equipment, conduct, facts, go_on_or_begin, intent};
 use crate::executor::readiness::{For, Readiness};
+use crate::flags::output::TableOutput;
 use crate::output::{Outcome, or_refused, print_json, refuse, refused_as};
 
 /// Checks, plans, asks, and takes the steps. Exit code 1: refused, or stopped at a step.

@@ -1,5 +1,7 @@
 //! `etcd-sync undo`: the old primary is back, and takes over again; the promoted cluster is its standby as before.
 
+pub mod flags;
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -8,8 +10,7 @@ use bytes::Bytes;
 use common_etcd::{Error, WatchError};
 use common_kms::Encryption;
 use common_text::{count, moment, wrap};
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, DnsConfig, UndoConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange};
 use etcd_sync_core::link::fence::{is_primary, other_role};
@@ -24,12 +25,15 @@ use etcd_sync_store::link::record::Record;
 use serde::Deserialize;
 use serde_json::json;
 
+use self::flags::UndoConfig;
 use crate::executor::dns::Dns;
 use crate::executor::procedure::PRIMARY_PATIENCE;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::runner::Runner;
 use crate::executor::procedure::steps::{changes_since, clear_demoted};
 use crate::executor::save_to::{Kept, keep};
+use crate::flags::dns::DnsConfig;
+use crate::flags::output::TableOutput;
 use crate::output::{Answer, Outcome, print, print_json, refuse, typed};
 
 /// Keys shown.

@@ -1,10 +1,11 @@
 //! `etcd-sync unlink`: removes the record of a link that is not used any more.
 
+pub mod flags;
+
 use anyhow::{Context, Result};
 use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
-use etcd_sync_config::args::TableOutput;
-use etcd_sync_config::config::{Config, UnlinkConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::role::Role;
@@ -13,6 +14,8 @@ use etcd_sync_facts::links::links;
 use etcd_sync_planner::unlink::{Plan, Refusal, remove};
 use etcd_sync_store::link::record::{Record, saved_keys, waiting_keys};
 
+use self::flags::UnlinkConfig;
+use crate::flags::output::TableOutput;
 use crate::output::{Answer, Outcome, print, print_json, refuse, typed};
 
 /// Entries removed in one transaction: etcd takes 128 operations.

@@ -9,7 +9,7 @@ use common_kube::Cluster;
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_cluster::once::{Ended, run_once};
 use etcd_sync_cluster::secrets::{self, TlsPair};
-use etcd_sync_config::config::{BootstrapConfig, Config};
+use etcd_sync_config::Config;
 use etcd_sync_planner::credentials::{SIGNER, SIGNER_NAMESPACE, signer};
 use futures_util::future::join_all;
 use rcgen::KeyPair;
@@ -18,6 +18,7 @@ use rustls::pki_types::pem::PemObject;
 use zeroize::Zeroizing;
 
 use super::{Identity, Made, connection, sign};
+use crate::commands::bootstrap::flags::BootstrapConfig;
 use crate::output::print;
 
 /// How long an etcd may take to accept a certificate.

@@ -14,8 +14,7 @@ use common_runtime::clock::now_ms;
 use common_text::causes;
 use etcd_sync_cluster::cert_manager;
 use etcd_sync_cluster::secrets::{self, Found, TlsPair, Written};
-use etcd_sync_config::certificates;
-use etcd_sync_config::config::{BootstrapConfig, Config, Connection, ConnectionFiles};
+use etcd_sync_config::{Config, Connection, ConnectionFiles, certificates};
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_planner::bootstrap::Link;
 use etcd_sync_planner::credentials::{Names, NotMade, SIGNER_NAMESPACE, is_due};
@@ -23,6 +22,7 @@ use rcgen::KeyPair;
 use zeroize::Zeroizing;
 
 use super::private_file;
+use crate::commands::bootstrap::flags::BootstrapConfig;
 use crate::output::{print, refuse};
 
 /// All that a client of the primary's etcd needs, PEM.

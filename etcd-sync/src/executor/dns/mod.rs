@@ -17,7 +17,6 @@ use std::time::{Duration, Instant};
 
 use command::Action;
 pub use error::DnsError;
-use etcd_sync_config::config::{DnsChange, DnsConfig};
 use etcd_sync_planner::dns::{
     Answer, Change, KEY_FILE_MAX, Kind, Records, Report, Said, Target, TsigKey, Verdict, Way, seconds,
 };
@@ -28,6 +27,8 @@ use servers::Server;
 use tracing::warn;
 use update::Primary;
 use zeroize::Zeroizing;
+
+use crate::flags::dns::{DnsChange, DnsConfig};
 
 /// Pause between two looks.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -5,7 +5,6 @@ use std::path::Path;
 use anyhow::{Error, Result};
 use common_runtime::traces::SPANS;
 use common_text::{causes, wrap};
-use etcd_sync_config::args::TableOutput;
 use etcd_sync_planner::procedure::{Command, Outcome, Planned, Refusal, Run, State, Step};
 use etcd_sync_store::link::pair::Pair;
 use serde_json::json;
@@ -14,6 +13,7 @@ use tracing::{Instrument, info_span, warn};
 use super::Context;
 use super::journal::{Journal, new_id};
 use super::runner::Runner;
+use crate::flags::output::TableOutput;
 use crate::output;
 use crate::output::{Answer, or_refused, print, print_json, refuse, refused, typed};
 

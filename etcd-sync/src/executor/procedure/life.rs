@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use axum::http::Request;
 use common_etcd::{Error, Etcd, Options};
 use etcd_sync_cluster::ApiServers;
-use etcd_sync_config::config::{Config, Connection};
+use etcd_sync_config::{Config, Connection};
 use etcd_sync_planner::procedure::life::{Life, Server};
 use etcd_sync_store::link::pair::Pair;
 use futures_util::future::join_all;

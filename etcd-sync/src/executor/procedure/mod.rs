@@ -18,7 +18,7 @@ use common_kms::Encryption;
 use common_kube::Cluster;
 use common_runtime::clock::now_ms;
 use etcd_sync_cluster::ApiServers;
-use etcd_sync_config::config::{Config, DnsChange, ProcedureConfig};
+use etcd_sync_config::Config;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::procedure::{Command, DnsHow, Domain, Intent, WritersHow};
 use etcd_sync_planner::restart::ELASTICSEARCH;
@@ -27,6 +27,8 @@ use etcd_sync_store::link::record::Record;
 use tracing::warn;
 
 use crate::executor::dns::Dns;
+use crate::flags::dns::DnsChange;
+use crate::flags::procedure::ProcedureConfig;
 
 pub use execute::{Attempted, Begun, Executor, Steps, conduct, go_on_or_begin};
 

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use common_kube::{Access, ApiServer, Cluster, KubeconfigFile, ca_file};
+use etcd_sync_config::Config;
 use etcd_sync_config::certificates::{of_pem, parse, read};
-use etcd_sync_config::config::Config;
 use etcd_sync_planner::preflight::switch::{Certificate, CertificateFact, CertificateUse};
 use etcd_sync_store::Side;
 

@@ -7,7 +7,6 @@ use axum::http::{Request, StatusCode};
 use common_kms::Encryption;
 use common_kube::ApiServer;
 use etcd_sync_compare::check::Report;
-use etcd_sync_config::config::Monitor;
 use etcd_sync_planner::preflight::switch::{Compared, Comparison, Last};
 use etcd_sync_store::link::compare::CompareOptions;
 use etcd_sync_store::link::pair::Pair;
@@ -16,6 +15,7 @@ use serde_json::Value;
 
 use super::etcds::Etcds;
 use super::{Context, within};
+use crate::flags::readiness::Monitor;
 
 /// The monitor answers from memory.
 const MONITOR_LIMIT: Duration = Duration::from_secs(5);

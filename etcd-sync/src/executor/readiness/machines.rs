@@ -5,7 +5,7 @@ use std::time::Duration;
 use common_etcd::{Error, Etcd};
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_cluster::machines::machines as list;
-use etcd_sync_config::config::Config;
+use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::preflight::switch::{Machine, MachinesFact, Sides};

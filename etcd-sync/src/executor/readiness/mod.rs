@@ -18,10 +18,12 @@ use common_kube::{Cluster, Error as ClusterError};
 use common_runtime::clock::now_ms;
 use common_text::causes;
 use etcd_sync_compare::check::Report;
-use etcd_sync_config::config::{Config, ReadinessConfig};
+use etcd_sync_config::Config;
 use etcd_sync_planner::preflight::switch::{self, Compared, Comparison, Facts, Last, Sides};
 use etcd_sync_planner::preflight::{Finding, Level, brief, text, worst};
 use serde_json::{Value, json};
+
+use crate::flags::readiness::ReadinessConfig;
 
 pub use etcd_sync_planner::preflight::switch::For;
 

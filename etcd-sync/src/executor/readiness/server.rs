@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use axum::http::Uri;
+use etcd_sync_config::Config;
 use etcd_sync_config::certificates::parse;
-use etcd_sync_config::config::Config;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_planner::preflight::switch::{CertificateFact, CertificateUse, ClockFact, PortFact};
 use etcd_sync_store::link::pair::Pair;

@@ -13,7 +13,6 @@ mod daemon;
 mod dashboard;
 mod definitions;
 mod dns;
-mod docs;
 mod downtime;
 mod failover;
 mod fault_rounds;

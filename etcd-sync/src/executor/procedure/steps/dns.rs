@@ -7,7 +7,6 @@ use common_kube::{Cluster, Error};
 use etcd_sync_cluster::lookup;
 use etcd_sync_cluster::lookup::LookupError;
 use etcd_sync_cluster::restart::restart_coredns;
-use etcd_sync_config::args::TableOutput;
 use etcd_sync_planner::nslookup::PodRef;
 use etcd_sync_planner::procedure::Outcome;
 use etcd_sync_planner::redact::redacted_command;
@@ -17,6 +16,7 @@ use tracing::info;
 use crate::executor::dns::{Dns, Switched};
 use crate::executor::procedure::Context;
 use crate::executor::procedure::journal::Journal;
+use crate::flags::output::TableOutput;
 use crate::output::print;
 
 /// Pause between two looks from inside.

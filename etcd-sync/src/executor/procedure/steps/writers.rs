@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 use common_text::wrap;
-use etcd_sync_config::args::TableOutput;
 use etcd_sync_planner::procedure::{Outcome, STOP_API_SERVER};
 use etcd_sync_planner::redact::redacted_command;
 use tracing::info;
@@ -13,6 +12,7 @@ use crate::executor::procedure::Context;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::quiet::{Quiet, SILENCE, await_quiet};
 use crate::executor::shell;
+use crate::flags::output::TableOutput;
 use crate::output::{Answer, print, typed};
 
 /// Has the writers stopped, and waits until they are.

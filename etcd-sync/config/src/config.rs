@@ -1,0 +1,118 @@
+//! The validated configuration of a link.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use common_kms::{Encryption, EncryptionError};
+use common_runtime::config::{ConfigError, Environment};
+use common_runtime::logging::LogConfig;
+use common_runtime::{Program, Restart};
+use etcd_sync_cluster::ApiServers;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::scope::{Scope, ScopeConfig, ScopeError};
+use etcd_sync_store::Side;
+use etcd_sync_store::link::pair::Pair;
+
+use crate::api_servers;
+use crate::args::GlobalArgs;
+use crate::connection::Connection;
+use crate::rules_file::RulesFile;
+
+/// The settings that all programs of a link have.
+#[derive(Debug)]
+pub struct Config {
+    /// Name of the link; its state lies below `/etcd-sync/<link>/`.
+    pub link: String,
+    /// What is logged, and how.
+    pub log: LogConfig,
+    /// Where traces are sent.
+    pub otlp_endpoint: Option<String>,
+    /// The cluster that is read.
+    pub primary: Connection,
+    /// The cluster that is written.
+    pub standby: Connection,
+    /// What is synchronized.
+    pub scope: Arc<Scope>,
+    /// Where some of its rules are from.
+    pub rules_file: Option<RulesFile>,
+    /// File with the API servers' EncryptionConfiguration.
+    pub encryption_config: Option<PathBuf>,
+    /// The two API servers, as far as they are known.
+    pub api_servers: ApiServers,
+}
+
+/// The etcds whose endpoints must be given.
+#[derive(Clone, Copy, Debug)]
+pub struct NeedsEtcd {
+    /// The primary's.
+    pub primary: bool,
+    /// The standby's.
+    pub standby: bool,
+}
+
+impl NeedsEtcd {
+    /// Both etcds.
+    pub const BOTH: NeedsEtcd = NeedsEtcd { primary: true, standby: true };
+}
+
+impl Config {
+    /// Validates the flags. `environment` describes the cluster that the program runs in.
+    pub fn new(global: GlobalArgs, needs: NeedsEtcd, environment: &Environment) -> Result<Self, ConfigError> {
+        let (path, flags) = (global.scope.rules_file.clone(), ScopeConfig::from(global.scope));
+        let scope = Scope::new(&flags).map_err(|source| ConfigError::Value {
+            origin: scope_flags(&source).to_owned(),
+            problem: source.to_string(),
+        })?;
+        let rules_file = path.map(|path| RulesFile { path, flags, restart: Restart::default() });
+        let scope = rules_file.as_ref().map_or(Ok(scope), RulesFile::scope)?;
+        Ok(Config {
+            link: global.link,
+            rules_file,
+            otlp_endpoint: global.traces.otlp_endpoint,
+            log: LogConfig { detail: global.detail, ..global.log.into() },
+            primary: Connection::new(Side::Primary, global.primary.into(), needs.primary)?
+                .compressed(global.primary_compression),
+            standby: Connection::new(Side::Standby, global.standby.into(), needs.standby)?,
+            scope: Arc::new(scope),
+            encryption_config: global.kubernetes.encryption_config.clone(),
+            api_servers: api_servers::api_servers(global.kubernetes, environment)?,
+        })
+    }
+
+    /// The frame for a program with this configuration.
+    pub fn program(&self, name: &'static str, worker_threads: usize) -> Program {
+        let restart = self.rules_file.as_ref().map(|file| file.restart.clone()).unwrap_or_default();
+        Program { name, worker_threads, log: self.log, otlp_endpoint: self.otlp_endpoint.clone(), restart }
+    }
+
+    /// The same link in the other direction.
+    pub fn turned(self) -> Self {
+        let (primary, standby) = (self.standby.turned(), self.primary.turned());
+        Config { primary, standby, api_servers: self.api_servers.turned(), ..self }
+    }
+
+    /// The keys that decrypt encrypted values, from the file as it is now.
+    pub fn encryption(&self) -> Result<Encryption, EncryptionError> {
+        Encryption::load(self.encryption_config.as_deref())
+    }
+
+    /// The clients of both clusters; nothing is sent yet.
+    pub fn pair(&self) -> Result<Pair, common_etcd::Error> {
+        let (primary, standby) = (self.primary.etcd()?, self.standby.etcd()?);
+        Ok(Pair { primary, standby, keys: StateKeys::new(&self.link) })
+    }
+}
+
+/// The flags that a mistake in the scope comes from.
+fn scope_flags(error: &ScopeError) -> &'static str {
+    match error {
+        ScopeError::NoPrefix
+        | ScopeError::EmptyPrefix
+        | ScopeError::OverlappingPrefixes { .. }
+        | ScopeError::ForbiddenPrefix { .. } => "--prefix, --plain-prefix",
+        ScopeError::BadResource(_) => "--defer",
+        ScopeError::BadNamespace(_) | ScopeError::Contradiction(_) => "--exclude-namespace, --include-namespace",
+        ScopeError::NotExcluded { .. } | ScopeError::OwnNamespace(_) => "--include-namespace",
+        ScopeError::BadRule { .. } => "--rule",
+    }
+}

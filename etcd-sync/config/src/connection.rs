@@ -1,0 +1,106 @@
+//! How to reach one etcd cluster.
+
+use std::path::Path;
+
+use common_etcd::{Auth, Compression, Etcd, Options, TlsFiles};
+use common_runtime::config::ConfigError;
+use etcd_sync_store::Side;
+
+use crate::args::{CompressionArg, ConnectionArgs};
+use crate::sources::SOURCES;
+
+/// How to reach one cluster.
+#[derive(Clone, Debug)]
+pub struct Connection {
+    side: Side,
+    flags: ConnectionArgs,
+    compression: Compression,
+}
+
+/// The certificates for one cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct ConnectionFiles<'a> {
+    /// The authorities of its servers.
+    pub cacert: Option<&'a Path>,
+    /// Our certificate.
+    pub cert: Option<&'a Path>,
+    /// Its key.
+    pub key: Option<&'a Path>,
+}
+
+impl Connection {
+    /// A command that does without this etcd needs no endpoints either.
+    pub(crate) fn new(side: Side, flags: ConnectionArgs, needed: bool) -> Result<Connection, ConfigError> {
+        let flag = |name: &str| format!("{side}-{name}");
+        if needed && flags.endpoints.is_empty() {
+            let what = "the client URLs of the etcd members, like https://10.0.0.1:2379,https://10.0.0.2:2379";
+            return Err(SOURCES.missing(&flag("endpoints"), what));
+        }
+        let pairs = [
+            ("cert", flags.cert.is_some(), "key", flags.key.is_some()),
+            ("user", flags.user.is_some(), "password-file", flags.password_file.is_some()),
+        ];
+        for (one, has_one, other, has_other) in pairs {
+            match (has_one, has_other) {
+                (true, false) => return Err(ConfigError::Unpaired { given: flag(one), missing: flag(other) }),
+                (false, true) => return Err(ConfigError::Unpaired { given: flag(other), missing: flag(one) }),
+                _ => {}
+            }
+        }
+        Ok(Connection { side, flags, compression: Compression::None })
+    }
+
+    /// The same, behind a link that may be narrow.
+    pub(crate) fn compressed(self, wanted: CompressionArg) -> Connection {
+        let compression = match wanted {
+            CompressionArg::Auto => Compression::Auto,
+            CompressionArg::Gzip => Compression::Gzip,
+            CompressionArg::None => Compression::None,
+        };
+        Connection { compression, ..self }
+    }
+
+    /// The same cluster on the other side of a link.
+    pub(crate) fn turned(self) -> Connection {
+        let side = match self.side {
+            Side::Primary => Side::Standby,
+            Side::Standby => Side::Primary,
+        };
+        Connection { side, ..self }
+    }
+
+    /// The same cluster, with these files instead of those that the flags name.
+    pub fn with_files(&self, files: ConnectionFiles<'_>) -> Connection {
+        let [cacert, cert, key] = [files.cacert, files.cert, files.key].map(|file| file.map(Path::to_owned));
+        Connection { flags: ConnectionArgs { cacert, cert, key, ..self.flags.clone() }, ..*self }
+    }
+
+    /// The endpoints, as they were given.
+    pub fn endpoints(&self) -> &[String] {
+        &self.flags.endpoints
+    }
+
+    /// The same in the words of the store.
+    pub fn options(&self) -> Options {
+        let ConnectionArgs { endpoints, cacert, cert, key, user, password_file, server_name } = self.flags.clone();
+        let mut options = etcd_sync_store::options(self.side, endpoints);
+        if cacert.is_some() || cert.is_some() {
+            options.tls = Some(TlsFiles { ca: cacert, cert, key });
+        }
+        options.auth = user.zip(password_file).map(|(user, password_file)| Auth { user, password_file });
+        options.server_name = server_name;
+        options.compression = self.compression;
+        options
+    }
+
+    /// The files that the flags name.
+    pub fn files(&self) -> ConnectionFiles<'_> {
+        let ConnectionArgs { cacert, cert, key, .. } = &self.flags;
+        ConnectionFiles { cacert: cacert.as_deref(), cert: cert.as_deref(), key: key.as_deref() }
+    }
+
+    /// The cluster's client; nothing is sent yet.
+    pub fn etcd(&self) -> Result<Etcd, common_etcd::Error> {
+        Etcd::new(self.options())
+    }
+}

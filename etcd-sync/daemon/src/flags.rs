@@ -1,0 +1,211 @@
+//! The flags of `run`.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use clap::Args;
+use common_runtime::config::Environment;
+use common_runtime::flags::{Switch, bytes, duration, listen, number, some_text};
+use etcd_sync_config::environment::{console, host, namespace, service_host, variable};
+use etcd_sync_core::link::format;
+use etcd_sync_session::BrakeLimits;
+
+/// `etcd-sync run`.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Synchronization")]
+pub struct RunArgs {
+    /// Address and port of /healthz, /readyz and /metrics
+    #[arg(long, value_name = "ADDR:PORT", default_value = "0.0.0.0:8080", value_parser = listen)]
+    pub listen: SocketAddr,
+
+    /// Identity of this replica in the election; default: the environment's POD_NAME, else host name and process id
+    #[arg(long, value_name = "NAME", value_parser = some_text)]
+    pub holder: Option<String>,
+
+    /// Lease (coordination.k8s.io) in the namespace of this pod that names the leader by its --holder; `none`: no Lease; outside
+    /// of a cluster there is none [default: etcd-sync-mirror]
+    #[arg(long, value_name = "NAME", value_parser = some_text)]
+    pub lease: Option<String>,
+
+    /// Leader lease TTL: the time after which another replica takes over from a leader that is gone (5s to 60s)
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration("5s", "60s"))]
+    pub leader_ttl: Duration,
+
+    /// Transactions in flight to the standby (1 to 64)
+    #[arg(long, value_name = "N", default_value = "8", value_parser = number(1, 64))]
+    pub transactions_in_flight: u64,
+
+    /// Maximum bytes per second that a copy (first sync, resync) reads from the primary, as in 500K, 16M or 1G (powers of 1024);
+    /// 0: no limit
+    #[arg(long, value_name = "BYTES", default_value = "0", value_parser = bytes)]
+    pub copy_bytes_per_second: u64,
+
+    /// Maximum keys per second that a copy (first sync, resync) writes into the standby; 0: no limit
+    #[arg(long, value_name = "KEYS", default_value = "0", value_parser = number(0, u64::MAX))]
+    pub copy_writes_per_second: u64,
+
+    /// How often the checkpoint of an idle link is moved (100ms to 10m)
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration("100ms", "10m"))]
+    pub checkpoint_interval: Duration,
+
+    /// The newest format of the link's record that may be written while this replica runs: an older one keeps a rollback possible (docs/upgrades.md)
+    #[arg(long, value_name = "NUMBER", default_value_t = format::NEWEST, value_parser = clap::value_parser!(u32).range(1..=i64::from(format::NEWEST)))]
+    pub state_format: u32,
+
+    /// Lag above which /readyz fails (1s to 1d)
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration("1s", "1d"))]
+    pub ready_lag: Duration,
+
+    /// A resync that would delete, or overwrite with older data, more than this part of the keys in scope, in percent, AND more
+    /// than --deletion-limit-count keys pauses and waits for `etcd-sync accept`
+    #[arg(
+        long, value_name = "PERCENT", default_value = "10", value_parser = number(0, 100),
+        help_heading = "Guards"
+    )]
+    pub deletion_limit_percent: u64,
+
+    /// See --deletion-limit-percent
+    #[arg(
+        long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX),
+        help_heading = "Guards"
+    )]
+    pub deletion_limit_count: u64,
+
+    /// Live updates that would take more than so many keys from the standby within 60 seconds (deletions, and marks for deletion: of
+    /// a namespace or a CRD with all that it contains there), AND more than --brake-percent, pause before that is written and wait
+    /// for `etcd-sync accept`; 0: any number passes
+    #[arg(
+        long, value_name = "KEYS", default_value = "1000", value_parser = number(0, u64::MAX),
+        help_heading = "Guards"
+    )]
+    pub brake_keys: u64,
+
+    /// See --brake-keys: part of the keys that the standby has below the synchronized prefixes, in percent
+    #[arg(
+        long, value_name = "PERCENT", default_value = "5", value_parser = number(0, 100),
+        help_heading = "Guards"
+    )]
+    pub brake_percent: u64,
+
+    /// The same pause when a resource that has so many objects on the standby, or more, would lose all of them within 60 seconds,
+    /// unless its kind turns over by itself, as Jobs do; 0: it may
+    #[arg(
+        long, value_name = "KEYS", default_value = "20", value_parser = number(0, u64::MAX),
+        help_heading = "Guards"
+    )]
+    pub brake_resource_keys: u64,
+
+    /// The same pause when a CRD is deleted, or marked for deletion, that has objects on the standby
+    #[arg(long, switch = true, help_heading = "Guards")]
+    pub brake_crd: bool,
+
+    /// Pause before the database of a member of the standby's etcd has less than this part of its quota left, in percent (0 to 50): at
+    /// the quota etcd refuses every write, also those of the standby's API server. 0: do not look. etcd before 3.6 does not tell its
+    /// quota
+    #[arg(
+        long, value_name = "PERCENT", default_value = "10", value_parser = number(0, 50),
+        help_heading = "Guards"
+    )]
+    pub standby_quota_reserve: u64,
+
+    /// Continue although it cannot be proved that the standby's API server decrypts what the primary's has encrypted
+    #[arg(long, switch = false, help_heading = "Guards")]
+    pub allow_unproved_encryption: bool,
+}
+
+/// `run`.
+#[derive(Clone, Debug)]
+pub struct RunConfig {
+    /// Address of the HTTP server.
+    pub listen: std::net::SocketAddr,
+    /// Identity of this replica in the election.
+    pub holder: String,
+    /// How people run commands beside it; `None` where the environment does not say it.
+    pub console: Option<String>,
+    /// The Lease that the leader holds beside its place in etcd; `None`: it holds none.
+    pub lease: Option<LeaseConfig>,
+    /// Leader lease TTL.
+    pub leader_ttl: Duration,
+    /// Transactions under way at once.
+    pub transactions_in_flight: usize,
+    /// Bytes a second that a copy reads of the primary; 0: no limit.
+    pub copy_bytes_per_second: u64,
+    /// Keys a second that a copy writes into the standby; 0: no limit.
+    pub copy_writes_per_second: u64,
+    /// How often the checkpoint of an idle link is moved.
+    pub checkpoint_interval: Duration,
+    /// The newest format of the link's record that may be written.
+    pub state_format: u32,
+    /// Lag above which the replica is not ready.
+    pub ready_lag: Duration,
+    /// When a resync pauses.
+    pub deletions: DeletionLimits,
+    /// When live updates pause.
+    pub brake: BrakeLimits,
+    /// Part of the standby's quota that stays free, in percent; 0: nothing is looked at.
+    pub standby_quota_reserve: u64,
+    /// Go on although it is not known whether the standby decrypts the primary's values.
+    pub allow_unproved_encryption: bool,
+}
+
+impl RunConfig {
+    /// Completes the flags with defaults from the environment.
+    pub fn new(args: RunArgs, environment: &Environment) -> RunConfig {
+        RunConfig {
+            listen: args.listen,
+            holder: args.holder.unwrap_or_else(|| holder(environment)),
+            console: console(environment),
+            lease: lease(args.lease, environment),
+            leader_ttl: args.leader_ttl,
+            transactions_in_flight: usize::try_from(args.transactions_in_flight).unwrap_or(usize::MAX),
+            copy_bytes_per_second: args.copy_bytes_per_second,
+            copy_writes_per_second: args.copy_writes_per_second,
+            checkpoint_interval: args.checkpoint_interval,
+            state_format: args.state_format,
+            ready_lag: args.ready_lag,
+            deletions: DeletionLimits { percent: args.deletion_limit_percent, count: args.deletion_limit_count },
+            brake: BrakeLimits {
+                keys: args.brake_keys,
+                percent: args.brake_percent,
+                resource_keys: args.brake_resource_keys,
+                crd: args.brake_crd,
+            },
+            standby_quota_reserve: args.standby_quota_reserve,
+            allow_unproved_encryption: args.allow_unproved_encryption,
+        }
+    }
+}
+
+/// A Lease of the cluster that this program runs in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaseConfig {
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+}
+
+/// When a resync pauses: it would delete more than both limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DeletionLimits {
+    /// Part of the scope, in percent.
+    pub percent: u64,
+    /// Number of keys.
+    pub count: u64,
+}
+
+/// The name that runbooks and scripts know.
+const LEASE: &str = "etcd-sync-mirror";
+
+/// In Kubernetes the pod's name; elsewhere the process id keeps two replicas on one host apart.
+pub fn holder(environment: &Environment) -> String {
+    let pod = variable(environment, "POD_NAME").map(str::trim).filter(|name| !name.is_empty());
+    pod.map_or_else(|| format!("{}-{}", host(environment), std::process::id()), str::to_owned)
+}
+
+/// The Lease that scripts read, where there is a cluster around.
+fn lease(given: Option<String>, environment: &Environment) -> Option<LeaseConfig> {
+    let name = given.unwrap_or_else(|| LEASE.to_owned());
+    service_host(environment).filter(|_| name != "none")?;
+    Some(LeaseConfig { namespace: namespace(environment)?, name })
+}

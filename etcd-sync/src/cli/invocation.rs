@@ -1,0 +1,165 @@
+//! A validated command line.
+
+use common_runtime::config::{ConfigError, Environment};
+use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
+use etcd_sync_daemon::flags::RunConfig;
+
+use crate::cli::args::{Cli, CommandArgs};
+use crate::commands::accept::flags::AcceptConfig;
+use crate::commands::bootstrap::flags::BootstrapConfig;
+use crate::commands::check::flags::CheckConfig;
+use crate::commands::config::flags::InstalledConfig;
+use crate::commands::dns::flags::DnsCommandConfig;
+use crate::commands::drill::flags::DrillConfig;
+use crate::commands::failover::flags::FailoverConfig;
+use crate::commands::journal::flags::JournalConfig;
+use crate::commands::plan::flags::PlanConfig;
+use crate::commands::preflight::flags::PreflightConfig;
+use crate::commands::prune::flags::PruneConfig;
+use crate::commands::rejoin::flags::RejoinConfig;
+use crate::commands::restart_services::flags::RestartServicesConfig;
+use crate::commands::restore::flags::RestoreConfig;
+use crate::commands::revisions::flags::RevisionsArgs;
+use crate::commands::sign::flags::SignArgs;
+use crate::commands::status::flags::StatusConfig;
+use crate::commands::switchover::flags::SwitchoverConfig;
+use crate::commands::undo::flags::UndoConfig;
+use crate::commands::unlink::flags::UnlinkConfig;
+use crate::flags::confirm::ConfirmArgs;
+use crate::flags::dns::DnsConfig;
+use crate::flags::output::limit;
+
+/// What to do.
+#[derive(Clone, Debug)]
+pub enum CommandConfig {
+    /// `run`
+    Run(RunConfig),
+    /// `status`
+    Status(StatusConfig),
+    /// `plan`
+    Plan(PlanConfig),
+    /// `check`
+    Check(CheckConfig),
+    /// `preflight`
+    Preflight(PreflightConfig),
+    /// `revisions`
+    Revisions(RevisionsArgs),
+    /// `bootstrap`
+    Bootstrap(BootstrapConfig),
+    /// `sign`
+    Sign(SignArgs),
+    /// `config`
+    Config(InstalledConfig),
+    /// `before-uninstall`
+    BeforeUninstall,
+    /// `prune`
+    Prune(PruneConfig),
+    /// `restore`
+    Restore(RestoreConfig),
+    /// `accept`
+    Accept(AcceptConfig),
+    /// `switchover`
+    Switchover(SwitchoverConfig),
+    /// `failover`
+    Failover(FailoverConfig),
+    /// `activate`
+    Activate,
+    /// `drill`
+    Drill(DrillConfig),
+    /// `journal`
+    Journal(JournalConfig),
+    /// `repair`
+    Repair(ConfirmArgs),
+    /// `undo`
+    Undo(UndoConfig),
+    /// `unlink`
+    Unlink(UnlinkConfig),
+    /// `dns verify` and `dns switch`
+    Dns(DnsCommandConfig),
+    /// `rejoin`
+    Rejoin(RejoinConfig),
+    /// `restart-services`
+    RestartServices(RestartServicesConfig),
+    /// `console`
+    Console,
+}
+
+/// A command with everything that it needs.
+#[derive(Debug)]
+pub struct Invocation {
+    /// The link's settings.
+    pub config: Config,
+    /// The command's own settings.
+    pub command: CommandConfig,
+}
+
+impl Invocation {
+    /// Reads and validates the command line, environment and file of this process.
+    pub fn load() -> Result<Invocation, ConfigError> {
+        let environment = etcd_sync_config::environment::read();
+        Invocation::new(SOURCES.parse(std::env::args_os(), &environment)?, &environment)
+    }
+
+    /// Validates the combination of flags. `environment` names this replica and its cluster.
+    pub fn new(cli: Cli, environment: &Environment) -> Result<Invocation, ConfigError> {
+        let environment = &etcd_sync_config::environment::with_name(environment, cli.by);
+        let command = match cli.command {
+            CommandArgs::Run(args) => CommandConfig::Run(RunConfig::new(args, environment)),
+            CommandArgs::Status(args) => CommandConfig::Status(StatusConfig { output: args.output }),
+            CommandArgs::Plan(args) => {
+                CommandConfig::Plan(PlanConfig { output: args.output, limit: limit(args.limit), explain: args.explain })
+            }
+            CommandArgs::Check(args) => CommandConfig::Check(CheckConfig {
+                output: args.output,
+                limit: limit(args.limit),
+                deep: args.deep,
+                timeout: args.timeout,
+            }),
+            CommandArgs::Preflight(args) => CommandConfig::Preflight(PreflightConfig::new(args)?),
+            CommandArgs::Revisions(args) => CommandConfig::Revisions(args),
+            CommandArgs::Bootstrap(args) => CommandConfig::Bootstrap(BootstrapConfig::new(args, environment)),
+            CommandArgs::Sign(args) => CommandConfig::Sign(args),
+            CommandArgs::Config(args) => CommandConfig::Config(InstalledConfig::new(args, environment)),
+            CommandArgs::BeforeUninstall => CommandConfig::BeforeUninstall,
+            CommandArgs::Prune(args) => CommandConfig::Prune(PruneConfig::new(args, environment)),
+            CommandArgs::Restore(args) => CommandConfig::Restore(RestoreConfig::new(args)?),
+            CommandArgs::Accept(args) => CommandConfig::Accept(AcceptConfig::new(args, environment)),
+            CommandArgs::Switchover(args) => CommandConfig::Switchover(SwitchoverConfig::new(args, environment)?),
+            CommandArgs::Failover(args) => CommandConfig::Failover(FailoverConfig::new(args, environment)?),
+            CommandArgs::Activate => CommandConfig::Activate,
+            CommandArgs::Drill(args) => CommandConfig::Drill(DrillConfig::new(args, environment)?),
+            CommandArgs::Journal(args) => CommandConfig::Journal(JournalConfig::new(args, environment)),
+            CommandArgs::Repair(args) => CommandConfig::Repair(args),
+            CommandArgs::Undo(args) => {
+                CommandConfig::Undo(UndoConfig { confirm: args.confirm, dns: DnsConfig::new(args.dns)? })
+            }
+            CommandArgs::Unlink(args) => {
+                let ConfirmArgs { output, dry_run, yes } = args.confirm;
+                CommandConfig::Unlink(UnlinkConfig { link: args.name, output, dry_run, yes })
+            }
+            CommandArgs::Dns(args) => CommandConfig::Dns(DnsCommandConfig::new(args)?),
+            CommandArgs::Rejoin(args) => CommandConfig::Rejoin(RejoinConfig::new(args, environment)),
+            CommandArgs::RestartServices(args) => CommandConfig::RestartServices(args.into()),
+            CommandArgs::Console => CommandConfig::Console,
+        };
+        let needs = match &command {
+            CommandConfig::Config(_)
+            | CommandConfig::Sign(_)
+            | CommandConfig::Dns(_)
+            | CommandConfig::RestartServices(_)
+            | CommandConfig::Console => NeedsEtcd { primary: false, standby: false },
+            // The journal lies in the standby, and is read when the primary is gone.
+            CommandConfig::Journal(journal) => NeedsEtcd { primary: journal.abandon, standby: true },
+            CommandConfig::Activate | CommandConfig::Repair(_) | CommandConfig::Unlink(_) => {
+                NeedsEtcd { primary: false, standby: true }
+            }
+            _ => NeedsEtcd::BOTH,
+        };
+        // A single command reports a failed endpoint in its own output.
+        let debug_only: &[&str] =
+            if matches!(command, CommandConfig::Run(_)) { &[] } else { &[common_etcd::ENDPOINTS] };
+        let mut config = Config::new(cli.global, needs, environment)?;
+        config.log.debug_only = debug_only;
+        Ok(Invocation { config, command })
+    }
+}

@@ -1,0 +1,7 @@
+//! The command line: the list of commands, its validation, and the call of the chosen one.
+
+pub mod args;
+pub mod dispatch;
+pub mod invocation;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,81 @@
+use std::ffi::OsString;
+use std::io::Write;
+use std::time::Duration;
+
+use common_runtime::config::Environment;
+use etcd_sync_config::SOURCES;
+use etcd_sync_planner::dns::NameServer;
+
+use crate::cli::invocation::{CommandConfig, Invocation};
+use crate::commands::dns::flags::{DnsAction, DnsCommandConfig};
+use crate::flags::dns::DnsChange;
+use crate::flags::output::TableOutput;
+
+fn config(args: &[&str], variables: &[(&str, &str)]) -> Result<DnsCommandConfig, String> {
+    let environment: Environment =
+        variables.iter().map(|(name, value)| ((*name).to_owned(), OsString::from(value))).collect();
+    let args = ["etcd-sync", "dns"].iter().chain(args);
+    let made = SOURCES.parse(args, &environment).and_then(|cli| Invocation::new(cli, &environment));
+    match made.map(|made| made.command) {
+        Ok(CommandConfig::Dns(dns)) => Ok(dns),
+        Ok(other) => panic!("{other:?}"),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+const NAME: [&str; 2] = ["--domain=Global.Example.com.", "--dns-address=10.0.0.2,fd00::2"];
+
+#[test]
+fn a_name_and_an_address_are_enough_and_no_etcd_is_needed() {
+    let made = config(&[&["verify"], &NAME[..]].concat(), &[]).unwrap();
+    let target = made.dns.target.unwrap();
+    assert_eq!((target.name.as_str(), target.addresses.len(), target.ttl_s), ("global.example.com", 2, 60));
+    assert_eq!((made.dns.change, made.dns.verify_timeout), (DnsChange::Manual, Duration::from_secs(300)));
+    assert_eq!(made.action, DnsAction::Verify);
+}
+
+#[test]
+fn every_source_reaches_a_command_of_a_command() {
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all(b"dns-server: '[fd00::53]:5353'\ndns-zone: example.com\ndns-ttl: 30\nyes: true\nlink: filed\n")
+        .unwrap();
+    let flag = format!("--config={}", file.path().display());
+    let variables = [
+        ("ETCD_SYNC_DNS_TTL", "2m"),
+        ("ETCD_SYNC_DOMAIN", "a.example.com"),
+        ("ETCD_SYNC_DNS_ADDRESS", "10.0.0.2,10.0.0.3"),
+        ("ETCD_SYNC_DNS_RESOLVER", ""),
+    ];
+    let made = config(&["switch", &flag, "--domain=b.example.com", "-o", "json"], &variables).unwrap();
+    let target = made.dns.target.unwrap();
+    assert_eq!((target.name.as_str(), target.addresses.len(), target.ttl_s), ("b.example.com", 2, 120));
+    let server = NameServer { host: "fd00::53".into(), port: 5353 };
+    assert_eq!(server.to_string(), "[fd00::53]:5353");
+    assert_eq!(made.dns.change, DnsChange::Update { server, zone: "example.com".into(), key_file: None });
+    assert_eq!((made.action, made.output), (DnsAction::Switch { dry_run: false, yes: false }, TableOutput::Json));
+    // The keys of one command are known to the others, and a wrong value is the file's fault.
+    let error = config(&["verify"], &[("ETCD_SYNC_DNS_TTL", "0")]).unwrap_err();
+    assert!(error.starts_with("ETCD_SYNC_DNS_TTL: ") && error.contains("from 1s to 1d"), "{error}");
+}
+
+#[test]
+fn what_belongs_together_is_asked_for() {
+    for (given, part) in [
+        (&[][..], "--domain is missing (ETCD_SYNC_DOMAIN"),
+        (&["--domain=a.b"], "--dns-address is missing"),
+        (&["--dns-address=10.0.0.1"], "--dns-address does nothing without --domain"),
+        (&["--dns-command=x"], "--dns-command does nothing without --domain"),
+        (&[NAME[0], NAME[1], "--dns-server=ns1"], "--dns-zone is missing"),
+        (&[NAME[0], NAME[1], "--dns-tsig-key-file=f"], "--dns-tsig-key-file does nothing without --dns-server"),
+        (&[NAME[0], NAME[1], "--dns-server=n", "--dns-zone=com", "--dns-command=x"], "are both given"),
+        (&[NAME[0], NAME[1], "--dns-zone=example.org"], "does not lie in the zone example.org"),
+        (&["--domain=*.b"], "expected a domain name"),
+        (&[NAME[0], "--dns-address=ns1"], "expected an IP address"),
+        (&[NAME[0], NAME[1], "--dns-server=a:0"], "expected HOST or HOST:PORT"),
+        (&[NAME[0], NAME[1], "--dns-ttl=soon"], "expected a time to live"),
+    ] {
+        let error = config(&[&["switch"], given].concat(), &[]).unwrap_err();
+        assert!(error.contains(part), "{given:?}: {error}");
+    }
+    assert!(config(&[], &[]).is_err());
+}

@@ -1,0 +1,51 @@
+use std::ffi::OsString;
+
+use common_runtime::config::Environment;
+use etcd_sync_config::SOURCES;
+use etcd_sync_planner::preflight::switch::For;
+
+use crate::cli::invocation::{CommandConfig, Invocation};
+use crate::commands::preflight::flags::PreflightConfig;
+
+fn preflight(args: &[&str], variables: &[(&str, &str)]) -> Result<PreflightConfig, String> {
+    let environment: Environment =
+        variables.iter().map(|(name, value)| ((*name).to_owned(), OsString::from(value))).collect();
+    let reach = ["etcd-sync", "--primary-endpoints=p", "--standby-endpoints=s", "preflight"];
+    let made = SOURCES.parse(reach.iter().chain(args), &environment).and_then(|cli| Invocation::new(cli, &environment));
+    match made.map_err(|error| error.to_string())?.command {
+        CommandConfig::Preflight(preflight) => Ok(preflight),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn the_limits_have_sane_defaults() {
+    let made = preflight(&[], &[]).unwrap();
+    let limits = made.readiness.limits;
+    assert_eq!((limits.lag.as_secs(), limits.headroom.as_secs(), limits.expiry.as_secs()), (10, 60, 30 * 86_400));
+    assert_eq!((made.purpose, made.readiness.timeout.as_secs()), (For::Asked, 60));
+    assert!(made.readiness.monitor.is_none() && !made.readiness.allow_unproved_encryption);
+}
+
+#[test]
+fn what_is_given_is_taken_and_slips_are_refused() {
+    let made = preflight(
+        &["--for=failover", "--monitor=http://[fd00::1]:8081/", "--dns-from=10.0.0.1,fd00::2"],
+        &[("ETCD_SYNC_MONITOR_TOKEN_FILE", "/token"), ("ETCD_SYNC_MAX_LAG", "2s")],
+    )
+    .unwrap();
+    let monitor = made.readiness.monitor.unwrap();
+    assert_eq!((monitor.url.as_str(), monitor.token_file.is_some()), ("http://[fd00::1]:8081", true));
+    assert_eq!((made.purpose, made.readiness.limits.lag.as_secs()), (For::Failover, 2));
+    assert_eq!(made.readiness.dns_from.len(), 2);
+    for (bad, expected) in [
+        ("--monitor=monitor:80", "expected http://HOST"),
+        ("--for=fun", "possible values: switchover, failover, drill"),
+        ("--dns-from=vip", "invalid IP address"),
+        ("--max-lag=1h", "expected a duration from 100ms to 10m"),
+        ("--monitor-token-file=/t", "--monitor"),
+    ] {
+        let error = preflight(&[bad], &[]).unwrap_err();
+        assert!(error.contains(expected), "{bad}: {error}");
+    }
+}

@@ -1,0 +1,53 @@
+use common_runtime::config::Environment;
+use etcd_sync_config::SOURCES;
+
+use crate::cli::invocation::{CommandConfig, Invocation};
+use crate::commands::restart_services::flags::RestartServicesConfig;
+
+fn config(args: &[&str]) -> Result<Invocation, String> {
+    let environment = Environment::new();
+    let args = ["etcd-sync", "restart-services"].iter().chain(args);
+    SOURCES
+        .parse(args, &environment)
+        .and_then(|cli| Invocation::new(cli, &environment))
+        .map_err(|error| error.to_string())
+}
+
+fn restart(args: &[&str]) -> RestartServicesConfig {
+    match config(args).map(|made| made.command) {
+        Ok(CommandConfig::RestartServices(restart)) => restart,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn the_runbook_s_services_are_restarted_by_default_and_no_etcd_is_needed() {
+    let made = restart(&[]);
+    assert_eq!(made.restart.labels.len(), 3);
+    assert_eq!(made.restart.workload_labels, ["service_name=warlock"]);
+    assert_eq!(made.restart.namespace.as_deref(), Some("cpaas-system"));
+    assert_eq!(restart(&["--restart-namespace=all"]).restart.namespace, None);
+    assert_eq!(made.restart.lookup_pod.to_string(), "cpaas-system/deployments/sentry");
+    assert_eq!((made.dry_run, made.yes, made.restart.timeout.as_secs()), (false, false, 600));
+}
+
+#[test]
+fn selectors_keep_their_commas_and_none_is_a_word() {
+    let made = restart(&[
+        "--restart-labels=a in (b,c),d",
+        "--restart-labels=e=f",
+        "--workload-restart-labels=none",
+        "--workload-kubeconfig=x,y",
+        "--standby-kubeconfig=/etc/kubernetes/admin.conf",
+    ]);
+    assert_eq!(made.restart.labels, ["a in (b,c),d", "e=f"]);
+    assert_eq!((made.restart.workload_labels.len(), made.restart.workload_kubeconfigs.len()), (0, 2));
+    for (bad, expected) in [
+        ("--restart-labels=", "not empty"),
+        ("--lookup-pod=sentry", "NAMESPACE/KIND/NAME"),
+        ("--restart-timeout=soon", "expected a duration"),
+    ] {
+        let error = config(&[bad]).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}

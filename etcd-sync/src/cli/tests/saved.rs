@@ -1,0 +1,120 @@
+use std::ffi::OsString;
+
+use common_runtime::config::Environment;
+use etcd_sync_config::SOURCES;
+use etcd_sync_planner::prune::{Origin, Selection};
+
+use crate::cli::invocation::{CommandConfig, Invocation};
+use crate::commands::prune::flags::PruneConfig;
+use crate::commands::restore::flags::{RestoreConfig, RestoreSource};
+use crate::flags::output::BackupPlace;
+
+const REACH: [&str; 2] = ["--primary-endpoints=https://p:2379", "--standby-endpoints=https://s:2379"];
+
+fn config(args: &[&str], variables: &[(&str, &str)]) -> Result<CommandConfig, String> {
+    let environment: Environment =
+        variables.iter().map(|(name, value)| ((*name).to_owned(), OsString::from(value))).collect();
+    let args = ["etcd-sync"].iter().chain(&REACH).chain(args);
+    let made = SOURCES.parse(args, &environment).and_then(|cli| Invocation::new(cli, &environment));
+    made.map(|made| made.command).map_err(|error| error.to_string())
+}
+
+fn prune(args: &[&str], variables: &[(&str, &str)]) -> PruneConfig {
+    match config(&[&["prune"], args].concat(), variables) {
+        Ok(CommandConfig::Prune(prune)) => prune,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn restore(args: &[&str], variables: &[(&str, &str)]) -> RestoreConfig {
+    match config(&[&["restore"], args].concat(), variables) {
+        Ok(CommandConfig::Restore(restore)) => restore,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn prune_selects_nothing_in_particular_and_asks_by_default() {
+    let made = prune(&[], &[]);
+    assert_eq!(made.selection, Selection::default());
+    assert_eq!((made.yes, made.dry_run, made.deletion_limit, made.accepted), (false, false, 100, None));
+    assert_eq!((made.limit, made.backup, made.in_pod), (Some(100), None, false));
+}
+
+#[test]
+fn a_pod_is_known_by_its_environment() {
+    assert!(prune(&[], &[("KUBERNETES_SERVICE_HOST", "10.0.0.1")]).in_pod);
+    assert!(!prune(&[], &[("KUBERNETES_SERVICE_HOST", "")]).in_pod);
+}
+
+#[test]
+fn what_is_selected() {
+    let given = [
+        r"--key=/a\xff\\",
+        "--key=/ü",
+        "--namespace=a,b",
+        "--namespace=c",
+        "--below=/x",
+        "--older-than=2h",
+        "--origin=leftover",
+    ];
+    let selection = prune(&given, &[]).selection;
+    assert_eq!(selection.keys, [&b"/a\xff\\"[..], "/ü".as_bytes()]);
+    assert_eq!((selection.namespaces, selection.older_than_s), (vec!["a".into(), "b".into(), "c".into()], Some(7_200)));
+    assert_eq!((selection.below[0].as_ref(), selection.origin), (&b"/x"[..], Origin::Leftover));
+    let of_environment =
+        prune(&[], &[("ETCD_SYNC_NAMESPACE", "a,b"), ("ETCD_SYNC_KEY", "/a\n/b\n"), ("ETCD_SYNC_YES", "on")]);
+    assert_eq!((of_environment.selection.namespaces.len(), of_environment.selection.keys.len()), (2, 2));
+    assert!(!of_environment.yes, "nothing but the command line confirms");
+    for (bad, expected) in [
+        (r"--key=/a\x0", "as `check` shows it"),
+        ("--below=", "as `check` shows it"),
+        ("--older-than=soon", "expected a duration from 1s to 3650d"),
+        ("--origin=mine", "possible values: all, local, leftover"),
+    ] {
+        let error = config(&["prune", bad], &[]).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn restore_takes_one_file_beside_every_source() {
+    let made = restore(&["saved.jsonl", "--yes"], &[("ETCD_SYNC_DRY_RUN", "true"), ("ETCD_SYNC_LINK", "other")]);
+    assert_eq!((made.source, made.yes, made.dry_run), (RestoreSource::File("saved.jsonl".into()), true, true));
+    let made = restore(&["--", "saved.jsonl"], &[]);
+    assert!(!made.accept_other_cluster && !made.without_primary);
+    assert!(restore(&["saved.jsonl", "--without-primary"], &[]).without_primary);
+    let error = config(&["restore"], &[]).unwrap_err();
+    assert!(error.contains("<FILE>"), "{error}");
+    let error = config(&["restore", "f"], &[("ETCD_SYNC_DRY_RUN", "maybe")]).unwrap_err();
+    assert!(error.contains("ETCD_SYNC_DRY_RUN") && error.contains("expected true or false"), "{error}");
+    assert!(config(&["restore", "f", "g"], &[]).is_err());
+}
+
+#[test]
+fn restore_takes_a_file_or_what_is_saved_on_the_standby() {
+    assert_eq!(restore(&["--saved"], &[]).source, RestoreSource::Saved { discard: false });
+    assert_eq!(restore(&["--saved", "--discard"], &[]).source, RestoreSource::Saved { discard: true });
+    for (bad, expected) in [
+        (&["restore", "f", "--saved"][..], "both given"),
+        (&["restore", "f", "--discard"], "does nothing without --saved"),
+        (&["restore", "--discard"], "does nothing without --saved"),
+    ] {
+        let error = config(bad, &[]).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn accept_saves_in_a_file_or_to_stdout() {
+    let accept = |args: &[&str], variables: &[(&str, &str)]| match config(&[&["accept"], args].concat(), variables) {
+        Ok(CommandConfig::Accept(accept)) => accept,
+        other => panic!("{other:?}"),
+    };
+    let made = accept(&[], &[("USER", "ops"), ("HOSTNAME", "jump")]);
+    assert_eq!((made.yes, made.dry_run, made.backup, made.in_pod), (false, false, None, false));
+    assert_eq!((made.limit, &made.by[..]), (Some(20), "ops@jump"));
+    let made = accept(&["--backup", "-", "--yes"], &[("KUBERNETES_SERVICE_HOST", "10.0.0.1")]);
+    assert_eq!((made.backup, made.in_pod, made.yes), (Some(BackupPlace::Stdout), true, true));
+    assert_eq!(accept(&["--backup=./-"], &[]).backup, Some(BackupPlace::File("./-".into())));
+}

@@ -1,0 +1,66 @@
+//! The flags of `accept`.
+
+use clap::Args;
+use common_runtime::config::Environment;
+use common_runtime::flags::{number, some_text};
+use etcd_sync_config::environment::{by, service_host};
+
+use crate::flags::confirm::ConfirmArgs;
+use crate::flags::output::{BackupPlace, TableOutput, limit};
+
+/// `etcd-sync accept`.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Guards")]
+pub struct AcceptArgs {
+    /// File for the values that go, written before the answer is given; it must not exist. `-`: to stdout, and everything else to
+    /// stderr, for `kubectl exec`. Default: etcd-sync-accept-<link>-<time>.jsonl in the current directory; in a pod, whose own
+    /// files are lost with it, there is no default
+    #[arg(long, value_name = "FILE|-", value_parser = some_text)]
+    pub backup: Option<String>,
+
+    /// The plan and the confirmation.
+    #[command(flatten)]
+    pub confirm: ConfirmArgs,
+
+    /// How many keys and groups are shown, the first ones; 0: all
+    #[arg(
+        long, value_name = "KEYS", default_value = "20", value_parser = number(0, u64::MAX), help_heading = "Output"
+    )]
+    pub limit: u64,
+}
+
+/// `accept`.
+#[derive(Clone, Debug)]
+pub struct AcceptConfig {
+    /// Stop after the plan.
+    pub dry_run: bool,
+    /// Skip the confirmation.
+    pub yes: bool,
+    /// Where values are saved; `None`: in a file named after link and time.
+    pub backup: Option<BackupPlace>,
+    /// It runs in a pod: files outside of its volumes go with it.
+    pub in_pod: bool,
+    /// Form of the output.
+    pub output: TableOutput,
+    /// Keys shown; `None`: all.
+    pub limit: Option<usize>,
+    /// Who runs it: user and host.
+    pub by: String,
+}
+
+impl AcceptConfig {
+    pub fn new(args: AcceptArgs, environment: &Environment) -> AcceptConfig {
+        AcceptConfig {
+            dry_run: args.confirm.dry_run,
+            yes: args.confirm.yes,
+            backup: args.backup.map(|given| match &given[..] {
+                "-" => BackupPlace::Stdout,
+                _ => BackupPlace::File(given.into()),
+            }),
+            in_pod: service_host(environment).is_some(),
+            output: args.confirm.output,
+            limit: limit(args.limit),
+            by: by(environment),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The flags of `check`.
+
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use common_runtime::flags::{Switch, duration, number};
+
+/// `etcd-sync check`.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Output")]
+pub struct CheckArgs {
+    /// Form of the output on stdout
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    pub output: CheckOutput,
+
+    /// Number of keys shown of each difference; 0: all
+    #[arg(long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX))]
+    pub limit: u64,
+
+    /// Compare values too, not only the presence of keys
+    #[arg(long, switch = false, help_heading = "Check")]
+    pub deep: bool,
+
+    /// How long the check may take before it gives up with exit code 2 (1s to 1d)
+    #[arg(
+        long, value_name = "DURATION", default_value = "60s", value_parser = duration("1s", "1d"),
+        help_heading = "Check"
+    )]
+    pub timeout: Duration,
+}
+
+/// Form of a check's output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum CheckOutput {
+    /// The report as `/check` gives it to people.
+    Text,
+    /// One JSON document.
+    Json,
+}
+
+/// `check`.
+#[derive(Clone, Copy, Debug)]
+pub struct CheckConfig {
+    /// Form of the output.
+    pub output: CheckOutput,
+    /// Keys shown of each difference; `None`: all.
+    pub limit: Option<usize>,
+    /// Compare values too.
+    pub deep: bool,
+    /// How long the check may take.
+    pub timeout: Duration,
+}

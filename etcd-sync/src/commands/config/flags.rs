@@ -1,0 +1,50 @@
+//! The flags of `config`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use common_runtime::config::Environment;
+use common_runtime::flags::some_text;
+use etcd_sync_config::environment::variable;
+
+use crate::flags::output::TableOutput;
+
+/// `etcd-sync config`.
+#[derive(Clone, Debug, Args)]
+pub struct InstalledArgs {
+    /// Namespace of the standby in which the chart is installed
+    #[arg(long, value_name = "NAMESPACE", default_value = "cpaas-system", value_parser = some_text)]
+    pub namespace: String,
+
+    /// Folder for config.yaml and all files that it names
+    #[arg(long, value_name = "FOLDER", default_value = "/etc/etcd-sync")]
+    pub folder: PathBuf,
+
+    /// Form of the output on stdout
+    #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
+    pub output: TableOutput,
+}
+
+/// The kubeconfig of a node that kubeadm has made.
+const OF_NODE: &str = "/etc/kubernetes/admin.conf";
+
+/// `config`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InstalledConfig {
+    /// Where the chart is installed.
+    pub namespace: String,
+    /// Where the files go.
+    pub folder: PathBuf,
+    /// The kubeconfig that counts where no flag and no cluster around says how to reach the API server: as kubectl has it on a node.
+    pub kubeconfig: PathBuf,
+    /// Form of the output.
+    pub output: TableOutput,
+}
+
+impl InstalledConfig {
+    pub fn new(args: InstalledArgs, environment: &Environment) -> InstalledConfig {
+        let InstalledArgs { namespace, folder, output } = args;
+        let kubeconfig = variable(environment, "KUBECONFIG").unwrap_or(OF_NODE).into();
+        InstalledConfig { namespace, folder, kubeconfig, output }
+    }
+}

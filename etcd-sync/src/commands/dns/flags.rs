@@ -1,0 +1,85 @@
+//! The flags of `dns`.
+
+use clap::{Args, Subcommand};
+use common_runtime::config::ConfigError;
+use etcd_sync_config::SOURCES;
+
+use crate::flags::confirm::ConfirmArgs;
+use crate::flags::dns::{DnsArgs, DnsConfig};
+use crate::flags::output::TableOutput;
+
+/// `etcd-sync dns`.
+#[derive(Clone, Debug, Subcommand)]
+pub enum DnsCommandArgs {
+    /// Query every name server until all return the target; exit code 1: some do not, or do not answer
+    Verify(DnsVerifyArgs),
+    /// Point the name at the target and wait until every name server returns it; exit code 1: some do not, or refused
+    Switch(DnsSwitchArgs),
+}
+
+/// `etcd-sync dns verify`.
+#[derive(Clone, Debug, Args)]
+pub struct DnsVerifyArgs {
+    /// The shared ones.
+    #[command(flatten)]
+    pub dns: DnsArgs,
+
+    /// Form of the output on stdout
+    #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
+    pub output: TableOutput,
+}
+
+/// `etcd-sync dns switch`.
+#[derive(Clone, Debug, Args)]
+pub struct DnsSwitchArgs {
+    /// The shared ones.
+    #[command(flatten)]
+    pub dns: DnsArgs,
+
+    /// The plan and the confirmation.
+    #[command(flatten)]
+    pub confirm: ConfirmArgs,
+}
+
+/// `dns verify` or `dns switch`.
+#[derive(Clone, Debug)]
+pub struct DnsCommandConfig {
+    /// Which of them.
+    pub action: DnsAction,
+    /// The name is given here always.
+    pub dns: DnsConfig,
+    /// Form of the output.
+    pub output: TableOutput,
+}
+
+impl DnsCommandConfig {
+    pub fn new(args: DnsCommandArgs) -> Result<DnsCommandConfig, ConfigError> {
+        let (action, dns, output) = match args {
+            DnsCommandArgs::Verify(args) => (DnsAction::Verify, args.dns, args.output),
+            DnsCommandArgs::Switch(args) => {
+                let ConfirmArgs { output, dry_run, yes } = args.confirm;
+                (DnsAction::Switch { dry_run, yes }, args.dns, output)
+            }
+        };
+        let dns = DnsConfig::new(dns)?;
+        if dns.target.is_none() {
+            let what = "the name that users reach the platform by, like global.example.com";
+            return Err(SOURCES.missing("domain", what));
+        }
+        Ok(DnsCommandConfig { action, dns, output })
+    }
+}
+
+/// What `etcd-sync dns` is to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DnsAction {
+    /// Look.
+    Verify,
+    /// Change, then look.
+    Switch {
+        /// Stop after showing the change.
+        dry_run: bool,
+        /// Skip the confirmation.
+        yes: bool,
+    },
+}

@@ -1,0 +1,86 @@
+//! The flags of `drill`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use common_runtime::config::{ConfigError, Environment};
+use common_runtime::flags::duration;
+
+use crate::flags::dns::DnsArgs;
+use crate::flags::output::TableOutput;
+use crate::flags::procedure::ProcedureConfig;
+use crate::flags::readiness::ReadinessArgs;
+use crate::flags::restart::RestartArgs;
+use crate::flags::values::domain;
+
+/// `etcd-sync drill`.
+#[derive(Clone, Debug, Args)]
+pub struct DrillArgs {
+    /// Name that is created in the zone, switched, verified and deleted again, in place of --domain; without one the DNS is not
+    /// rehearsed
+    #[arg(long, value_name = "NAME", value_parser = domain, help_heading = "Drill")]
+    pub drill_name: Option<String>,
+
+    /// File for the report in Markdown; an older one is replaced
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    pub markdown: Option<PathBuf>,
+
+    /// File for the report in JSON; an older one is replaced
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    pub json: Option<PathBuf>,
+
+    /// Form of the output on stdout
+    #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
+    pub output: TableOutput,
+
+    /// How long the comparison may take (1s to 1d)
+    #[arg(
+        long, value_name = "DURATION", default_value = "10m", value_parser = duration("1s", "1d"),
+        help_heading = "Limits"
+    )]
+    pub timeout: Duration,
+
+    /// What is checked first.
+    #[command(flatten)]
+    pub readiness: ReadinessArgs,
+
+    /// The domain.
+    #[command(flatten)]
+    pub dns: DnsArgs,
+
+    /// What would be restarted in the end.
+    #[command(flatten)]
+    pub restart: RestartArgs,
+}
+
+/// `drill`.
+#[derive(Clone, Debug)]
+pub struct DrillConfig {
+    /// A name to switch in place of the domain.
+    pub name: Option<String>,
+    /// File for the report in Markdown.
+    pub markdown: Option<PathBuf>,
+    /// File for the report in JSON.
+    pub json: Option<PathBuf>,
+    /// What a switchover would work with.
+    pub procedure: ProcedureConfig,
+}
+
+impl DrillConfig {
+    pub fn new(args: DrillArgs, environment: &Environment) -> Result<DrillConfig, ConfigError> {
+        let DrillArgs { drill_name, markdown, json, output, timeout, readiness, dns, restart } = args;
+        if drill_name.is_some() && dns.domain.is_none() {
+            return Err(ConfigError::Requires { given: "drill-name".to_owned(), missing: "domain".to_owned() });
+        }
+        if let (Some(name), Some(domain)) = (&drill_name, &dns.domain)
+            && name.trim_end_matches('.').eq_ignore_ascii_case(domain.trim_end_matches('.'))
+        {
+            let problem =
+                "it is the domain itself, and a drill deletes its name in the end: give a name that is not in use";
+            return Err(ConfigError::Value { origin: "--drill-name".to_owned(), problem: problem.to_owned() });
+        }
+        let procedure = ProcedureConfig::rehearsal(output, timeout, readiness, dns, restart, environment)?;
+        Ok(DrillConfig { name: drill_name, markdown, json, procedure })
+    }
+}

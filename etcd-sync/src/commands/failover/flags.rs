@@ -1,0 +1,64 @@
+//! The flags of `failover`.
+
+use std::time::Duration;
+
+use clap::Args;
+use common_runtime::config::{ConfigError, Environment};
+use common_runtime::flags::{Switch, duration, number, some_text};
+
+use crate::flags::procedure::{ProcedureArgs, ProcedureConfig};
+
+/// `etcd-sync failover`.
+#[derive(Clone, Debug, Args)]
+pub struct FailoverArgs {
+    /// Shared with `switchover`.
+    #[command(flatten)]
+    pub procedure: ProcedureArgs,
+
+    /// Go on although this many keys were missed at the last check: what they own is deleted by the standby's garbage
+    /// collector, and with Machine objects virtual machines are destroyed
+    #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
+    pub accept_missing: Option<u64>,
+
+    /// Go on although it is not known whether keys are missed
+    #[arg(long, switch = false, help_heading = "Guards")]
+    pub accept_unchecked: bool,
+
+    /// Go on although the primary answers; WORDS: "it serves nothing" where no user is served there, "lose its writes" where it takes writes
+    #[arg(long, value_name = "WORDS", value_parser = some_text, help_heading = "Guards")]
+    pub despite_live_primary: Option<String>,
+
+    /// How long the primary must serve nothing before it counts as gone: an election is no end (1s to 10m)
+    #[arg(
+        long, value_name = "DURATION", default_value = "30s", value_parser = duration("1s", "10m"),
+        help_heading = "Limits"
+    )]
+    pub silent_for: Duration,
+}
+
+/// `failover`.
+#[derive(Clone, Debug)]
+pub struct FailoverConfig {
+    /// Shared with `switchover`.
+    pub procedure: ProcedureConfig,
+    /// Keys that may be missed.
+    pub accept_missing: Option<u64>,
+    /// Also when nobody knows which are.
+    pub accept_unchecked: bool,
+    /// The words that are asked for while the primary answers.
+    pub despite_live_primary: Option<String>,
+    /// How long it must serve nothing.
+    pub silent_for: Duration,
+}
+
+impl FailoverConfig {
+    pub fn new(args: FailoverArgs, environment: &Environment) -> Result<FailoverConfig, ConfigError> {
+        Ok(FailoverConfig {
+            procedure: ProcedureConfig::new(args.procedure, environment)?,
+            accept_missing: args.accept_missing,
+            accept_unchecked: args.accept_unchecked,
+            despite_live_primary: args.despite_live_primary,
+            silent_for: args.silent_for,
+        })
+    }
+}

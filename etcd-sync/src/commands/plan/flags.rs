@@ -1,0 +1,34 @@
+//! The flags of `plan`.
+
+use clap::Args;
+use common_runtime::flags::{number, some_text};
+
+use crate::flags::output::TableOutput;
+
+/// `etcd-sync plan`.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Output")]
+pub struct PlanArgs {
+    /// Form of the output on stdout
+    #[arg(short, long, value_name = "FORMAT", default_value = "table")]
+    pub output: TableOutput,
+
+    /// Number of keys shown of each outcome; 0: all
+    #[arg(long, value_name = "KEYS", default_value = "10", value_parser = number(0, u64::MAX))]
+    pub limit: u64,
+
+    /// Say for this key only whether it is synchronized, and what decides that. May be repeated
+    #[arg(long, value_name = "KEY", value_parser = some_text)]
+    pub explain: Vec<String>,
+}
+
+/// `plan`.
+#[derive(Clone, Debug)]
+pub struct PlanConfig {
+    /// Form of the output.
+    pub output: TableOutput,
+    /// Keys shown of each outcome; `None`: all.
+    pub limit: Option<usize>,
+    /// Only these keys, with what decides for each.
+    pub explain: Vec<String>,
+}

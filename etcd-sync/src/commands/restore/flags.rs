@@ -1,0 +1,102 @@
+//! The flags of `restore`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::error::ErrorKind;
+use common_runtime::config::ConfigError;
+use common_runtime::flags::{Switch, number};
+
+use crate::flags::confirm::ConfirmArgs;
+use crate::flags::output::{TableOutput, limit};
+
+/// `etcd-sync restore`.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Guards")]
+pub struct RestoreArgs {
+    /// File that `etcd-sync prune` or `etcd-sync accept` has written
+    #[arg(value_name = "FILE")]
+    pub file: Option<PathBuf>,
+
+    /// In place of a file: put back what the synchronizer saved on the standby itself before it took it away; what is back is no
+    /// longer saved afterwards
+    #[arg(long, switch = false)]
+    pub saved: bool,
+
+    /// With --saved: put nothing back, and delete all saved values
+    #[arg(long, switch = false)]
+    pub discard: bool,
+
+    /// Put keys back into another cluster than the one they were saved from
+    #[arg(long, switch = false)]
+    pub accept_other_cluster: bool,
+
+    /// Go on although the primary does not answer, as when it is gone for good: keys that it has are put back too
+    #[arg(long, switch = false)]
+    pub without_primary: bool,
+
+    /// The plan and the confirmation.
+    #[command(flatten)]
+    pub confirm: ConfirmArgs,
+
+    /// How many keys of each outcome are shown, the first ones; 0: all
+    #[arg(
+        long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX), help_heading = "Output"
+    )]
+    pub limit: u64,
+}
+
+/// `restore`.
+#[derive(Clone, Debug)]
+pub struct RestoreConfig {
+    /// Where the saved keys are.
+    pub source: RestoreSource,
+    /// Stop after the plan.
+    pub dry_run: bool,
+    /// Skip the confirmation.
+    pub yes: bool,
+    /// Also when the keys come from another cluster.
+    pub accept_other_cluster: bool,
+    /// Also when the primary does not answer.
+    pub without_primary: bool,
+    /// Form of the output.
+    pub output: TableOutput,
+    /// Keys shown of each outcome; `None`: all.
+    pub limit: Option<usize>,
+}
+
+impl RestoreConfig {
+    pub fn new(args: RestoreArgs) -> Result<RestoreConfig, ConfigError> {
+        let RestoreArgs { file, saved, discard, confirm, accept_other_cluster, without_primary, limit: keys } = args;
+        let unusable = |kind, problem: &str| clap::Error::raw(kind, format!("{problem}\n")).into();
+        let source = match (file, saved) {
+            (_, false) if discard => {
+                return Err(ConfigError::Requires { given: "discard".into(), missing: "saved".into() });
+            }
+            (Some(file), false) => RestoreSource::File(file),
+            (None, true) => RestoreSource::Saved { discard },
+            (None, false) => return Err(unusable(ErrorKind::MissingRequiredArgument, "<FILE> or --saved is missing")),
+            (Some(_), true) => {
+                return Err(unusable(
+                    ErrorKind::ArgumentConflict,
+                    "<FILE> and --saved are both given: omit one of them",
+                ));
+            }
+        };
+        let ConfirmArgs { output, dry_run, yes } = confirm;
+        let limit = limit(keys);
+        Ok(RestoreConfig { source, dry_run, yes, accept_other_cluster, without_primary, output, limit })
+    }
+}
+
+/// Where saved keys are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RestoreSource {
+    /// In this file.
+    File(PathBuf),
+    /// On a cluster, where a command or the synchronizer has saved them. `discard`: they are not put back but deleted.
+    Saved {
+        /// Delete them all.
+        discard: bool,
+    },
+}

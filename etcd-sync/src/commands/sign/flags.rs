@@ -1,0 +1,22 @@
+//! The flags of `sign`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use common_runtime::flags::some_text;
+
+/// `etcd-sync sign`.
+#[derive(Clone, Debug, Args)]
+pub struct SignArgs {
+    /// PEM file with the CA certificate
+    #[arg(long, value_name = "FILE")]
+    pub ca_cert: PathBuf,
+
+    /// PEM file with its key
+    #[arg(long, value_name = "FILE")]
+    pub ca_key: PathBuf,
+
+    /// Public key of the client, as PEM text
+    #[arg(long, value_name = "PEM", value_parser = some_text)]
+    pub public_key: String,
+}

@@ -1,0 +1,21 @@
+//! The flags of `status`.
+
+use clap::Args;
+
+use crate::flags::output::TableOutput;
+
+/// `etcd-sync status`.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Output")]
+pub struct StatusArgs {
+    /// Form of the output on stdout
+    #[arg(short, long, value_name = "FORMAT", default_value = "table")]
+    pub output: TableOutput,
+}
+
+/// `status`.
+#[derive(Clone, Copy, Debug)]
+pub struct StatusConfig {
+    /// Form of the output.
+    pub output: TableOutput,
+}

@@ -1,0 +1,73 @@
+//! The flags of `switchover`.
+
+use std::time::Duration;
+
+use clap::Args;
+use common_runtime::config::{ConfigError, Environment};
+use common_runtime::flags::{Switch, duration, number, some_text};
+
+use crate::flags::procedure::{ProcedureArgs, ProcedureConfig};
+
+/// `etcd-sync switchover`.
+#[derive(Clone, Debug, Args)]
+pub struct SwitchoverArgs {
+    /// Shared with `failover`.
+    #[command(flatten)]
+    pub procedure: ProcedureArgs,
+
+    /// Mark the primary as demoted, in its own etcd: its user needs the permission to write there
+    #[arg(long, switch = true, help_heading = "Primary")]
+    pub mark_primary_demoted: bool,
+
+    /// Shell command that stops the primary's API servers; without it the command shows what to do, and waits
+    #[arg(long, value_name = "COMMAND", value_parser = some_text, help_heading = "Primary")]
+    pub stop_writers_command: Option<String>,
+
+    /// How long to wait until nobody writes to the primary any more (1s to 1d)
+    #[arg(
+        long, value_name = "DURATION", default_value = "15m", value_parser = duration("1s", "1d"),
+        help_heading = "Limits"
+    )]
+    pub writers_timeout: Duration,
+
+    /// How long to wait until the standby has the primary's last revision (1s to 1d)
+    #[arg(
+        long, value_name = "DURATION", default_value = "5m", value_parser = duration("1s", "1d"),
+        help_heading = "Limits"
+    )]
+    pub drain_timeout: Duration,
+
+    /// Go on although this many values differ, as the comparison has counted them
+    #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
+    pub accept_mismatched: Option<u64>,
+}
+
+/// `switchover`.
+#[derive(Clone, Debug)]
+pub struct SwitchoverConfig {
+    /// Shared with `failover`.
+    pub procedure: ProcedureConfig,
+    /// Mark the primary as handed over.
+    pub mark_primary_demoted: bool,
+    /// What stops the primary's writers.
+    pub stop_writers_command: Option<String>,
+    /// How long to wait for them to stop.
+    pub writers_timeout: Duration,
+    /// How long to wait for the standby to come as far as the primary.
+    pub drain_timeout: Duration,
+    /// Values that may differ.
+    pub accept_mismatched: Option<u64>,
+}
+
+impl SwitchoverConfig {
+    pub fn new(args: SwitchoverArgs, environment: &Environment) -> Result<SwitchoverConfig, ConfigError> {
+        Ok(SwitchoverConfig {
+            procedure: ProcedureConfig::new(args.procedure, environment)?,
+            mark_primary_demoted: args.mark_primary_demoted,
+            stop_writers_command: args.stop_writers_command,
+            writers_timeout: args.writers_timeout,
+            drain_timeout: args.drain_timeout,
+            accept_mismatched: args.accept_mismatched,
+        })
+    }
+}

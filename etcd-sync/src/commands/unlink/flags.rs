@@ -1,0 +1,32 @@
+//! The flags of `unlink`.
+
+use clap::Args;
+use etcd_sync_config::args::link;
+
+use crate::flags::confirm::ConfirmArgs;
+use crate::flags::output::TableOutput;
+
+/// `etcd-sync unlink`.
+#[derive(Clone, Debug, Args)]
+pub struct UnlinkArgs {
+    /// The link whose record is removed; `status` names all
+    #[arg(value_name = "NAME", value_parser = link)]
+    pub name: String,
+
+    /// What it shows and asks.
+    #[command(flatten)]
+    pub confirm: ConfirmArgs,
+}
+
+/// `unlink`.
+#[derive(Clone, Debug)]
+pub struct UnlinkConfig {
+    /// The link whose record is removed.
+    pub link: String,
+    /// Form of the output.
+    pub output: TableOutput,
+    /// Stop after the plan.
+    pub dry_run: bool,
+    /// Skip the confirmation.
+    pub yes: bool,
+}

@@ -1,0 +1,165 @@
+//! The flags for the platform's domain.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use common_runtime::config::ConfigError;
+use common_runtime::flags::{address, duration, duration_or_never, some_text};
+use etcd_sync_config::SOURCES;
+use etcd_sync_planner::dns::{NameServer, Target};
+
+use crate::flags::values::{domain, name_server, ttl};
+
+/// Which name, where it must point, how it is changed and which servers are queried: a group of several commands.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "DNS")]
+pub struct DnsArgs {
+    /// Domain name under which users reach the platform
+    #[arg(long, value_name = "NAME", value_parser = domain)]
+    pub domain: Option<String>,
+
+    /// Every address that --domain must have after the switch and no other, IPv4 and IPv6, comma separated or repeated: the
+    /// standby's virtual IP
+    #[arg(long, value_name = "IP,...", value_delimiter = ',', value_parser = address)]
+    pub dns_address: Vec<IpAddr>,
+
+    /// Time to live of the records that are written (1s to 1d), in seconds or as a duration
+    #[arg(long, value_name = "TTL", default_value = "60s", value_parser = ttl)]
+    pub dns_ttl: u32,
+
+    /// Primary server of the zone; the change is sent to it as an update message (RFC 2136). Without this and without
+    /// --dns-command the name is changed by people: the change is shown, and waited for
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = name_server)]
+    pub dns_server: Option<NameServer>,
+
+    /// Zone of --domain; default: found by queries, except with --dns-server, which needs it
+    #[arg(long, value_name = "NAME", value_parser = domain)]
+    pub dns_zone: Option<String>,
+
+    /// File with the TSIG key that signs updates, as tsig-keygen writes it; without one they are not signed
+    #[arg(long, value_name = "FILE")]
+    pub dns_tsig_key_file: Option<PathBuf>,
+
+    /// Command that changes the name, run as sh -c COMMAND. What to do is in ETCD_SYNC_DNS_ACTION (set, or remove),
+    /// _NAME, _ADDRESSES (comma separated), _TTL (seconds), _OLD_ADDRESSES (empty if unknown) and _RUN; "$@" in it is
+    /// ACTION NAME ADDRESS... It must be safe to run twice; an exit code other than 0 is a failure
+    #[arg(long, value_name = "COMMAND", value_parser = some_text)]
+    pub dns_command: Option<String>,
+
+    /// How long --dns-command may take (1s to 1h)
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration("1s", "1h"))]
+    pub dns_command_timeout: Duration,
+
+    /// Servers of the zone to query for the name, comma separated or repeated; default: --dns-server, else those that
+    /// the zone's NS records name
+    #[arg(long, value_name = "HOST[:PORT],...", value_delimiter = ',', value_parser = name_server)]
+    pub dns_authoritative: Vec<NameServer>,
+
+    /// Resolvers to query for the name, comma separated or repeated; default: those of /etc/resolv.conf
+    #[arg(long, value_name = "HOST[:PORT],...", value_delimiter = ',', value_parser = name_server)]
+    pub dns_resolver: Vec<NameServer>,
+
+    /// How long to wait until all of them return the new addresses (1s to 1d); 0: query once
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration_or_never("1s", "1d"))]
+    pub dns_verify_timeout: Duration,
+}
+
+/// The group of flags that several commands share.
+#[derive(Clone, Debug)]
+pub struct DnsConfig {
+    /// The name and where it must point; `None`: no name is given, and nothing is done about the DNS.
+    pub target: Option<Target>,
+    /// How it is changed.
+    pub change: DnsChange,
+    /// The zone it is in, if given; it is for [`DnsChange::Update`].
+    pub zone: Option<String>,
+    /// Servers of the zone to ask; empty: the one that takes updates, else those of the zone's NS records.
+    pub authoritative: Vec<NameServer>,
+    /// Resolvers to ask; empty: those of `/etc/resolv.conf`.
+    pub resolvers: Vec<NameServer>,
+    /// How long to wait until all say the target; zero: one look.
+    pub verify_timeout: Duration,
+}
+
+impl DnsConfig {
+    /// Validates what the flags say together.
+    pub fn new(args: DnsArgs) -> Result<DnsConfig, ConfigError> {
+        let given = [
+            ("dns-address", !args.dns_address.is_empty()),
+            ("dns-server", args.dns_server.is_some()),
+            ("dns-zone", args.dns_zone.is_some()),
+            ("dns-tsig-key-file", args.dns_tsig_key_file.is_some()),
+            ("dns-command", args.dns_command.is_some()),
+            ("dns-authoritative", !args.dns_authoritative.is_empty()),
+            ("dns-resolver", !args.dns_resolver.is_empty()),
+        ];
+        // Else a switch would leave the name alone although somebody meant it to be changed.
+        if let (None, Some((given, _))) = (&args.domain, given.iter().find(|(_, given)| *given)) {
+            return Err(ConfigError::Requires { given: (*given).to_owned(), missing: "domain".to_owned() });
+        }
+        if args.domain.is_some() && args.dns_address.is_empty() {
+            let what = "every address that the name must have after the switch, like the standby's virtual IP";
+            return Err(SOURCES.missing("dns-address", what));
+        }
+        let target = args.domain.map(|name| Target {
+            name,
+            addresses: args.dns_address.into_iter().collect(),
+            ttl_s: args.dns_ttl,
+        });
+        if let (Some(target), Some(zone)) = (&target, &args.dns_zone) {
+            let wrong = |error: etcd_sync_planner::dns::NotInZone| ConfigError::Value {
+                origin: "--domain, --dns-zone".to_owned(),
+                problem: error.to_string(),
+            };
+            target.check_zone(zone).map_err(wrong)?;
+        }
+        let change = match (args.dns_server, args.dns_command) {
+            (Some(_), Some(_)) => return Err(ConfigError::Conflict { one: "dns-server", other: "dns-command" }),
+            (None, _) if args.dns_tsig_key_file.is_some() => {
+                let (given, missing) = ("dns-tsig-key-file".to_owned(), "dns-server".to_owned());
+                return Err(ConfigError::Requires { given, missing });
+            }
+            (Some(server), None) => {
+                let what = "the zone that --dns-server is to change, like example.com";
+                let missing = || SOURCES.missing("dns-zone", what);
+                let zone = args.dns_zone.clone().ok_or_else(missing)?;
+                DnsChange::Update { server, zone, key_file: args.dns_tsig_key_file }
+            }
+            (None, Some(command)) => DnsChange::Command { command, timeout: args.dns_command_timeout },
+            (None, None) => DnsChange::Manual,
+        };
+        Ok(DnsConfig {
+            target,
+            change,
+            zone: args.dns_zone,
+            authoritative: args.dns_authoritative,
+            resolvers: args.dns_resolver,
+            verify_timeout: args.dns_verify_timeout,
+        })
+    }
+}
+
+/// How the name is changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DnsChange {
+    /// By update messages (RFC 2136).
+    Update {
+        /// The zone's primary server.
+        server: NameServer,
+        /// The zone.
+        zone: String,
+        /// File with the key that signs them.
+        key_file: Option<PathBuf>,
+    },
+    /// By a command of the operator's.
+    Command {
+        /// The text for the shell.
+        command: String,
+        /// How long it may take.
+        timeout: Duration,
+    },
+    /// By people.
+    Manual,
+}

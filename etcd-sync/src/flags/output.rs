@@ -1,0 +1,28 @@
+//! The format and destination of output.
+
+use std::path::PathBuf;
+
+use clap::ValueEnum;
+
+/// Form of a table's output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum TableOutput {
+    /// For people.
+    Table,
+    /// One JSON document.
+    Json,
+}
+
+/// Where values are saved.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BackupPlace {
+    /// A new file.
+    File(PathBuf),
+    /// The standard output, which then holds nothing else.
+    Stdout,
+}
+
+/// 0 on the command line means all.
+pub fn limit(keys: u64) -> Option<usize> {
+    (keys != 0).then(|| usize::try_from(keys).unwrap_or(usize::MAX))
+}

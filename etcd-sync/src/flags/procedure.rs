@@ -1,0 +1,141 @@
+//! The flags that `switchover` and `failover` share.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use common_runtime::config::{ConfigError, Environment};
+use common_runtime::flags::{duration, some_text};
+use etcd_sync_config::environment::{by, variable};
+use etcd_sync_planner::restart::ELASTICSEARCH;
+
+use crate::flags::confirm::ConfirmArgs;
+use crate::flags::dns::{DnsArgs, DnsConfig};
+use crate::flags::output::TableOutput;
+use crate::flags::readiness::{ReadinessArgs, ReadinessConfig};
+use crate::flags::restart::{RestartArgs, RestartConfig};
+
+/// What all commands with a journal have in common.
+#[derive(Clone, Debug, Args)]
+pub struct ProcedureArgs {
+    /// The plan and the confirmation.
+    #[command(flatten)]
+    pub confirm: ConfirmArgs,
+
+    /// Go on although these checks of the preflight fail; not for missed keys
+    #[arg(long, value_name = "CHECK,...", value_delimiter = ',', value_parser = some_text, help_heading = "Guards")]
+    pub accept: Vec<String>,
+
+    /// Folder for a copy of the journal; default: etcd-sync in the user's state folder (~/.local/state)
+    #[arg(long, value_name = "FOLDER", help_heading = "Journal")]
+    pub journal_folder: Option<PathBuf>,
+
+    /// How long each comparison may take (1s to 1d)
+    #[arg(
+        long, value_name = "DURATION", default_value = "10m", value_parser = duration("1s", "1d"),
+        help_heading = "Limits"
+    )]
+    pub timeout: Duration,
+
+    /// What is checked first.
+    #[command(flatten)]
+    pub readiness: ReadinessArgs,
+
+    /// The domain.
+    #[command(flatten)]
+    pub dns: DnsArgs,
+
+    /// What is restarted in the end.
+    #[command(flatten)]
+    pub restart: RestartArgs,
+
+    /// Shell command that is run before the pods of Elasticsearch are restarted, where there are any, such as
+    /// "bash /root/ensure-asm-template.sh"; --restart-timeout is its limit too. If it fails, they are restarted all the same
+    #[arg(long, value_name = "COMMAND", value_parser = some_text, help_heading = "Restarts")]
+    pub before_elasticsearch_command: Option<String>,
+}
+
+/// What all commands with a journal have in common.
+#[derive(Clone, Debug)]
+pub struct ProcedureConfig {
+    /// Form of the output.
+    pub output: TableOutput,
+    /// Stop after the plan.
+    pub dry_run: bool,
+    /// Skip the confirmation.
+    pub yes: bool,
+    /// Names of preflight checks whose failure is accepted.
+    pub accept: Vec<String>,
+    /// Where a copy of the journal goes; `None`: there is no place for it.
+    pub journal_folder: Option<PathBuf>,
+    /// How long a comparison may take.
+    pub timeout: Duration,
+    /// What is looked at first.
+    pub readiness: ReadinessConfig,
+    /// The domain.
+    pub dns: DnsConfig,
+    /// What is restarted.
+    pub restart: RestartConfig,
+    /// What comes before a restart of Elasticsearch.
+    pub before_elasticsearch_command: Option<String>,
+    /// Who runs it: user and host.
+    pub by: String,
+}
+
+impl ProcedureConfig {
+    pub fn new(args: ProcedureArgs, environment: &Environment) -> Result<ProcedureConfig, ConfigError> {
+        let restart = RestartConfig::from(args.restart);
+        // Else it would never be run, although somebody meant it to.
+        if args.before_elasticsearch_command.is_some() && !restart.labels.iter().any(|label| label == ELASTICSEARCH) {
+            let given = "before-elasticsearch-command".to_owned();
+            return Err(ConfigError::Requires { given, missing: format!("restart-labels {ELASTICSEARCH}") });
+        }
+        Ok(ProcedureConfig {
+            output: args.confirm.output,
+            dry_run: args.confirm.dry_run,
+            yes: args.confirm.yes,
+            accept: args.accept,
+            journal_folder: args.journal_folder.or_else(|| journal_folder(environment)),
+            timeout: args.timeout,
+            readiness: ReadinessConfig::new(args.readiness, args.timeout),
+            dns: DnsConfig::new(args.dns)?,
+            restart,
+            before_elasticsearch_command: args.before_elasticsearch_command,
+            by: by(environment),
+        })
+    }
+}
+
+impl ProcedureConfig {
+    /// For a rehearsal: nothing is asked, written down or changed.
+    pub fn rehearsal(
+        output: TableOutput,
+        timeout: Duration,
+        readiness: ReadinessArgs,
+        dns: DnsArgs,
+        restart: RestartArgs,
+        environment: &Environment,
+    ) -> Result<ProcedureConfig, ConfigError> {
+        let (accept, journal_folder) = (Vec::new(), None);
+        let confirm = ConfirmArgs { output, dry_run: true, yes: false };
+        let before_elasticsearch_command = None;
+        let args = ProcedureArgs {
+            confirm,
+            accept,
+            journal_folder,
+            timeout,
+            readiness,
+            dns,
+            restart,
+            before_elasticsearch_command,
+        };
+        ProcedureConfig::new(args, environment)
+    }
+}
+
+/// Where a user's programs keep what they must remember.
+pub fn journal_folder(environment: &Environment) -> Option<PathBuf> {
+    let named = variable(environment, "XDG_STATE_HOME").map(PathBuf::from);
+    let home = || Some(PathBuf::from(variable(environment, "HOME")?).join(".local/state"));
+    Some(named.or_else(home)?.join("etcd-sync"))
+}

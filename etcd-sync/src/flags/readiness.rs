@@ -1,0 +1,91 @@
+//! The flags of the checks before a switch.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use common_runtime::flags::{Switch, duration, number};
+use etcd_sync_planner::preflight::switch::Limits;
+
+use crate::flags::values::monitor;
+
+/// What a look at both clusters before a switch needs to know. Commands that look flatten it into their flags.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Preflight")]
+pub struct ReadinessArgs {
+    /// How long the standby may take to catch up with the primary (100ms to 10m)
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration("100ms", "10m"))]
+    pub max_lag: Duration,
+
+    /// Revisions that the standby may be behind without a warning
+    #[arg(long, value_name = "REVISIONS", default_value = "10000", value_parser = number(0, u64::MAX))]
+    pub max_lag_revisions: u64,
+
+    /// Warn when compaction would pass the checkpoint within this time, at the primary's pace (0s to 1d)
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration("0s", "1d"))]
+    pub min_headroom: Duration,
+
+    /// Certificates that expire sooner are warned of (0s to 3650d)
+    #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = duration("0s", "3650d"))]
+    pub certificate_warning: Duration,
+
+    /// URL of etcd-sync-monitor: its last comparison is used when the clusters cannot be compared any more
+    #[arg(long, value_name = "URL", value_parser = monitor)]
+    pub monitor: Option<String>,
+
+    /// File with the monitor's token
+    #[arg(long, value_name = "FILE", requires = "monitor")]
+    pub monitor_token_file: Option<PathBuf>,
+
+    /// Addresses that the domain points at before the switch; default: --active-cluster-vip, where that is an IP address
+    #[arg(long, value_name = "IP,...", value_delimiter = ',')]
+    pub dns_from: Vec<IpAddr>,
+
+    /// Only warn when it cannot be proved that the standby's API server decrypts what the primary's has encrypted
+    #[arg(long, switch = false)]
+    pub allow_unproved_encryption: bool,
+}
+
+/// What every command that looks first needs.
+#[derive(Clone, Debug)]
+pub struct ReadinessConfig {
+    /// From where on something is no longer good.
+    pub limits: Limits,
+    /// Where the last comparison can be had.
+    pub monitor: Option<Monitor>,
+    /// Addresses that the domain points at now; empty: that of the primary's API server, where it is one.
+    pub dns_from: Vec<IpAddr>,
+    /// Only warn when nobody knows whether the standby decrypts the primary's values.
+    pub allow_unproved_encryption: bool,
+    /// How long the comparison may take.
+    pub timeout: Duration,
+}
+
+impl ReadinessConfig {
+    /// `timeout`: how long the comparison may take.
+    pub fn new(args: ReadinessArgs, timeout: Duration) -> ReadinessConfig {
+        let token_file = args.monitor_token_file;
+        ReadinessConfig {
+            limits: Limits {
+                lag: args.max_lag,
+                lag_revisions: args.max_lag_revisions,
+                headroom: args.min_headroom,
+                expiry: args.certificate_warning,
+            },
+            monitor: args.monitor.map(|url| Monitor { url, token_file }),
+            dns_from: args.dns_from,
+            allow_unproved_encryption: args.allow_unproved_encryption,
+            timeout,
+        }
+    }
+}
+
+/// How to reach the monitor.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Monitor {
+    /// Without a slash at its end.
+    pub url: String,
+    /// File with its token.
+    pub token_file: Option<PathBuf>,
+}

@@ -1,0 +1,73 @@
+//! The flags for pods that are restarted after a switch.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use common_runtime::flags::{duration, some_text};
+use etcd_sync_config::args::or_none;
+use etcd_sync_planner::nslookup::PodRef;
+use etcd_sync_planner::restart::{SERVICES, WORKLOAD_SERVICES};
+
+use crate::flags::values::pod;
+
+/// What is restarted, and where a name is looked up: of every command that does either.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Restarts")]
+pub struct RestartArgs {
+    /// Restart the pods with these labels on the standby, where there are any; a selector as kubectl's -l takes it. May be repeated. The list given REPLACES the default one; `none` restarts nothing there
+    #[arg(long, value_name = "SELECTOR", value_parser = some_text, default_values = SERVICES)]
+    pub restart_labels: Vec<String>,
+
+    /// The same in the workload clusters
+    #[arg(long, value_name = "SELECTOR", value_parser = some_text, default_values = WORKLOAD_SERVICES)]
+    pub workload_restart_labels: Vec<String>,
+
+    /// Namespace of the pods to restart, in all clusters; `all`: any
+    #[arg(long, value_name = "NAMESPACE", default_value = "cpaas-system", value_parser = some_text)]
+    pub restart_namespace: String,
+
+    /// Kubeconfigs of workload clusters, each in its current context, comma separated or repeated
+    #[arg(long, value_name = "FILE,...", value_delimiter = ',')]
+    pub workload_kubeconfig: Vec<PathBuf>,
+
+    /// How long to wait until what was restarted is ready again (1s to 1d)
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration("1s", "1d"))]
+    pub restart_timeout: Duration,
+
+    /// The pod on the standby in which nslookup runs; of a deployment, a statefulset or a daemonset one that is ready
+    #[arg(
+        long, value_name = "NAMESPACE/KIND/NAME", default_value = "cpaas-system/deployments/sentry", value_parser = pod
+    )]
+    pub lookup_pod: PodRef,
+}
+
+/// What is restarted, and where a name is looked up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RestartConfig {
+    /// Label selectors of what is restarted on the standby.
+    pub labels: Vec<String>,
+    /// Label selectors of what is restarted in workload clusters.
+    pub workload_labels: Vec<String>,
+    /// The namespace of all these pods; `None`: any.
+    pub namespace: Option<String>,
+    /// Kubeconfigs of workload clusters.
+    pub workload_kubeconfigs: Vec<PathBuf>,
+    /// How long to wait until everything is ready again.
+    pub timeout: Duration,
+    /// The pod in which nslookup runs.
+    pub lookup_pod: PodRef,
+}
+
+impl From<RestartArgs> for RestartConfig {
+    fn from(args: RestartArgs) -> RestartConfig {
+        RestartConfig {
+            labels: or_none(args.restart_labels),
+            workload_labels: or_none(args.workload_restart_labels),
+            namespace: (args.restart_namespace != "all").then_some(args.restart_namespace),
+            workload_kubeconfigs: args.workload_kubeconfig,
+            timeout: args.restart_timeout,
+            lookup_pod: args.lookup_pod,
+        }
+    }
+}

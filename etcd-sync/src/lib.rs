@@ -1,0 +1,38 @@
+//! The commands of `etcd-sync`. They gather facts, let [`etcd_sync_planner`] decide, and execute its plans.
+
+mod cli;
+mod commands;
+mod executor;
+mod flags;
+mod output;
+
+use std::process::ExitCode;
+
+use clap::CommandFactory;
+use common_runtime::config::ConfigError;
+
+use crate::cli::dispatch::dispatch;
+use crate::cli::invocation::Invocation;
+
+/// A key takes the standby longer than it takes us, so a second thread would only cost CPU time and memory.
+const WORKER_THREADS: usize = 1;
+
+/// Runs the command that this process was started with.
+pub fn run() -> ExitCode {
+    match Invocation::load() {
+        Ok(invocation) => {
+            invocation.config.program("etcd-sync", WORKER_THREADS).run(async || dispatch(invocation).await)
+        }
+        Err(error @ ConfigError::CommandLine(_)) => error.report(),
+        // A configuration that cannot be used never worked, so it must not prevent an uninstallation.
+        Err(error) if std::env::args().nth(1).as_deref() == Some("before-uninstall") => {
+            commands::before_uninstall::unknown(&error.to_string()).into()
+        }
+        Err(error) => error.report(),
+    }
+}
+
+/// The definition of the command line, for documentation and completions.
+pub fn command_line() -> clap::Command {
+    cli::args::Cli::command()
+}

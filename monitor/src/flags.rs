@@ -1,0 +1,184 @@
+//! The monitor's command line.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Parser};
+use common_runtime::config::{ConfigError, Environment};
+use common_runtime::flags::{bytes, duration, duration_or_never, listen, number, some_text};
+use etcd_sync_config::args::GlobalArgs;
+use etcd_sync_config::environment::console;
+use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
+
+/// Shows which keys of the primary are missing in the standby's etcd: /check for scripts, / for people, /metrics.
+///
+/// It only reads. Every flag may also be given in the environment or in the file of --config, where its key is the flag
+/// without the dashes in front. The flag wins over the environment, the environment over the file. An empty environment
+/// variable counts as not given; in the environment, a list that cannot be written with commas takes one entry a line.
+#[derive(Clone, Debug, Parser)]
+#[command(name = "etcd-sync-monitor", version, max_term_width = 120)]
+pub struct MonitorCli {
+    /// The same as for `etcd-sync`.
+    #[command(flatten)]
+    pub global: GlobalArgs,
+    /// The monitor's own.
+    #[command(flatten)]
+    pub monitor: MonitorArgs,
+}
+
+/// What and how often the monitor compares, and for whom.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Monitor")]
+pub struct MonitorArgs {
+    /// Address and port of the dashboard, /check, /metrics, /healthz and /readyz; `[::]` accepts IPv4 too
+    #[arg(long, value_name = "ADDR:PORT", default_value = "[::]:8081", value_parser = listen)]
+    pub listen: SocketAddr,
+
+    /// How often the keys of both clusters are compared (1s to 1d)
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration("1s", "1d"))]
+    pub check_interval: Duration,
+
+    /// How often the values are compared too (10s to 7d); 0: only on request
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration_or_never("10s", "7d"))]
+    pub deep_check_interval: Duration,
+
+    /// How often the members of each etcd are compared with one another (1s to 30d); 0: never. Each reads its whole database for it, one
+    /// after the other
+    #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = duration_or_never("1s", "30d"))]
+    pub members_check_interval: Duration,
+
+    /// Time limit of a comparison of keys (1s to 1d); one of values may take six times as long
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration("1s", "1d"))]
+    pub check_timeout: Duration,
+
+    /// Maximum keys per second that comparisons read, from the two clusters together; 0: no limit
+    #[arg(long, value_name = "KEYS", default_value = "200000", value_parser = number(0, u64::MAX))]
+    pub check_keys_per_second: u64,
+
+    /// Maximum bytes per second that comparisons read from the primary, as in 500K, 2M or 1G (powers of 1024); 0: no limit. The default is
+    /// a sixth of 100 Mbit/s. A comparison that somebody asks for may be faster
+    #[arg(long, value_name = "BYTES", default_value = "2M", value_parser = bytes)]
+    pub check_bytes_per_second: u64,
+
+    /// File with a token; with it, everything but /healthz, /readyz and comparisons of keys by /check needs `Authorization: Bearer TOKEN`
+    /// (a browser shows a login page). Read again at every use
+    #[arg(long, value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
+
+    /// Names under which the monitor may be reached without the token, comma separated or repeated. IP addresses, names without a dot,
+    /// and those that end with .svc or .svc.cluster.local always work
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = some_text)]
+    pub allowed_host: Vec<String>,
+
+    /// Certificate for HTTPS, with its intermediates, in PEM form. Read again when it changes, like its key
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    pub tls_cert: Option<PathBuf>,
+
+    /// Private key of --tls-cert
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
+}
+
+/// The monitor's validated settings.
+#[derive(Debug)]
+pub struct MonitorConfig {
+    /// The settings that it shares with the synchronizer.
+    pub shared: Config,
+    /// Address of the HTTP server.
+    pub listen: std::net::SocketAddr,
+    /// How often the keys are compared.
+    pub check_interval: Duration,
+    /// How often the values are compared too; `None`: only when asked to.
+    pub deep_check_interval: Option<Duration>,
+    /// How often the members of each etcd are compared with one another; `None`: never.
+    pub members_check_interval: Option<Duration>,
+    /// How long a comparison may take.
+    pub check_timeout: Duration,
+    /// Most keys a second that comparisons read from the two clusters together; 0: as fast as they answer.
+    pub keys_per_second: u64,
+    /// Most bytes a second that they read from the primary, likewise.
+    pub bytes_per_second: u64,
+    /// File with the token that callers must know.
+    pub token_file: Option<PathBuf>,
+    /// How people run the commands beside it; `None` where the environment does not say it.
+    pub console: Option<String>,
+    /// Names that callers without the token may use.
+    pub allowed_hosts: Vec<String>,
+    /// Certificate and private key for HTTPS.
+    pub tls: Option<(PathBuf, PathBuf)>,
+}
+
+impl MonitorConfig {
+    /// Reads and validates the command line, environment and file of this process.
+    pub fn load() -> Result<Self, ConfigError> {
+        let environment = etcd_sync_config::environment::read();
+        MonitorConfig::new(SOURCES.parse(std::env::args_os(), &environment)?, &environment)
+    }
+
+    fn new(cli: MonitorCli, environment: &Environment) -> Result<Self, ConfigError> {
+        let args = cli.monitor;
+        Ok(MonitorConfig {
+            shared: Config::new(cli.global, NeedsEtcd::BOTH, environment)?,
+            listen: args.listen,
+            check_interval: args.check_interval,
+            deep_check_interval: (!args.deep_check_interval.is_zero()).then_some(args.deep_check_interval),
+            members_check_interval: (!args.members_check_interval.is_zero()).then_some(args.members_check_interval),
+            check_timeout: args.check_timeout,
+            keys_per_second: args.check_keys_per_second,
+            bytes_per_second: args.check_bytes_per_second,
+            token_file: args.token_file,
+            console: console(environment),
+            allowed_hosts: args.allowed_host,
+            tls: args.tls_cert.zip(args.tls_key),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REACH: [&str; 2] = ["--primary-endpoints=https://p:2379", "--standby-endpoints=https://s:2379"];
+
+    fn env(pairs: &[(&str, &str)]) -> Environment {
+        pairs.iter().map(|(name, value)| (name.to_string(), value.into())).collect()
+    }
+
+    #[test]
+    fn clap_finds_no_fault_with_the_definition() {
+        SOURCES.document(crate::command_line()).debug_assert();
+    }
+
+    fn monitor(args: &[&str], environment: &Environment) -> Result<MonitorConfig, ConfigError> {
+        let args = std::iter::once("etcd-sync-monitor").chain(args.iter().copied()).chain(REACH);
+        MonitorConfig::new(SOURCES.parse(args, environment)?, environment)
+    }
+
+    #[test]
+    fn the_monitor_has_the_same_sources_and_shares_a_file_with_the_daemon() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "check-interval: 30s\nleader-ttl: 20s\nlink: filed\ndeep-check-interval: 0\n")
+            .unwrap();
+        let environment = env(&[("ETCD_SYNC_CHECK_INTERVAL", "2m"), ("ETCD_SYNC_CHECK_BYTES_PER_SECOND", "500K")]);
+        let config =
+            monitor(&[&format!("--config={}", file.path().display()), "--listen=[::1]:9"], &environment).unwrap();
+        assert_eq!((config.shared.link.as_str(), config.check_interval), ("filed", Duration::from_secs(120)));
+        assert_eq!((config.bytes_per_second, config.deep_check_interval), (500 << 10, None));
+        let config = monitor(&["--check-interval=10s"], &environment).unwrap();
+        assert_eq!(config.check_interval, Duration::from_secs(10));
+    }
+
+    #[test]
+    fn the_monitor_says_what_it_expects() {
+        let error = |args: &[&str]| monitor(args, &env(&[])).unwrap_err().to_string();
+        for (flag, expected) in [
+            ("--check-interval=0", "expected a duration from 1s to 1d"),
+            ("--deep-check-interval=1s", "expected a duration from 10s to 7d, or 0 for never"),
+            ("--check-bytes-per-second=fast", "expected a number of bytes, like 65536, 500K, 16M or 1G"),
+            ("--check-bytes-per-second=99999999999G", "expected a number of bytes"),
+        ] {
+            assert!(error(&[flag]).contains(expected), "{flag}: {}", error(&[flag]));
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! `etcd-sync-monitor`: reads both etcds itself, believes no counter of the synchronizer, and writes one key: its last verdict.
+
+mod board;
+mod checks;
+mod depth;
+mod filter;
+mod flags;
+mod follow;
+mod history;
+mod http;
+mod keep;
+mod members;
+mod observe;
+mod view;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use clap::CommandFactory;
+use common_runtime::Shutdown;
+
+use crate::board::Board;
+use crate::checks::Checks;
+use crate::flags::MonitorConfig;
+
+/// One follows the clusters while the other compares them.
+const WORKER_THREADS: usize = 2;
+
+/// Runs the monitor with this process's command line.
+pub fn run() -> ExitCode {
+    match MonitorConfig::load() {
+        Ok(config) => config.shared.program("etcd-sync-monitor", WORKER_THREADS).run(async || monitor(config).await),
+        Err(error) => error.report(),
+    }
+}
+
+/// The definition of the command line, for documentation and completions.
+pub fn command_line() -> clap::Command {
+    flags::MonitorCli::command()
+}
+
+/// Observes, compares and answers until SIGTERM or SIGINT, or until one of the clusters is another one than before.
+async fn monitor(config: MonitorConfig) -> Result<ExitCode> {
+    let stop = Shutdown::on_signals().context("cannot listen for signals")?;
+    let stop = etcd_sync_config::reload::on_new_rules(&config.shared, stop);
+    let pair = config.shared.pair()?;
+    let config = Arc::new(config);
+    let board = Arc::new(Board::new(&config));
+    if let Some(every) = config.members_check_interval {
+        members::start(&pair, every, &board);
+    }
+    let checks = Checks::start(Arc::clone(&config), pair.clone(), Arc::clone(&board));
+    let observed = tokio::spawn(observe::run(pair, Arc::clone(&config), Arc::clone(&board)));
+    tokio::select! {
+        served = http::serve(config, board, checks, stop) => served?,
+        replaced = observed => return Err(replaced?.into()),
+    }
+    Ok(ExitCode::SUCCESS)
+}
