@@ -7,6 +7,7 @@ pub mod primary;
 pub mod private_file;
 pub mod procedure;
 pub mod readiness;
+mod reconnect;
 pub mod save_to;
 pub mod saved_file;
 pub mod saved_values;

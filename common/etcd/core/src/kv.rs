@@ -102,6 +102,11 @@ impl KeyRange {
         KeyRange { start: self.start.min(other.start), end }
     }
 
+    /// Every key. An etcd user needs the permission `read "" --from-key=true` for it.
+    pub fn all() -> Self {
+        KeyRange { start: Bytes::from_static(b"\0"), end: Bytes::new() }
+    }
+
     /// All keys that begin with `prefix`.
     pub fn prefix(prefix: &[u8]) -> Self {
         KeyRange { start: Bytes::copy_from_slice(prefix), end: prefix_end(prefix) }

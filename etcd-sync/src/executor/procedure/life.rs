@@ -14,10 +14,7 @@ use tracing::subscriber::NoSubscriber;
 
 use super::PRIMARY_PATIENCE;
 use crate::executor::readiness::answering;
-
-/// How often a connection that breaks is made again, and the pause in between.
-pub const BROKEN_TRIES: u32 = 4;
-pub const BROKEN_PAUSE: Duration = Duration::from_millis(200);
+use crate::executor::reconnect::{BROKEN_PAUSE, BROKEN_TRIES};
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_secs(1);

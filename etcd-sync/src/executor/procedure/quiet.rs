@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bytes::Bytes;
 use common_etcd::{Etcd, WatchMessage};
 use common_kube::ApiServer;
 use common_text::span;
@@ -66,7 +65,7 @@ pub async fn await_quiet(
             }
             Err(error) => return Err(error.into()),
         };
-        let mut watch = etcd.watch(everything(), from + 1).await?;
+        let mut watch = etcd.watch(KeyRange::all(), from + 1).await?;
         let began = Instant::now();
         let written = loop {
             // One server that is silent says nothing of the others.
@@ -114,11 +113,6 @@ impl Unquiet {
             ),
         }
     }
-}
-
-/// Every key: who may watch them needs `read "" --from-key=true`.
-pub fn everything() -> KeyRange {
-    KeyRange { start: Bytes::from_static(b"\0"), end: Bytes::new() }
 }
 
 /// Whether an API server has its endpoint or identity lease here; both go an hour after the last one.

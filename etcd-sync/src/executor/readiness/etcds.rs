@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Etcd, WatchError};
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
@@ -22,8 +22,7 @@ use etcd_sync_store::link::record::Record;
 
 use super::outside::outside;
 use super::{Context, within};
-use crate::executor::procedure::life::{BROKEN_PAUSE, BROKEN_TRIES};
-use crate::executor::procedure::quiet::everything;
+use crate::executor::reconnect::{BROKEN_PAUSE, BROKEN_TRIES};
 
 /// A cluster that takes longer for a few small reads is away.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -244,7 +243,7 @@ async fn primary(pair: &Pair, purpose: For) -> Result<PrimaryFact, Error> {
 
 /// Whether the watch that sees the last writer stop would be refused. Else it would be found out when the primary is already marked.
 async fn is_watch_denied(etcd: &Etcd) -> bool {
-    match etcd.watch(everything(), 0).await {
+    match etcd.watch(KeyRange::all(), 0).await {
         Ok(_) => false,
         Err(error) => matches!(error, WatchError::Store(Error::PermissionDenied { .. })),
     }
