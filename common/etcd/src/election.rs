@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use common_etcd_core::kv::{Event, KeyRange, Revision};
 use common_etcd_core::request::{Compare, Op, Page, ReadRange, Txn};
+use common_runtime::retry::{self, Backoff, Retryable};
 
 use crate::cluster::Etcd;
 use crate::error::{Error, WatchError, WriteError};
@@ -139,6 +140,7 @@ impl Candidate<'_> {
             success: vec![Op::Put { key: key.clone(), value: holder, lease: self.lease.id() }],
             failure: vec![Op::Get { key: key.clone() }],
         };
+        let mut backoff = Backoff::constant(PAUSE);
         let mut attempts = 1;
         loop {
             match self.etcd.txn(txn.clone()).await {
@@ -151,7 +153,7 @@ impl Candidate<'_> {
                 },
                 Err(WriteError::Unknown(error)) if attempts < PUT_ATTEMPTS => {
                     tracing::warn!(%error, "the outcome of the candidacy is unknown: trying again");
-                    tokio::time::sleep(PAUSE).await;
+                    backoff.wait().await;
                 }
                 Err(failure) => return Err(failure.error().clone()),
             }
@@ -161,17 +163,12 @@ impl Candidate<'_> {
 
     /// All candidates' keys.
     async fn candidates(&self) -> Result<Page, Error> {
-        let range = KeyRange::prefix(self.prefix);
-        loop {
-            let request = ReadRange { range: range.clone(), limit: 0, keys_only: true, revision: 0 };
-            match self.etcd.read(request).await {
-                Err(error) if error.is_transient() => {
-                    tracing::warn!(%error, "cannot read the leader: trying again");
-                    tokio::time::sleep(PAUSE).await;
-                }
-                answer => return answer,
-            }
-        }
+        let request = ReadRange { range: KeyRange::prefix(self.prefix), limit: 0, keys_only: true, revision: 0 };
+        (|| self.etcd.read(request.clone()))
+            .retry(retry::constant(PAUSE))
+            .when(Error::is_transient)
+            .notify(|error, _| tracing::warn!(%error, "cannot read the leader: trying again"))
+            .await
     }
 
     /// Returns when `key` was deleted, or when the watch has ended and the candidates should be read again.
@@ -195,7 +192,7 @@ impl Candidate<'_> {
             WatchError::Store(error) if !error.is_transient() => Err(error),
             ended => {
                 tracing::debug!(error = %ended, "reading the leader again");
-                tokio::time::sleep(PAUSE).await;
+                Backoff::constant(PAUSE).wait().await;
                 Ok(())
             }
         }

@@ -37,6 +37,7 @@ pub mod metrics;
 mod program;
 pub mod progress;
 mod restart;
+pub mod retry;
 mod shutdown;
 pub mod traces;
 

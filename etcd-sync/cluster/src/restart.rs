@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use common_kube::{Cluster, Error};
+use common_runtime::retry::{self, Retryable};
 use etcd_sync_planner::restart::{
     ClusterPlan, ClusterReport, FailedPod, OwnerReport, PlannedPod, Pod, Progress, RestartPlan, RestartReport,
     Selection, Wait,
@@ -197,26 +198,21 @@ async fn delete(cluster: &Cluster, pod: &PlannedPod) -> Result<bool, Error> {
     let what = format!("delete the pod {}/{}", pod.namespace, pod.name);
     let uid = Preconditions { uid: Some(pod.uid.clone()), resource_version: None };
     let params = DeleteParams::default().preconditions(uid);
-    let mut tries = 1;
-    loop {
-        let outcome = async {
-            // The API server takes a second deletion of a pod that is being deleted for another success.
-            let found = cluster.request(&what, api.get_opt(&pod.name)).await?;
-            let stays = |found: &ApiPod| {
-                found.metadata.uid.as_ref() == Some(&pod.uid) && found.metadata.deletion_timestamp.is_none()
-            };
-            if !found.as_ref().is_some_and(stays) {
-                return Ok(false);
-            }
-            cluster.request(&what, api.delete(&pod.name, &params)).await.map(|_| true)
+    let attempt = || async {
+        // The API server takes a second deletion of a pod that is being deleted for another success.
+        let found = cluster.request(&what, api.get_opt(&pod.name)).await?;
+        let stays = |found: &ApiPod| {
+            found.metadata.uid.as_ref() == Some(&pod.uid) && found.metadata.deletion_timestamp.is_none()
         };
-        match outcome.await {
-            // Gone in between; or another one of this name has come.
-            Err(error) if matches!(error.status(), Some(404 | 409)) => return Ok(false),
-            Err(error) if error.is_transient() && tries < TRIES => tries += 1,
-            outcome => return outcome,
+        if !found.as_ref().is_some_and(stays) {
+            return Ok(false);
         }
-        sleep(PACE).await;
+        cluster.request(&what, api.delete(&pod.name, &params)).await.map(|_| true)
+    };
+    match attempt.retry(retry::constant(PACE).with_max_times(TRIES - 1)).when(Error::is_transient).await {
+        // Gone in between; or another one of this name has come.
+        Err(error) if matches!(error.status(), Some(404 | 409)) => Ok(false),
+        outcome => outcome,
     }
 }
 

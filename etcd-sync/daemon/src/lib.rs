@@ -37,6 +37,7 @@ use common_etcd::{Error, Etcd};
 use common_kms::{self, Encryption};
 use common_kube::lease::LeaderLease;
 use common_runtime::Shutdown;
+use common_runtime::retry::Backoff;
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_config::certificates::Watched;
 use etcd_sync_config::{Config, reload};
@@ -201,7 +202,7 @@ fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -
 
 impl Daemon {
     async fn campaign_forever(mut self) -> Result<()> {
-        let mut pause = RETRY_FIRST;
+        let mut backoff = Backoff::exponential(RETRY_FIRST, RETRY_MOST);
         // Until this replica leads for the first time.
         let mut beside = JoinSet::new();
         beside.spawn(beside::tell(self.standby.clone(), self.keys.clone(), self.run.holder.clone()));
@@ -225,14 +226,13 @@ impl Daemon {
                     self.health.set_role(Role::Starting);
                     self.health.set_paused(Some(("election", error.to_string())));
                     error!(%error, "cannot take part in the election yet");
-                    if self.wait(pause).await {
+                    if self.wait(backoff.next_pause()).await {
                         return Ok(());
                     }
-                    pause = (pause * 2).min(RETRY_MOST);
                     continue;
                 }
             };
-            pause = RETRY_FIRST;
+            backoff.reset();
             beside.abort_all();
             self.health.set_role(Role::Leader);
             self.health.set_paused(None);
@@ -265,7 +265,8 @@ impl Daemon {
     /// One term: session after session.
     async fn lead(&mut self, leadership: &Leadership) -> Term {
         let fence = Fence { keys: self.keys.clone(), leader_key: leadership.key().clone(), epoch: leadership.epoch() };
-        let (mut force_copy, mut pause) = (false, RETRY_FIRST);
+        // Even with jitter its pauses are longer than `RETRY_FIRST`, so they start the repair below.
+        let (mut force_copy, mut backoff) = (false, Backoff::exponential(2 * RETRY_FIRST, RETRY_MOST));
         tokio::spawn(role::name_others(self.standby.clone(), self.keys.clone()));
         self.carried = Carried::first();
         // It ends with the term, and when a session begins.
@@ -276,7 +277,8 @@ impl Daemon {
             let paused = pause::interval(phase, began.elapsed());
             if phase == Some(Phase::Streaming) {
                 // It came as far as that, so neither a copy nor patience is owed any more.
-                (force_copy, pause) = (false, RETRY_FIRST);
+                force_copy = false;
+                backoff.reset();
             }
             let wait = match outcome {
                 Outcome::Stopped => return Term::Stopped,
@@ -328,8 +330,7 @@ impl Daemon {
                 }
                 Outcome::Failed(failure) if failure.is_transient() => {
                     warn!(error = %failure, "the session begins again");
-                    pause = (pause * 2).min(RETRY_MOST);
-                    pause
+                    backoff.next_pause()
                 }
                 Outcome::Failed(failure) => {
                     self.pause(&fence, "failed", &failure.to_string(), None).await;

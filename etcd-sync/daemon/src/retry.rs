@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use common_etcd::{Error, Etcd, MAX_ANSWER_BYTES, Watch, WatchError, WriteError};
+use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_session::RequestId;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tracing::warn;
 
 /// How long a broken watch is opened again before the session gives up.
@@ -38,40 +39,36 @@ const COPY_PAGE_BYTES_MAX: usize = 3 << 20;
 /// Reads, patiently. `is_copy`: a copy is under way.
 pub(super) async fn read(etcd: &Etcd, request: ReadRange, is_copy: bool) -> Result<Page, Error> {
     let bytes_max = if is_copy && request.limit > 1 { COPY_PAGE_BYTES_MAX } else { MAX_ANSWER_BYTES };
-    let (deadline, mut pause) = (Instant::now() + READ_PATIENCE, READ_PAUSE);
-    loop {
-        match etcd.read_within(request.clone(), bytes_max).await {
-            // As it is it would fail again on a slow link.
-            Err(error @ Error::Timeout { .. }) if request.limit > 1 => {
-                warn!(%error, keys = request.limit, "a page did not come in time; it is read again with fewer keys");
-                return Err(error);
-            }
-            Err(error) if error.is_transient() && Instant::now() + pause < deadline => {
-                warn!(%error, "a read failed and is tried again");
-                sleep(pause).await;
-                pause = (pause * 2).min(READ_PAUSE_MOST);
-            }
-            result => return result,
-        }
+    let deadline = Instant::now() + READ_PATIENCE;
+    // On a slow link, the same page would time out again.
+    let is_slow_page = |error: &Error| matches!(error, Error::Timeout { .. }) && request.limit > 1;
+    let page = (|| etcd.read_within(request.clone(), bytes_max))
+        .retry(retry::exponential(READ_PAUSE, READ_PAUSE_MOST))
+        .when(|error| error.is_transient() && !is_slow_page(error))
+        .adjust(|_, pause| pause.filter(|pause| Instant::now() + *pause < deadline))
+        .notify(|error, _| warn!(%error, "a read failed and is tried again"))
+        .await;
+    if let Err(error) = &page
+        && is_slow_page(error)
+    {
+        warn!(%error, keys = request.limit, "a page did not come in time; it is read again with fewer keys");
     }
+    page
 }
 
 /// Opens a watch, patiently. The standby's tells what its keys held before: what others change there is put back from that.
 pub(super) async fn open(etcd: &Etcd, side: Side, range: KeyRange, from: Revision) -> Result<Watch, WatchError> {
     let deadline = Instant::now() + OPEN_TIMEOUT;
-    loop {
-        let opened = match side {
+    let open = || async {
+        match side {
             Side::Primary => etcd.watch(range.clone(), from).await,
             Side::Standby => etcd.watch_with_previous(range.clone(), from).await,
-        };
-        match opened {
-            Err(error) if error.is_transient() && Instant::now() < deadline => {
-                warn!(%error, "the watch cannot be opened yet");
-                sleep(OPEN_PAUSE).await;
-            }
-            opened => return opened,
         }
-    }
+    };
+    open.retry(retry::constant(OPEN_PAUSE))
+        .when(|error| error.is_transient() && Instant::now() < deadline)
+        .notify(|error, _| warn!(%error, "the watch cannot be opened yet"))
+        .await
 }
 
 /// Commits that failed, since the last one that did not.

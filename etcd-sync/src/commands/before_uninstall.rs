@@ -3,7 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Error, Result, bail};
+use anyhow::{Context as _, Result, bail};
+use common_runtime::retry::{self, Retryable};
 use common_text::causes;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
@@ -66,21 +67,16 @@ pub fn unknown(why: &str) -> Outcome {
 async fn known(config: &Config) -> Result<Waiting> {
     let (standby, keys, began) = (config.standby.etcd()?, StateKeys::new(&config.link), Instant::now());
     let all = ReadRange { range: KeyRange::prefix(&keys.waiting_prefix), limit: 1, keys_only: true, revision: 0 };
-    loop {
-        let read = async { Ok((Record::read(&standby, &keys).await?, standby.read(all.clone()).await?.count)) };
-        let (record, objects) = match read.await {
-            Ok(found) => found,
-            Err(error) if common_etcd::Error::is_transient(&error) && began.elapsed() < PATIENCE => {
-                warn!(%error, "the standby's etcd cannot be read: trying again");
-                tokio::time::sleep(PAUSE).await;
-                continue;
-            }
-            Err(error) => return Err(Error::new(error).context("the standby's etcd cannot be read")),
-        };
-        let phase = record.checkpoint()?.map(|checkpoint| checkpoint.phase);
-        let role = Role::of_key(record.role.as_ref());
-        return Ok(Waiting { link: config.link.clone(), objects: objects.unsigned_abs(), role, phase });
-    }
+    let read = || async { Ok((Record::read(&standby, &keys).await?, standby.read(all.clone()).await?.count)) };
+    let (record, objects) = read
+        .retry(retry::constant(PAUSE))
+        .when(|error: &common_etcd::Error| error.is_transient() && began.elapsed() < PATIENCE)
+        .notify(|error, _| warn!(%error, "the standby's etcd cannot be read: trying again"))
+        .await
+        .context("the standby's etcd cannot be read")?;
+    let phase = record.checkpoint()?.map(|checkpoint| checkpoint.phase);
+    let role = Role::of_key(record.role.as_ref());
+    Ok(Waiting { link: config.link.clone(), objects: objects.unsigned_abs(), role, phase })
 }
 
 /// Makes this cluster primary, if the old one is gone: from then on no synchronizer can write, whatever still runs.

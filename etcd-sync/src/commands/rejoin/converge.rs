@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use common_runtime::retry::{self, Retryable};
 use common_runtime::{Shutdown, ShutdownGuard};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::format;
@@ -86,15 +87,12 @@ impl Rejoin<'_> {
             if synchronizer.task.is_finished() {
                 bail!("the synchronizer inside of this command has ended: run it again to go on");
             }
-            let record = match Record::read(&self.pair.standby, &self.pair.keys).await {
-                Ok(record) => record,
-                Err(error) if error.is_transient() && Instant::now() < deadline => {
-                    info!(%error, "the standby does not answer just now");
-                    sleep(LOOK).await;
-                    continue;
-                }
-                Err(error) => return Err(error).context("the standby cannot be read: run it again to go on"),
-            };
+            let record = (|| Record::read(&self.pair.standby, &self.pair.keys))
+                .retry(retry::constant(LOOK))
+                .when(|error| error.is_transient() && Instant::now() < deadline && !synchronizer.task.is_finished())
+                .notify(|error, _| info!(%error, "the standby does not answer just now"))
+                .await
+                .context("the standby cannot be read: run it again to go on")?;
             let others = record.candidates.iter().any(|candidate| candidate.holder != synchronizer.holder);
             if let Some(checkpoint) = record.checkpoint()?
                 && checkpoint.phase == Phase::Streaming

@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use common_etcd::{Etcd, WatchError, WatchMessage};
+use common_runtime::retry::Backoff;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_planner::saved::{FORMAT, Head, What};
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinHandle};
-use tokio::time::{Duration, sleep, timeout};
+use tokio::time::{Duration, timeout};
 use tracing::warn;
 
 use super::context::Rejoin;
@@ -130,6 +131,7 @@ struct Work {
 impl Work {
     async fn run(mut self, mut until: watch::Receiver<Revision>) -> Result<Followed> {
         let wanted = until.clone();
+        let mut backoff = Backoff::constant(PAUSE);
         while self.told < *wanted.borrow() {
             let ended = tokio::select! {
                 ended = self.watch(&wanted) => ended?,
@@ -151,7 +153,7 @@ impl Work {
                 }
                 Some(error) => {
                     warn!(%error, "the old primary's history cannot be followed just now");
-                    sleep(PAUSE).await;
+                    backoff.wait().await;
                 }
             }
         }

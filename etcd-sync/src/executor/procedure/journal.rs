@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
-use common_etcd::{Etcd, WriteError};
+use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
+use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
 use etcd_sync_core::link::state::StateKeys;
@@ -152,35 +153,26 @@ impl Journal {
             (_, State::Completed | State::Abandoned | State::Undone) => success.push(Op::Delete { key: open_run }),
         }
         let txn = Txn { compares, success, failure: vec![Op::Get { key }] };
-        let mut tries = 1;
-        loop {
-            let failure = match self.etcd.txn(txn.clone()).await {
-                Ok(reply) if reply.succeeded => {
-                    self.mod_revision = reply.revision;
-                    return Ok(());
-                }
-                Ok(reply) => {
-                    let found = reply.gets.into_iter().flatten().next();
-                    // One that was sent before was applied after all.
-                    if let Some(found) = found.filter(|found| found.value == value) {
-                        self.mod_revision = found.mod_revision;
-                        return Ok(());
-                    }
-                    bail!(
-                        "another command goes on with run {} of this link, or has begun another one: this command stops here; \
-                         see `etcd-sync journal`",
-                        self.run.id
-                    );
-                }
-                Err(WriteError::NotApplied(error) | WriteError::Unknown(error)) => error,
-            };
-            if tries == TRIES || !failure.is_transient() {
-                let stopped = "the journal cannot be written: stopped; give the same command again to go on";
-                return Err(failure).context(stopped);
-            }
-            tries += 1;
-            tokio::time::sleep(PAUSE).await;
+        let reply = (|| self.etcd.txn(txn.clone()))
+            .retry(retry::constant(PAUSE).with_max_times(TRIES - 1))
+            .when(|failure| failure.error().is_transient())
+            .await
+            .map_err(|failure| failure.error().clone())
+            .context("the journal cannot be written: stopped; give the same command again to go on")?;
+        if reply.succeeded {
+            self.mod_revision = reply.revision;
+            return Ok(());
         }
+        // An earlier attempt may have been applied after all.
+        let Some(found) = reply.gets.into_iter().flatten().next().filter(|found| found.value == value) else {
+            bail!(
+                "another command goes on with run {} of this link, or has begun another one: this command stops here; \
+                 see `etcd-sync journal`",
+                self.run.id
+            );
+        };
+        self.mod_revision = found.mod_revision;
+        Ok(())
     }
 
     /// The copy is for people whose standby is gone, too: it must not stop anything.

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use axum::http::Request;
 use common_etcd::{Error, Etcd, Options};
+use common_runtime::retry::Backoff;
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_config::{Config, Connection};
 use etcd_sync_planner::procedure::life::{Life, Server};
@@ -91,6 +92,7 @@ async fn etcd_life(primary: &Connection) -> Life {
 async fn member_life(endpoint: &str, member: &Etcd) -> Life {
     let mut broke = None;
     let asked = async {
+        let mut backoff = Backoff::constant(BROKEN_PAUSE);
         for _ in 0..BROKEN_TRIES {
             match member.identity().await {
                 Ok(_) => return Life::Serves(Server::Etcd),
@@ -103,7 +105,7 @@ async fn member_life(endpoint: &str, member: &Etcd) -> Life {
                 }
                 Err(error) => return Life::Unknown(error.to_string()),
             }
-            tokio::time::sleep(BROKEN_PAUSE).await;
+            backoff.wait().await;
         }
         Life::Silent
     };

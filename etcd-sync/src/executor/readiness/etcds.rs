@@ -22,7 +22,7 @@ use etcd_sync_store::link::record::Record;
 
 use super::outside::outside;
 use super::{Context, within};
-use crate::executor::reconnect::{BROKEN_PAUSE, BROKEN_TRIES};
+use crate::executor::reconnect::retry_broken;
 
 /// A cluster that takes longer for a few small reads is away.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -68,8 +68,8 @@ impl Etcds {
     /// Asks both.
     pub async fn ask(pair: &Pair, purpose: For) -> Etcds {
         let (standby, primary) = tokio::join!(
-            within(ANSWER_LIMIT, with_reason(|| standby(pair))),
-            within(ANSWER_LIMIT, with_reason(|| primary(pair, purpose)))
+            within(ANSWER_LIMIT, retry_broken(|| standby(pair))),
+            within(ANSWER_LIMIT, retry_broken(|| primary(pair, purpose)))
         );
         Etcds { standby, primary }
     }
@@ -186,18 +186,6 @@ impl Etcds {
 
 async fn agreement(etcd: &Etcd) -> Agreement {
     within(MEMBERS_LIMIT, etcd.members_agree()).await.unwrap_or_else(Agreement::NotAsked)
-}
-
-/// A server that refuses our certificate ends the connection right behind the handshake, and its reason is seen only now and
-/// then: what broke is asked again.
-async fn with_reason<T>(ask: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
-    for _ in 1..BROKEN_TRIES {
-        match ask().await {
-            Err(Error::Broken { .. }) => tokio::time::sleep(BROKEN_PAUSE).await,
-            asked => return asked,
-        }
-    }
-    ask().await
 }
 
 async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
