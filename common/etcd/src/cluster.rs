@@ -17,7 +17,7 @@ use crate::fault::{At, Fault};
 use crate::labels::Labels;
 use crate::options::Options;
 use crate::pool::{Member, Pool};
-use crate::proto::{Answer, RangeRequest, ResponseHeader, StatusRequest, StatusResponse};
+use crate::proto::{Answer, ResponseHeader, StatusRequest, StatusResponse};
 use crate::timeouts::{self, Timeouts};
 use crate::tls;
 use crate::watch_health::Heads;
@@ -48,7 +48,7 @@ pub(crate) struct Inner {
     labels: &'static Labels,
     pub(crate) pool: Pool,
     pub(crate) dialer: Dialer,
-    options: Options,
+    pub(crate) options: Options,
     /// When the member list was last asked for.
     listed_at: Mutex<Option<Instant>>,
     pub(crate) request_timeout: Duration,
@@ -422,11 +422,6 @@ impl Inner {
     /// When the member list was last asked for.
     pub(crate) fn listed_at(&self) -> MutexGuard<'_, Option<Instant>> {
         self.listed_at.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The cheapest linearizable read.
-    pub(crate) fn probe(&self) -> RangeRequest {
-        RangeRequest { key: self.options.probe_key.clone(), keys_only: true, limit: 1, ..Default::default() }
     }
 
     /// The cluster id of the first answer.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use common_etcd_core::kv::{KeyRange, KeyValue, Revision};
 use common_etcd_core::request::{Page, ReadRange};
 
-use crate::cluster::{Etcd, Identity};
+use crate::cluster::{Etcd, Identity, Inner};
 use crate::connection::Method;
 use crate::convert::{bounds, key_value};
 use crate::error::Error;
@@ -104,5 +104,12 @@ impl Etcd {
         let answer: RangeResponse = self.inner.call(method, request, timeouts).await?;
         self.inner.note_head(answer.header.as_ref());
         Ok(answer)
+    }
+}
+
+impl Inner {
+    /// The cheapest linearizable read.
+    pub(crate) fn probe(&self) -> RangeRequest {
+        RangeRequest { key: self.options.probe_key.clone(), keys_only: true, limit: 1, ..Default::default() }
     }
 }

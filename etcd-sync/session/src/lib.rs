@@ -20,6 +20,7 @@ mod clock;
 mod commit;
 mod context;
 mod copy;
+mod damage;
 mod dispatch;
 mod effect;
 mod examine;

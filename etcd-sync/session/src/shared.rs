@@ -10,7 +10,7 @@ use super::commit::Committer;
 use super::context::Context;
 use super::examine::Classifier;
 use super::feed::PrimaryFeed;
-use super::foreign::handler::RepairHandler;
+use super::foreign::RepairHandler;
 use super::history::HistoryState;
 use super::losses::{LossGuard, LossPolicy, LossTally};
 use super::output::Output;

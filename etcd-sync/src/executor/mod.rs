@@ -1,7 +1,6 @@
 //! What several commands do to clusters, name servers and files: journaled runs and their steps, readiness checks, saved values.
 
 pub mod activate;
-pub mod credentials;
 pub mod dns;
 pub mod primary;
 pub mod private_file;
@@ -12,3 +11,4 @@ pub mod save_to;
 pub mod saved_file;
 pub mod saved_values;
 mod shell;
+pub mod sign;

@@ -21,3 +21,4 @@ pub mod state;
 pub mod tally;
 pub mod too_large;
 pub mod waiting;
+mod witness;

@@ -5,8 +5,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::format;
-use super::history::Witness;
 use super::own_revisions::OwnRevisions;
+use super::witness::Witness;
 use crate::etcd::kv::Revision;
 
 /// `role` of a cluster that receives: the only role under which a synchronizer may write.

@@ -7,8 +7,8 @@ use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::provenance::ForeignChange;
 use etcd_sync_core::scope::{Decision, content};
 
-use super::handler::RepairHandler;
-use super::{DAMAGED_MAX, Damaged, State};
+use super::RepairHandler;
+use crate::damage::{DAMAGED_MAX, Damaged, State};
 use crate::{Ended, Note};
 
 /// Values held to be put back. Of further keys the primary is asked when it is their turn.

@@ -6,10 +6,10 @@ use etcd_sync_core::etcd::request::{Compare, Page};
 use etcd_sync_core::link::foreign;
 use etcd_sync_core::link::side::{Side, Sides};
 
-use super::handler::RepairHandler;
-use super::{Damaged, State};
+use super::RepairHandler;
 use crate::batch::Write;
 use crate::commit::Changes;
+use crate::damage::{Damaged, State};
 use crate::examine::Verdict;
 use crate::flight::Purpose;
 use crate::output::ReadFor;

@@ -13,7 +13,7 @@ use crate::Note;
 use crate::batch::{BatchLimits, Live, Write};
 use crate::context::Context;
 use crate::families::{Member, owners_first};
-use crate::foreign::handler::RepairHandler;
+use crate::foreign::RepairHandler;
 use crate::output::Output;
 use crate::standby::StandbyState;
 

@@ -22,7 +22,7 @@ use super::commit::Changes;
 use super::context::Context;
 use super::examine::Classifier;
 use super::flight::Purpose;
-use super::foreign::handler::RepairHandler;
+use super::foreign::RepairHandler;
 use super::output::Output;
 use super::rounds::Rounds;
 use super::{Ended, ReadFailure};

@@ -21,7 +21,7 @@ use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_core::scope::{Scope, content};
 
 use super::context::Context;
-use super::foreign::Healing;
+use super::damage::Healing;
 use super::{Ended, Refusal, Start};
 
 /// The checkpoint, the ledgers and the waiting values.

@@ -18,7 +18,7 @@ use crate::batch::Write;
 use crate::commit::Changes;
 use crate::context::Context;
 use crate::flight::Purpose;
-use crate::foreign::handler::RepairHandler;
+use crate::foreign::RepairHandler;
 use crate::output::{Output, ReadFor};
 use crate::standby::StandbyState;
 use crate::{Note, ReadFailure};

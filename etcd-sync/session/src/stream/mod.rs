@@ -27,7 +27,7 @@ use crate::brake::{BrakeLimits, Counted};
 use crate::catch_up::{Backlog, CatchUp};
 use crate::examine::{Change, decide, is_key_in_scope};
 use crate::feed::PrimaryFeed;
-use crate::foreign::handler::RepairHandler;
+use crate::foreign::RepairHandler;
 use crate::output::Output;
 use crate::replay::Replay;
 use crate::shared::Shared;

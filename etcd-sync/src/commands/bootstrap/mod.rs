@@ -1,6 +1,7 @@
 //! `etcd-sync bootstrap`: what the Helm chart's hook does before the pods start. The pods may read no file of their host, so what
 //! they need of it is put into Secrets; and what would pause a copy is reported while the installer still watches.
 
+mod credentials;
 pub mod flags;
 
 use std::collections::BTreeMap;
@@ -23,7 +24,6 @@ use etcd_sync_store::link::record::Record;
 use zeroize::Zeroizing;
 
 use self::flags::BootstrapConfig;
-use crate::executor::credentials;
 use crate::output::{Outcome, print, refuse};
 
 /// The EncryptionConfiguration of a cluster that encrypts nothing: the pods are given some file in any case.

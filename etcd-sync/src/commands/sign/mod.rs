@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use zeroize::Zeroizing;
 
 use self::flags::SignArgs;
-use crate::executor::credentials::sign::sign;
+use crate::executor::sign::sign;
 use crate::output::{Outcome, print};
 
 /// Prints the certificate, and behind it the authority's.

@@ -9,11 +9,10 @@ mod raft;
 mod recent;
 mod record;
 mod verdict;
-mod witness;
 
 pub use self::raft::{Contradiction, Observer, RaftMark};
 pub use self::recent::Recent;
 pub use self::record::{Changed, Created, HistoryRecord};
 pub use self::verdict::{Found, Sighting, Sightings, Verdict, judge, survivors};
-pub use self::witness::{Witness, content_hash};
+pub use super::witness::{Witness, content_hash};
 pub use crate::etcd::raft::{RaftReading, RaftStatus};

@@ -2,8 +2,8 @@
 //! primary, some of them stay as they are.
 
 use super::record::{Changed, Created};
-use super::witness::{content_hash, witness_key};
 use crate::etcd::kv::{KeyValue, Revision};
+use crate::link::witness::{content_hash, witness_key};
 
 /// Entries of one list at most.
 const ENTRIES_MAX: usize = 16;

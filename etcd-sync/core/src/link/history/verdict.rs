@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use super::record::{Changed, Created, HistoryRecord};
-use super::witness::content_hash;
 use crate::etcd::kv::{KeyValue, Revision};
+use crate::link::witness::content_hash;
 
 /// A recorded key as the primary has it now.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -17,8 +17,9 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use zeroize::Zeroizing;
 
-use super::{Identity, Made, connection, sign};
+use super::{Identity, Made, connection};
 use crate::commands::bootstrap::flags::BootstrapConfig;
+use crate::executor::sign;
 use crate::output::print;
 
 /// How long an etcd may take to accept a certificate.

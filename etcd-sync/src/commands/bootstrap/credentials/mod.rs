@@ -3,7 +3,6 @@
 
 mod authority;
 mod issued;
-pub mod sign;
 
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -21,8 +20,8 @@ use etcd_sync_planner::credentials::{Names, NotMade, SIGNER_NAMESPACE, is_due};
 use rcgen::KeyPair;
 use zeroize::Zeroizing;
 
-use super::private_file;
 use crate::commands::bootstrap::flags::BootstrapConfig;
+use crate::executor::private_file;
 use crate::output::{print, refuse};
 
 /// All that a client of the primary's etcd needs, PEM.
