@@ -85,8 +85,9 @@ workflows: actionlint ## Check GitHub's workflows, and that their actions are pi
 		echo "pin these actions to a commit: a tag can be moved" >&2; exit 1; fi
 
 .PHONY: structure
-structure: ## Check the direction of imports, circles, and sizes of files and crates
+structure: ## Check dependencies between crates, pure code, import cycles, and sizes of files and crates
 	scripts/structure
+	tests/structure
 
 .PHONY: words
 words: ## Words that were replaced, in texts and identifiers (scripts/words.txt)
