@@ -28,11 +28,11 @@ static: require-rust ## Build the files of the image into target/static, for scr
 	install -D -t $(INTO) "$${CARGO_TARGET_DIR:-target}"/$(MUSL)/release/{etcd-sync,etcd-sync-monitor}
 	install -m 0644 /etc/ssl/certs/ca-certificates.crt $(INTO)
 
-# The profile and the features of the tests, so that `make test` reuses this build. Naming an example turns on the features of the
-# dev-dependencies.
+# The profile and the features of the tests, so that `make test` reuses this build. Naming a small test turns on the features of
+# the dev-dependencies.
 .PHONY: demo
 demo: etcd-3.6 require-rust require-protoc ## Two etcds, a first sync, a kill, a compaction, and the exact report
-	cargo build --locked --workspace --bin etcd-sync --bin demo --example packaging
+	cargo build --locked --workspace --bin etcd-sync --bin demo --test golden
 	"$${CARGO_TARGET_DIR:-target}/debug/demo"
 
 .PHONY: clusters
@@ -53,7 +53,7 @@ soak: export ETCD_SYNC_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM <<
 soak: require-tests ## The Rust tests in their long forms, with a random seed and the real Kubernetes 1.34 (hours, as root)
 	scripts/suite --soak
 	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-session --test simulation -- --nocapture
-	PROPTEST_RNG_SEED=$(ETCD_SYNC_SEED) PROPTEST_CASES=20000 cargo test --locked --release -p etcd-sync-core -p etcd-sync-planner --lib
+	PROPTEST_RNG_SEED=$(ETCD_SYNC_SEED) PROPTEST_CASES=20000 cargo test --locked --release -p common-etcd-core -p etcd-sync-core -p etcd-sync-session -p etcd-sync-planner --lib
 
 .PHONY: bench
 bench: etcd-3.6 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks.md

@@ -167,7 +167,9 @@ fn what_is_marked_to_be_run_is_run_by_a_test() -> Result<()> {
 /// All sources of the programs and of their tests.
 fn sources() -> Result<Vec<String>> {
     let mut texts = Vec::new();
-    let mut folders = ["etcd-sync", "monitor", "tests/integration", "benches"].map(|name| root().join(name)).to_vec();
+    let mut folders = ["common", "etcd-sync", "monitor", "packaging", "tests/harness", "tests/integration", "benches"]
+        .map(|name| root().join(name))
+        .to_vec();
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder)? {
             let path = entry?.path();
@@ -191,7 +193,8 @@ fn holds(text: &str, phrase: &str) -> bool {
 fn defines(source: &str, owner: &str, name: &str) -> bool {
     let keywords = ["fn", "struct", "enum", "trait", "const", "type", "mod"];
     let is_type = owner.starts_with(|first: char| first.is_uppercase());
-    let implements = ["impl", "impl<C>", "impl<T>", "for"].iter().any(|word| holds(source, &format!("{word} {owner}")));
+    let implements =
+        ["impl", "impl<'a>", "impl<T>", "for"].iter().any(|word| holds(source, &format!("{word} {owner}")));
     keywords.iter().any(|keyword| holds(source, &format!("{keyword} {name}"))) && (implements || !is_type)
 }
 

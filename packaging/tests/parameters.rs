@@ -25,6 +25,8 @@ A flag may be given in four places; the first one that has it wins:
 What confirms a plan (`--yes`, `--accept…`, `--despite-live-primary`, `--discard`, `--abandon`) counts on the command line only.
 
 Durations are written `90s`, `5m`, `1h30m`.
+
+The files of `--config` and `--rules-file` may have up to 16 MiB, and a token file up to 64 KiB.
 ";
 
 #[test]
