@@ -43,7 +43,7 @@ const PROCESSES: [(&str, Groups); 3] = [
         &[
             ("kernel", &["entry_SYSCALL", "page_fault", "el0_"]),
             ("memory", &["alloc", "free", "unlink_chunk", "memmove", "memcpy"]),
-            ("logic", &["etcd_sync_core", "etcd_sync_object"]),
+            ("logic", &["etcd_sync_core", "etcd_sync_session", "common_etcd_core", "common_object"]),
             ("gRPC", &["prost", "h2::", "hyper", "tonic", "tokio", "bytes::", "zlib"]),
         ],
     ),

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use common_runtime::clock::now_ms;
 use common_runtime::logging::DETAIL;
+use common_runtime::retry::Backoff;
 use etcd_sync_compare::check::Report;
 use etcd_sync_store::link::compare::{Base, CompareOptions};
 use etcd_sync_store::link::cuts::Cuts;
@@ -168,10 +169,12 @@ impl Checks {
 
     async fn compare_keys(self, every: Duration) {
         // It is installed together with the synchronizer: the first verdict is due when the first sync has ended.
-        let mut pause = FIRST_PAUSE;
-        while !self.look(Way::Changes).await && pause < every {
+        let mut backoff = Backoff::exponential(FIRST_PAUSE, 2 * every);
+        while !self.look(Way::Changes).await
+            && let pause = backoff.next_pause()
+            && pause < every
+        {
             tokio::time::sleep(pause).await;
-            pause *= 2;
         }
         let mut ticks = interval_at(tokio::time::Instant::now() + every, every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

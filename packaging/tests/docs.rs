@@ -203,7 +203,10 @@ fn the_architecture_names_what_is_there() -> Result<()> {
     let text = std::fs::read_to_string(root().join("docs/architecture.md"))?;
     let is_path = |word: &str| {
         let plain = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
-        word.chars().all(plain) && !word.starts_with('/') && (word.contains('/') || word.ends_with(".rs"))
+        word.chars().all(plain)
+            && !word.starts_with('/')
+            && word != "I/O"
+            && (word.contains('/') || word.ends_with(".rs"))
     };
     let (mut paths, mut names, mut wrong) = (0, 0, Vec::new());
     let sources = sources()?;

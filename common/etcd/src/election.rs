@@ -189,10 +189,10 @@ impl Candidate<'_> {
             },
         };
         match ended {
-            WatchError::Store(error) if !error.is_transient() => Err(error),
+            WatchError::Client(error) if !error.is_transient() => Err(error),
             ended => {
                 tracing::debug!(error = %ended, "reading the leader again");
-                Backoff::constant(PAUSE).wait().await;
+                tokio::time::sleep(retry::jitter(PAUSE)).await;
                 Ok(())
             }
         }

@@ -435,7 +435,7 @@ pub enum WatchError {
     Ended,
     /// The request or its connection failed.
     #[error(transparent)]
-    Store(#[from] Error),
+    Client(#[from] Error),
 }
 
 impl WatchError {
@@ -444,7 +444,7 @@ impl WatchError {
         match self {
             WatchError::Compacted { .. } => false,
             WatchError::Silent { .. } | WatchError::Cancelled { .. } | WatchError::Ended => true,
-            WatchError::Store(error) => error.is_transient(),
+            WatchError::Client(error) => error.is_transient(),
         }
     }
 }

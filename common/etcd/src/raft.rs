@@ -39,7 +39,7 @@ impl Inner {
         let connection = tokio::time::timeout(timeout, self.verified_connection(member, STATUS.call))
             .await
             .map_err(|_| Fault::timeout(self.at(member, STATUS.call), timeout))??;
-        // On a slow link each answer waits behind the pages of a copy.
+        // On a slow link each answer waits behind large pages.
         let timeouts = Timeouts::while_receiving(timeout);
         let request = self.probe();
         // Once it has answered, the member has applied everything that was committed before.

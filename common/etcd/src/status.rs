@@ -49,11 +49,11 @@ impl Etcd {
         join_all(members.map(async |member| (member.url().to_owned(), inner.member_status(member).await))).await
     }
 
-    /// The state of those members that answer within `patience`, with their URLs: one that hangs blocks nothing.
-    pub async fn answering_members(&self, timeouts: Duration) -> Vec<(String, MemberStatus)> {
+    /// The state of those members that answer within `timeout`, with their URLs: one that hangs blocks nothing.
+    pub async fn answering_members(&self, timeout: Duration) -> Vec<(String, MemberStatus)> {
         let inner = &*self.inner;
         let members = inner.pool.given().iter().map(async |member| {
-            let status = tokio::time::timeout(timeouts, inner.member_status(member)).await.ok()?.ok()?;
+            let status = tokio::time::timeout(timeout, inner.member_status(member)).await.ok()?.ok()?;
             Some((member.url().to_owned(), status))
         });
         join_all(members).await.into_iter().flatten().collect()

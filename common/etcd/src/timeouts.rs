@@ -61,7 +61,7 @@ impl Received {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// Waits for an answer as long as `patience` says. What comes over the connection for other requests counts as well: the
+    /// Waits for an answer as long as `timeouts` allows. What comes over the connection for other requests counts as well: the
     /// answers share it.
     ///
     /// # Errors

@@ -81,7 +81,7 @@ impl WatchHealth {
     }
 
     /// How long silence is no sign of death now.
-    pub(crate) fn timeouts(&self) -> Duration {
+    pub(crate) fn silence_limit(&self) -> Duration {
         if self.caught_up { self.silence } else { self.silence * CATCHING_UP }
     }
 
@@ -107,20 +107,24 @@ mod tests {
     #[test]
     fn silence_is_a_sign_once_a_watch_has_caught_up() {
         let mut health = WatchHealth::new(SILENCE, 5, 9);
-        assert!(health.timeouts() > Duration::from_secs(1_000));
+        assert!(health.silence_limit() > Duration::from_secs(1_000));
         health.on_events(7, 9, true);
-        assert!(health.timeouts() > Duration::from_secs(1_000), "8 and 9 may still be to come");
+        assert!(health.silence_limit() > Duration::from_secs(1_000), "8 and 9 may still be to come");
         health.on_events(9, 9, false);
-        assert!(health.timeouts() > Duration::from_secs(1_000), "the rest of revision 9 is to come");
+        assert!(health.silence_limit() > Duration::from_secs(1_000), "the rest of revision 9 is to come");
         health.on_events(9, 9, true);
-        assert_eq!(health.timeouts(), SILENCE);
+        assert_eq!(health.silence_limit(), SILENCE);
         // It was slow and is read from the history again.
         health.on_events(12, 30, true);
-        assert!(health.timeouts() > SILENCE);
+        assert!(health.silence_limit() > SILENCE);
         health.on_progress(30, Instant::now());
-        assert_eq!(health.timeouts(), SILENCE);
+        assert_eq!(health.silence_limit(), SILENCE);
         for (start, newest) in [(0, 9), (10, 9), (12, 9)] {
-            assert_eq!(WatchHealth::new(SILENCE, start, newest).timeouts(), SILENCE, "nothing to read from {start} on");
+            assert_eq!(
+                WatchHealth::new(SILENCE, start, newest).silence_limit(),
+                SILENCE,
+                "nothing to read from {start} on"
+            );
         }
     }
 

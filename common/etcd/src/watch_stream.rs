@@ -99,13 +99,13 @@ impl WatchStream {
     /// The next message worth passing on. Silence counts from here on: time in which it waits for our reader is not etcd's fault.
     async fn read(&mut self, ask: &mut Interval) -> Result<WatchMessage, WatchError> {
         loop {
-            let timeouts = self.health.timeouts();
-            let silent_at = Instant::now() + timeouts;
+            let silence_limit = self.health.silence_limit();
+            let silent_at = Instant::now() + silence_limit;
             let answer = loop {
                 tokio::select! {
                     biased;
                     answer = self.answers.message() => break answer,
-                    () = sleep_until(silent_at) => return Err(self.silent(timeouts)),
+                    () = sleep_until(silent_at) => return Err(self.silent(silence_limit)),
                     _ = ask.tick() => {
                         let request = RequestUnion::Progress(WatchProgressRequest {});
                         // When requests pile up the stream is stuck; the silence shows it.
@@ -135,7 +135,7 @@ impl WatchStream {
         inner.check_cluster(&member, answer.header.as_ref()).map_err(|error| self.failed(error))?;
         if answer.canceled {
             return Err(match cancelled(inner, &member, &answer) {
-                WatchError::Store(error) => self.failed(error),
+                WatchError::Client(error) => self.failed(error),
                 other => other,
             });
         }
@@ -180,7 +180,7 @@ impl WatchStream {
 
     fn failed(&self, error: Error) -> WatchError {
         self.etcd.inner.note(&self.member, &error);
-        WatchError::Store(error)
+        WatchError::Client(error)
     }
 }
 
@@ -195,6 +195,6 @@ fn cancelled(inner: &Inner, member: &Member, answer: &WatchResponse) -> WatchErr
             let reason = if problem.is_empty() { "no reason given".to_owned() } else { problem };
             WatchError::Cancelled { labels: inner.labels(), endpoint, reason }
         }
-        error => WatchError::Store(error),
+        error => WatchError::Client(error),
     }
 }

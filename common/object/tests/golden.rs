@@ -183,7 +183,7 @@ impl Random {
     }
 }
 
-/// How fast it is: `cargo test --release -p etcd-sync-core --test golden throughput -- --ignored --nocapture`.
+/// How fast it is: `cargo test --release -p common-object --test golden throughput -- --ignored --nocapture`.
 #[test]
 #[ignore = "measures"]
 fn throughput() {

@@ -30,6 +30,11 @@ pub fn constant(pause: Duration) -> ExponentialBuilder {
     exponential(pause, pause)
 }
 
+/// One pause of about this length.
+pub fn jitter(pause: Duration) -> Duration {
+    Backoff::constant(pause).next_pause()
+}
+
 /// Endless pauses for a loop that keeps state between its attempts, and so cannot use [`Retryable`].
 #[derive(Debug)]
 pub struct Backoff {

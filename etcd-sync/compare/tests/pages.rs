@@ -44,7 +44,7 @@ fn assert_shows(name: &str, source: &str, table: &str) {
     assert!(
         shown == table,
         "docs/{name} does not show {source}. Write it again with: \
-         {UPDATE}=1 cargo test -p etcd-sync-core --test pages\nIt should be:\n{table}"
+         {UPDATE}=1 cargo test -p etcd-sync-compare --test pages\nIt should be:\n{table}"
     );
 }
 

@@ -337,7 +337,7 @@ impl Driver<'_> {
                 Input::Opened { side }
             }
             Answer::Opened(side, _, Err(WatchError::Compacted { .. })) => Input::WatchCompacted { side },
-            Answer::Opened(_, _, Err(WatchError::Store(error))) => return Err(Outcome::Failed(error)),
+            Answer::Opened(_, _, Err(WatchError::Client(error))) => return Err(Outcome::Failed(error)),
             Answer::Opened(side, _, Err(error)) => {
                 warn!(%error, "the watch cannot be opened");
                 Input::WatchClosed { side }

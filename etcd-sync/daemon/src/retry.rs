@@ -103,6 +103,7 @@ impl Commits {
         if now == since {
             warn!(%error, "a commit failed; the session finds out what became of it");
         }
-        Ok(((now - since).clamp(READ_PAUSE, READ_PAUSE_MOST), unknown))
+        // The pause grows with time and not with the number of failures, because commits in flight fail together.
+        Ok((retry::jitter((now - since).clamp(READ_PAUSE, READ_PAUSE_MOST)), unknown))
     }
 }

@@ -9,6 +9,5 @@ pub mod readiness;
 mod reconnect;
 pub mod save_to;
 pub mod saved_file;
-pub mod saved_values;
 mod shell;
 pub mod sign;

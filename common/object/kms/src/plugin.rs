@@ -37,7 +37,7 @@ pub enum KmsError {
     /// No process serves the socket, or one that is no KMS plugin.
     #[error(
         "KMS plugin {plugin} does not answer on {socket}: {problem}; run the plugin on this machine, and give \
-             etcd-sync an encryption configuration with its socket here"
+             this program an encryption configuration with its socket here"
     )]
     Unreachable {
         /// The plugin's name in the configuration.

@@ -119,7 +119,7 @@ pub enum EncryptionConfigError {
     },
     /// KMS v1, which kube-apiserver itself only reads behind a feature gate.
     #[error(
-        "{at} is a KMS v1 provider, which etcd-sync cannot read: migrate to KMS v2 (apiVersion: v2) and rewrite \
+        "{at} is a KMS v1 provider, which is not supported: migrate to KMS v2 (apiVersion: v2) and rewrite \
              the values"
     )]
     KmsV1 {

@@ -1,4 +1,4 @@
-//! The steps of `etcd-sync rejoin`: [`Rejoin::know`] and [`Rejoin::look`] before anything is asked, then [`RejoinSteps`], which the
+//! The steps of `etcd-sync rejoin`: [`Rejoin::know`] and [`Rejoin::look`] before anything is asked, then [`RejoinSteps`](super::steps::RejoinSteps), which the
 //! executor of journaled runs takes. The journal lies in the old primary.
 //!
 //! `pair.primary` is the new primary, `pair.standby` the old one.

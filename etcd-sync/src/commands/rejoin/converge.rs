@@ -84,15 +84,15 @@ impl Rejoin<'_> {
         let deadline = Instant::now() + self.options.timeout;
         let mut paused: Option<(String, Instant)> = None;
         loop {
-            if synchronizer.task.is_finished() {
-                bail!("the synchronizer inside of this command has ended: run it again to go on");
-            }
             let record = (|| Record::read(&self.pair.standby, &self.pair.keys))
                 .retry(retry::constant(LOOK))
                 .when(|error| error.is_transient() && Instant::now() < deadline && !synchronizer.task.is_finished())
                 .notify(|error, _| info!(%error, "the standby does not answer just now"))
-                .await
-                .context("the standby cannot be read: run it again to go on")?;
+                .await;
+            if synchronizer.task.is_finished() {
+                bail!("the synchronizer inside of this command has ended: run it again to go on");
+            }
+            let record = record.context("the standby cannot be read: run it again to go on")?;
             let others = record.candidates.iter().any(|candidate| candidate.holder != synchronizer.holder);
             if let Some(checkpoint) = record.checkpoint()?
                 && checkpoint.phase == Phase::Streaming

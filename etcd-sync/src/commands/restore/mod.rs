@@ -1,6 +1,7 @@
 //! `etcd-sync restore`: puts keys back that were saved before they were taken away, in a file or on the standby itself.
 
 pub mod flags;
+mod saved_values;
 
 use std::slice::from_ref;
 use std::time::{Duration, Instant};
@@ -26,9 +27,9 @@ use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::json;
 
 use self::flags::{RestoreConfig, RestoreSource};
+use self::saved_values::SavedValues;
 use crate::executor::primary::Primary;
 use crate::executor::saved_file::Saved;
-use crate::executor::saved_values::SavedValues;
 use crate::flags::output::TableOutput;
 use crate::output::{Answer, Outcome, confirm, print, print_json, refuse, refused};
 

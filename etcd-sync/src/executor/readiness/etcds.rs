@@ -233,7 +233,7 @@ async fn primary(pair: &Pair, purpose: For) -> Result<PrimaryFact, Error> {
 async fn is_watch_denied(etcd: &Etcd) -> bool {
     match etcd.watch(KeyRange::all(), 0).await {
         Ok(_) => false,
-        Err(error) => matches!(error, WatchError::Store(Error::PermissionDenied { .. })),
+        Err(error) => matches!(error, WatchError::Client(Error::PermissionDenied { .. })),
     }
 }
 

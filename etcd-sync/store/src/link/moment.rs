@@ -176,7 +176,7 @@ impl Pair {
             Err(_) => Ok(false),
             Ok(Ok(())) => Ok(true),
             // Whatever ended the watch, the record is read again.
-            Ok(Err(WatchError::Store(error))) if !error.is_transient() => Err(error),
+            Ok(Err(WatchError::Client(error))) if !error.is_transient() => Err(error),
             Ok(Err(_)) => Ok(Instant::now() < deadline),
         }
     }

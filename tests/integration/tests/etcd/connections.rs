@@ -80,7 +80,7 @@ async fn a_member_that_has_stopped_applying_loses_its_watch() -> Result<()> {
     });
     let ended = ended.await??;
     proxy.abort();
-    let Err(WatchError::Store(error @ Error::Stalled { revision: 2, head: 11, .. })) = ended else {
+    let Err(WatchError::Client(error @ Error::Stalled { revision: 2, head: 11, .. })) = ended else {
         bail!("{ended:?}")
     };
     ensure!(error.to_string().contains("stopped applying"), "{error}");
@@ -243,7 +243,7 @@ async fn a_grpc_proxy_is_refused_by_name() -> Result<()> {
         ensure!(matches!(error, Error::GrpcProxy { .. }) && text.contains(&url), "{text}");
         ensure!(text.contains("etcd grpc-proxy") && text.contains("--standby-endpoints"), "{text}");
         let watched = client.watch(KeyRange::prefix(b"/registry/"), 0).await;
-        ensure!(matches!(watched, Err(WatchError::Store(Error::GrpcProxy { .. }))), "{watched:?}");
+        ensure!(matches!(watched, Err(WatchError::Client(Error::GrpcProxy { .. }))), "{watched:?}");
         // Beside a member it is passed by.
         options.endpoints.push(cluster.endpoint(0));
         assert_eq!(Etcd::new(options)?.identity().await?.revision, revision);

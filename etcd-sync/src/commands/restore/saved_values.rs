@@ -7,7 +7,7 @@ use etcd_sync_planner::restore::clearing;
 use etcd_sync_store::link::pair::Pair;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
-use super::saved_file::{Place, Saved};
+use crate::executor::saved_file::{Place, Saved};
 
 /// Entries deleted at once.
 const CLEARED_AT_ONCE: usize = 8;
