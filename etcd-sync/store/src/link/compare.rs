@@ -93,8 +93,7 @@ impl Pair {
         let began = Instant::now();
         let check_until = began + options.limit * 3 / 4;
         loop {
-            let moment = self.moment(options.scope, options.patience).await?;
-            let known = Known::read(self, options.scope, &moment).await?;
+            let (moment, known) = self.start_moment(options).await?;
             let mut run = Run { pair: self, options, mismatched, check_until, known, moment, moments: 1 };
             let mut standing = Standing::default();
             let comparison = run.compare(&mut standing, cuts).await?;
@@ -106,6 +105,17 @@ impl Pair {
             let is_whole = moments == 1 && report.unproved == 0 && standing.others().len() < FOLLOWED_MAX;
             let base = (is_whole && moment.basis == Basis::Checkpoint).then_some(Base { standing, moment, known });
             return Ok((report, base));
+        }
+    }
+
+    /// Chooses a moment and reads the standby's ledgers for it. If a compaction comes between the two, it chooses a later one.
+    async fn start_moment(&self, options: &CompareOptions<'_>) -> Result<(Moment, Known), CheckError> {
+        loop {
+            let moment = self.moment(options.scope, options.patience).await?;
+            match Known::read(self, options.scope, &moment).await {
+                Err(Error::Compacted { .. }) => {}
+                known => return Ok((moment, known?)),
+            }
         }
     }
 }
@@ -177,8 +187,7 @@ impl Run<'_> {
     }
 
     async fn next_moment(&mut self) -> Result<(), CheckError> {
-        self.moment = self.pair.moment(self.options.scope, self.options.patience).await?;
-        self.known = Known::read(self.pair, self.options.scope, &self.moment).await?;
+        (self.moment, self.known) = self.pair.start_moment(self.options).await?;
         self.moments += 1;
         Ok(())
     }

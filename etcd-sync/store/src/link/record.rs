@@ -1,9 +1,11 @@
 //! The state of a link in its standby, read at one revision.
 
 use std::collections::{HashMap, HashSet};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WriteError};
+use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::band::BandMark;
@@ -19,6 +21,10 @@ use etcd_sync_core::link::role::Promotion;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, PrimaryContact, StateKeys};
 use etcd_sync_core::link::too_large::TooLarge;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+
+/// How long a read of the record starts again after compactions, and the pause before it does.
+const COMPACTIONS_TIMEOUT: Duration = Duration::from_secs(10);
+const COMPACTIONS_PAUSE: Duration = Duration::from_millis(10);
 
 /// Entries of the ledger read at once.
 const LEDGER_PAGE: i64 = 5_000;
@@ -85,6 +91,15 @@ impl Record {
     /// # Errors
     /// Why the standby cannot be read.
     pub async fn read(standby: &Etcd, keys: &StateKeys) -> Result<Record, Error> {
+        // It takes several requests at one revision, and a compaction between them removes that revision.
+        let deadline = Instant::now() + COMPACTIONS_TIMEOUT;
+        (|| Record::read_once(standby, keys))
+            .retry(retry::constant(COMPACTIONS_PAUSE))
+            .when(|error| matches!(error, Error::Compacted { .. }) && Instant::now() < deadline)
+            .await
+    }
+
+    async fn read_once(standby: &Etcd, keys: &StateKeys) -> Result<Record, Error> {
         // A transaction that only reads answers for all keys at one revision.
         let gets = [
             &keys.role,

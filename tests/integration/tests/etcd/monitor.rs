@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use common_etcd::Etcd;
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::state::ROLE_PRIMARY;
+use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::data::Item;
@@ -16,6 +17,7 @@ use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
 use etcd_sync_harness::soak::rounds;
 use etcd_sync_store::Side;
+use etcd_sync_store::link::record::Record;
 use serde_json::{Value, json};
 
 /// Longest wait for a comparison while members die.
@@ -218,6 +220,29 @@ async fn the_verdict_is_right_while_both_sides_are_compacted_and_members_die() -
 
 /// At the checkpoint's compaction in the middle of a comparison, planted differences are still named, all and only they.
 #[tokio::test(flavor = "multi_thread")]
+async fn the_record_is_read_whatever_compactions_come_between_its_requests() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::default()).await?;
+    let (etcd, keys) =
+        (Etcd::new(etcd_sync_store::options(Side::Standby, cluster.endpoints()))?, StateKeys::new("default"));
+    let compactions = async {
+        for _ in 0..100 {
+            compact(&cluster).await?;
+        }
+        anyhow::Ok(())
+    };
+    tokio::pin!(compactions);
+    let mut revisions = BTreeSet::new();
+    loop {
+        tokio::select! {
+            compacted = &mut compactions => break compacted?,
+            record = Record::read(&etcd, &keys) => revisions.insert(record?.revision),
+        };
+    }
+    assert!(revisions.len() > 1, "the reads did not run beside the compactions: {revisions:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn planted_differences_survive_compactions_in_the_middle() -> Result<()> {
     let (link, daemon, _) = small(3_000).await?;
     link.await_caught_up(PATIENCE).await?;
@@ -239,7 +264,7 @@ async fn planted_differences_survive_compactions_in_the_middle() -> Result<()> {
             compacted = compactions => compacted.map(drop)?,
         }
     };
-    assert_eq!(report["localMissedKeys"], json!(planted));
+    assert_eq!(report["localMissedKeys"], json!(planted), "{report:#}");
     assert_eq!((&report["surplus"], &report["basis"]), (&json!(0), &json!("head")));
     assert!(report["moments"].as_u64() > Some(1), "no compaction fell into it: {report:#}");
     Ok(())
