@@ -142,7 +142,7 @@ async fn idle_rules(pair: Pair<'_>) -> Result<Option<Vec<String>>, Error> {
     if pair.scope.rules().is_empty() {
         return Ok(None);
     }
-    link::idle_rules(&pair.primary, pair.scope).await.map(Some)
+    link::idle_rules(pair.primary, pair.scope).await.map(Some)
 }
 
 /// The addresses of each API server's own Service: it gets the first one of its network.
@@ -245,11 +245,11 @@ async fn prefixes(pair: Pair<'_>) -> Result<(Vec<PrefixFact>, Vec<String>), Erro
     for prefix in &known {
         let bytes = prefix.as_bytes();
         let (primary, standby) =
-            tokio::try_join!(holds_kubernetes(&pair.primary, bytes), holds_kubernetes(&pair.standby, bytes))?;
+            tokio::try_join!(holds_kubernetes(pair.primary, bytes), holds_kubernetes(pair.standby, bytes))?;
         facts.push(PrefixFact { prefix: (*prefix).to_owned(), primary, standby });
     }
     let other = match facts.iter().any(|fact| fact.primary && !fact.standby) {
-        true => other_prefixes(&pair.standby, &known).await?,
+        true => other_prefixes(pair.standby, &known).await?,
         false => Vec::new(),
     };
     Ok((facts, other))
