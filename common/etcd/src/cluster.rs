@@ -155,7 +155,10 @@ impl Etcd {
 impl fmt::Debug for Etcd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let endpoints: Vec<&str> = self.inner.pool.given().iter().map(|member| member.url()).collect();
-        f.debug_struct("Etcd").field("side", &self.inner.labels).field("endpoints", &endpoints).finish_non_exhaustive()
+        f.debug_struct("Etcd")
+            .field("cluster", &self.inner.labels.cluster)
+            .field("endpoints", &endpoints)
+            .finish_non_exhaustive()
     }
 }
 

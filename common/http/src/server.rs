@@ -1,5 +1,5 @@
 //! The HTTP server. Whatever untrusted clients do, probes and authenticated users get their response.
-//! It speaks only HTTP/1, so a connection never has more than one request in flight.
+//! The server speaks only HTTP/1, so a connection never has more than one request in flight.
 
 use std::convert::Infallible;
 use std::io;

@@ -18,7 +18,7 @@ pub struct Resource {
     pub resource: String,
 }
 
-/// What an API server serves.
+/// Result of discovery: the listable resources of an API server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Discovery {
     /// In the order of discovery, the core first.

@@ -29,19 +29,19 @@ const BROKEN: DecodeError = DecodeError::Malformed("CBOR");
 
 /// The bytes are not CBOR that the API server reads.
 #[derive(Debug)]
-struct WireError;
+struct CborError;
 
-impl fmt::Display for WireError {
+impl fmt::Display for CborError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("broken CBOR")
     }
 }
 
-impl std::error::Error for WireError {}
+impl std::error::Error for CborError {}
 
-impl de::Error for WireError {
-    fn custom<T: fmt::Display>(_: T) -> WireError {
-        WireError
+impl de::Error for CborError {
+    fn custom<T: fmt::Display>(_: T) -> CborError {
+        CborError
     }
 }
 
@@ -62,7 +62,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn item(&mut self) -> Result<Item<'a>, WireError> {
+    fn item(&mut self) -> Result<Item<'a>, CborError> {
         loop {
             let (major, argument) = self.head()?;
             return Ok(match (major, argument) {
@@ -78,13 +78,13 @@ impl<'a> Reader<'a> {
                 (SIMPLE, Some(22)) => Item::Null,
                 (FLOAT, _) => Item::Number,
                 (7, None) => Item::Break,
-                _ => return Err(WireError),
+                _ => return Err(CborError),
             });
         }
     }
 
     /// The major type and the argument, `None` for the indefinite one. Floats get a major type of their own.
-    fn head(&mut self) -> Result<(u8, Option<u64>), WireError> {
+    fn head(&mut self) -> Result<(u8, Option<u64>), CborError> {
         let head = self.take(1)?[0];
         let (major, short) = (head >> 5, head & 31);
         let argument = match short {
@@ -94,41 +94,41 @@ impl<'a> Reader<'a> {
                 Some(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
             }
             31 => None,
-            _ => return Err(WireError),
+            _ => return Err(CborError),
         };
         match (major, short) {
             (7, 0..24) => Ok((SIMPLE, argument)),
             (7, 25..28) => Ok((FLOAT, argument)),
-            (7, 24) => Err(WireError),
+            (7, 24) => Err(CborError),
             _ => Ok((major, argument)),
         }
     }
 
-    fn take(&mut self, length: usize) -> Result<&'a [u8], WireError> {
-        let (taken, rest) = self.rest.split_at_checked(length).ok_or(WireError)?;
+    fn take(&mut self, length: usize) -> Result<&'a [u8], CborError> {
+        let (taken, rest) = self.rest.split_at_checked(length).ok_or(CborError)?;
         self.rest = rest;
         Ok(taken)
     }
 
     /// A string of the given major type, in one piece or in chunks until a break.
-    fn string(&mut self, major: u8, length: Option<u64>) -> Result<Cow<'a, [u8]>, WireError> {
+    fn string(&mut self, major: u8, length: Option<u64>) -> Result<Cow<'a, [u8]>, CborError> {
         if let Some(length) = length {
-            return Ok(Cow::Borrowed(self.take(usize::try_from(length).map_err(|_| WireError)?)?));
+            return Ok(Cow::Borrowed(self.take(usize::try_from(length).map_err(|_| CborError)?)?));
         }
         let mut whole = Vec::new();
         loop {
             match self.head()? {
                 (7, None) => return Ok(Cow::Owned(whole)),
                 (chunk, Some(length)) if chunk == major => {
-                    whole.extend_from_slice(self.take(usize::try_from(length).map_err(|_| WireError)?)?);
+                    whole.extend_from_slice(self.take(usize::try_from(length).map_err(|_| CborError)?)?);
                 }
-                _ => return Err(WireError),
+                _ => return Err(CborError),
             }
         }
     }
 
     /// Steps over one item, however deep.
-    fn skip(&mut self) -> Result<(), WireError> {
+    fn skip(&mut self) -> Result<(), CborError> {
         let mut open = Vec::new();
         let mut left = Some(1);
         loop {
@@ -146,16 +146,16 @@ impl<'a> Reader<'a> {
             let inner = match self.item()? {
                 // The end of a container without a count; with one, or outside of all, it is misplaced.
                 Item::Break if left.is_none() => {
-                    left = open.pop().ok_or(WireError)?;
+                    left = open.pop().ok_or(CborError)?;
                     continue;
                 }
-                Item::Break => return Err(WireError),
+                Item::Break => return Err(CborError),
                 Item::List(count) => count,
-                Item::Map(count) => count.map(|count| count.checked_mul(2).ok_or(WireError)).transpose()?,
+                Item::Map(count) => count.map(|count| count.checked_mul(2).ok_or(CborError)).transpose()?,
                 _ => continue,
             };
             if open.len() == MAX_DEPTH {
-                return Err(WireError);
+                return Err(CborError);
             }
             open.push(left);
             left = inner;
@@ -168,22 +168,22 @@ const SIMPLE: u8 = 8;
 const FLOAT: u8 = 9;
 
 impl<'a> Deserializer<'a> for &mut Reader<'a> {
-    type Error = WireError;
+    type Error = CborError;
 
-    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, WireError> {
+    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, CborError> {
         match self.item()? {
             Item::Number => visitor.visit_u64(0),
             Item::Bytes(bytes) => visitor.visit_bytes(&bytes),
-            Item::Text(text) => visitor.visit_str(str::from_utf8(&text).map_err(|_| WireError)?),
+            Item::Text(text) => visitor.visit_str(str::from_utf8(&text).map_err(|_| CborError)?),
             Item::List(left) => visitor.visit_seq(Items { reader: self, left }),
             Item::Map(left) => visitor.visit_map(Items { reader: self, left }),
             Item::Flag(flag) => visitor.visit_bool(flag),
             Item::Null => visitor.visit_unit(),
-            Item::Break => Err(WireError),
+            Item::Break => Err(CborError),
         }
     }
 
-    fn deserialize_ignored_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, WireError> {
+    fn deserialize_ignored_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, CborError> {
         self.skip()?;
         visitor.visit_unit()
     }
@@ -223,21 +223,21 @@ impl Items<'_, '_> {
 const BREAK: u8 = 0xff;
 
 impl<'a> SeqAccess<'a> for Items<'_, 'a> {
-    type Error = WireError;
+    type Error = CborError;
 
-    fn next_element_seed<T: DeserializeSeed<'a>>(&mut self, seed: T) -> Result<Option<T::Value>, WireError> {
+    fn next_element_seed<T: DeserializeSeed<'a>>(&mut self, seed: T) -> Result<Option<T::Value>, CborError> {
         if self.has_next() { seed.deserialize(&mut *self.reader).map(Some) } else { Ok(None) }
     }
 }
 
 impl<'a> MapAccess<'a> for Items<'_, 'a> {
-    type Error = WireError;
+    type Error = CborError;
 
-    fn next_key_seed<K: DeserializeSeed<'a>>(&mut self, seed: K) -> Result<Option<K::Value>, WireError> {
+    fn next_key_seed<K: DeserializeSeed<'a>>(&mut self, seed: K) -> Result<Option<K::Value>, CborError> {
         if self.has_next() { seed.deserialize(&mut *self.reader).map(Some) } else { Ok(None) }
     }
 
-    fn next_value_seed<V: DeserializeSeed<'a>>(&mut self, seed: V) -> Result<V::Value, WireError> {
+    fn next_value_seed<V: DeserializeSeed<'a>>(&mut self, seed: V) -> Result<V::Value, CborError> {
         seed.deserialize(&mut *self.reader)
     }
 }

@@ -1,4 +1,4 @@
-//! What a Kubernetes API server stores in etcd: [keys](object_key), the [`Header`] of an object in protobuf, JSON or CBOR, and
+//! Kubernetes objects as an API server stores them in etcd: [keys](object_key), the [`Header`] of an object in protobuf, JSON or CBOR, and
 //! [encryption at rest](encryption). No I/O, clock or async; the crate `common-kms` reads the configuration file and calls KMS plugins.
 //!
 //! ```

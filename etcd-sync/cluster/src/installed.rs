@@ -10,7 +10,7 @@ use kube::api::ListParams;
 /// Where etcd runs. The chart's pods ask for the same label when they take the member of their own node.
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
-/// What the pods of a Deployment are made of; `None`: there is no such Deployment.
+/// The pod template of a Deployment, or `None` if there is no such Deployment.
 pub async fn template(cluster: &Cluster, namespace: &str, name: &str) -> Result<Option<PodTemplateSpec>, Error> {
     let api: Api<Deployment> = Api::namespaced(cluster.client(), namespace);
     let found = cluster.request(&format!("read the Deployment {namespace}/{name}"), api.get_opt(name)).await?;

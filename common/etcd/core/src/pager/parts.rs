@@ -1,4 +1,4 @@
-//! What a pager has still to read, in parts of a few pages. etcd counts every key of the range that it is asked for, whatever the limit
+//! The ranges that a pager still has to read, in parts of a few pages. etcd counts every key of the range that it is asked for, whatever the limit
 //! (`treeIndex.Revisions`), so pages of one long range cost it the square of the keys, and can only be read one after the other.
 //!
 //! A long range is cut, and each part probed: a read of its first key tells how many it has. That is repeated a little ahead of the pages.
