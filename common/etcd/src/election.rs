@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use common_etcd_core::kv::{Event, KeyRange, Revision};
 use common_etcd_core::request::{Compare, Op, Page, ReadRange, Txn};
-use common_runtime::retry::{self, Backoff, Retryable};
+use common_runtime::retry::{self, Retryable};
 
 use crate::cluster::Etcd;
 use crate::error::{Error, WatchError, WriteError};
@@ -140,7 +140,6 @@ impl Candidate<'_> {
             success: vec![Op::Put { key: key.clone(), value: holder, lease: self.lease.id() }],
             failure: vec![Op::Get { key: key.clone() }],
         };
-        let mut backoff = Backoff::constant(PAUSE);
         let mut attempts = 1;
         loop {
             match self.etcd.txn(txn.clone()).await {
@@ -153,7 +152,7 @@ impl Candidate<'_> {
                 },
                 Err(WriteError::Unknown(error)) if attempts < PUT_ATTEMPTS => {
                     tracing::warn!(%error, "the outcome of the candidacy is unknown: trying again");
-                    backoff.wait().await;
+                    tokio::time::sleep(retry::jitter(PAUSE)).await;
                 }
                 Err(failure) => return Err(failure.error().clone()),
             }

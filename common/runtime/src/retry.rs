@@ -32,10 +32,10 @@ pub fn constant(pause: Duration) -> ExponentialBuilder {
 
 /// One pause of about this length.
 pub fn jitter(pause: Duration) -> Duration {
-    Backoff::constant(pause).next_pause()
+    Backoff::exponential(pause, pause).next_pause()
 }
 
-/// Endless pauses for a loop that keeps state between its attempts, and so cannot use [`Retryable`].
+/// Growing pauses for a loop that keeps state between its attempts, and so cannot use [`Retryable`].
 #[derive(Debug)]
 pub struct Backoff {
     policy: ExponentialBuilder,
@@ -49,19 +49,9 @@ impl Backoff {
         Backoff { policy, pauses: policy.build() }
     }
 
-    /// The pauses of [`constant`].
-    pub fn constant(pause: Duration) -> Backoff {
-        Backoff::exponential(pause, pause)
-    }
-
     /// The length of the next pause.
     pub fn next_pause(&mut self) -> Duration {
         self.pauses.next().expect("the policy has no limit")
-    }
-
-    /// Sleeps for the next pause.
-    pub async fn wait(&mut self) {
-        tokio::time::sleep(self.next_pause()).await;
     }
 
     /// Starts again with the first pause, as after a success.

@@ -9,7 +9,7 @@ use common_etcd::{Error, Etcd};
 use common_kube::Cluster;
 use common_kube::discovery::discover;
 use common_runtime::clock::now_ms;
-use common_runtime::retry::Backoff;
+use common_runtime::retry;
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_cluster::kinds::read_kind;
 use etcd_sync_core::etcd::kv::printable;
@@ -131,7 +131,6 @@ impl Reader {
             if !is_asked || !written.contains(&directory(&kind.group, &kind.resource)) {
                 continue;
             }
-            let mut backoff = Backoff::constant(TRIES_PAUSE);
             for left in (0..TRIES).rev() {
                 // Half of the time is left to others that use the API server.
                 let read = read_kind(cluster, &kind, 1).await;
@@ -145,7 +144,7 @@ impl Reader {
                     None => found.objects += read.count,
                     Some(why) if read.unasked => return Err(why),
                     Some(_) if left > 0 => {
-                        backoff.wait().await;
+                        sleep(retry::jitter(TRIES_PAUSE)).await;
                         continue;
                     }
                     Some(why) => found.unreadable.push(Unreadable { resource: resource.clone(), why }),

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_etcd::{Etcd, WatchError, WatchMessage, WriteError};
 use common_kms::Encryption;
-use common_runtime::retry::Backoff;
+use common_runtime::retry;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
@@ -75,10 +75,9 @@ struct Work<'a> {
 impl Repair {
     /// Ends only where nothing is to be repaired: a cluster that is no standby, or that no copy has completed.
     pub(super) async fn run(self) {
-        let mut backoff = Backoff::constant(AGAIN);
         while let Err(error) = self.follow().await {
             warn!(error = format!("{error:#}"), "what others change on this standby cannot be put back just now");
-            backoff.wait().await;
+            sleep(retry::jitter(AGAIN)).await;
         }
     }
 
@@ -100,7 +99,6 @@ impl Repair {
             is_complete,
             recorded: None,
         };
-        let mut backoff = Backoff::constant(AGAIN);
         loop {
             let error = match self.watch(&mut work).await {
                 Ok(()) => return Ok(()),
@@ -110,7 +108,7 @@ impl Repair {
                 (work.next, work.is_complete) = (compact_revision + 1, false);
             }
             debug!(error = format!("{error:#}"), "the standby's history is followed again");
-            backoff.wait().await;
+            sleep(retry::jitter(AGAIN)).await;
         }
     }
 

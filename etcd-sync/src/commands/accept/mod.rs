@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, Error, Result, bail};
 use common_etcd::WriteError;
 use common_runtime::clock::now_ms;
-use common_runtime::retry::Backoff;
+use common_runtime::retry;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
@@ -175,7 +175,6 @@ impl Command<'_> {
     async fn give(&self, asked: &Asked, acceptance: &Acceptance) -> Result<()> {
         let Pair { standby, keys, .. } = &self.pair;
         let (mut question, mut has_role) = (asked.mod_revision, asked.record.role.is_some());
-        let mut backoff = Backoff::constant(PAUSE);
         for _ in 0..TRIES {
             let error = match standby.txn(giving(keys, has_role, question, acceptance)).await {
                 Ok(reply) => match gave(&reply, &asked.question).or_else(refuse)? {
@@ -191,7 +190,7 @@ impl Command<'_> {
             if !error.is_transient() {
                 return Err(error).context("the answer cannot be written");
             }
-            backoff.wait().await;
+            sleep(retry::jitter(PAUSE)).await;
         }
         bail!("the answer could not be written: nothing was accepted, or see `etcd-sync status`; run it again")
     }

@@ -9,7 +9,7 @@ use anyhow::{Context, Error, Result};
 use bytes::Bytes;
 use common_etcd::WriteError;
 use common_kms::Encryption;
-use common_runtime::retry::Backoff;
+use common_runtime::retry;
 use etcd_sync_compare::check::{Difference, Finding, Report, SurplusReason};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{Revision, from_printable, printable};
@@ -242,7 +242,6 @@ async fn delete(pair: &Pair, scope: &Scope, key: &Bytes, mod_revision: Revision)
     if on_primary(&pair.primary, scope, namespace.as_ref().unwrap_or(key)).await? {
         return Ok(Fate::OnPrimary);
     }
-    let mut backoff = Backoff::constant(PAUSE);
     let (mut tries, mut sent) = (1, false);
     loop {
         let error = match pair.standby.txn(deletion(&pair.keys, key, mod_revision)).await {
@@ -265,7 +264,7 @@ async fn delete(pair: &Pair, scope: &Scope, key: &Bytes, mod_revision: Revision)
             Some(_) if tries < TRIES && error.is_transient() => tries += 1,
             Some(_) => return Err(error.into()),
         }
-        backoff.wait().await;
+        tokio::time::sleep(retry::jitter(PAUSE)).await;
     }
 }
 

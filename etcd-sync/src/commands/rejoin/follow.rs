@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use common_etcd::{Etcd, WatchError, WatchMessage};
-use common_runtime::retry::Backoff;
+use common_runtime::retry;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Decision, Scope};
@@ -131,7 +131,6 @@ struct Work {
 impl Work {
     async fn run(mut self, mut until: watch::Receiver<Revision>) -> Result<Followed> {
         let wanted = until.clone();
-        let mut backoff = Backoff::constant(PAUSE);
         while self.told < *wanted.borrow() {
             let ended = tokio::select! {
                 ended = self.watch(&wanted) => ended?,
@@ -153,7 +152,7 @@ impl Work {
                 }
                 Some(error) => {
                     warn!(%error, "the old primary's history cannot be followed just now");
-                    backoff.wait().await;
+                    tokio::time::sleep(retry::jitter(PAUSE)).await;
                 }
             }
         }

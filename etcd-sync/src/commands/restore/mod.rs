@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use common_etcd::{Error, Etcd, WriteError};
 use common_kms::Encryption;
-use common_runtime::retry::Backoff;
+use common_runtime::retry;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::ReadRange;
@@ -317,7 +317,6 @@ impl Work<'_> {
     /// `sent`: something that may still put it back was sent before.
     async fn put_one(&self, i: usize, mut sent: bool) -> Result<State> {
         let (item, kv) = (&self.items[i], self.values.read(i)?);
-        let mut backoff = Backoff::constant(PAUSE);
         let mut tries = 1;
         loop {
             if self.primary.has(&item.key).await? {
@@ -338,7 +337,7 @@ impl Work<'_> {
                 return Err(error.into());
             }
             tries += 1;
-            backoff.wait().await;
+            tokio::time::sleep(retry::jitter(PAUSE)).await;
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use axum::http::Request;
 use common_etcd::{Error, Etcd, Options};
-use common_runtime::retry::Backoff;
+use common_runtime::retry;
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_config::{Config, Connection};
 use etcd_sync_planner::procedure::life::{Life, Server};
@@ -92,7 +92,6 @@ async fn etcd_life(primary: &Connection) -> Life {
 async fn member_life(endpoint: &str, member: &Etcd) -> Life {
     let mut broke = None;
     let asked = async {
-        let mut backoff = Backoff::constant(BROKEN_PAUSE);
         for _ in 0..BROKEN_TRIES {
             match member.identity().await {
                 Ok(_) => return Life::Serves(Server::Etcd),
@@ -105,7 +104,7 @@ async fn member_life(endpoint: &str, member: &Etcd) -> Life {
                 }
                 Err(error) => return Life::Unknown(error.to_string()),
             }
-            backoff.wait().await;
+            tokio::time::sleep(retry::jitter(BROKEN_PAUSE)).await;
         }
         Life::Silent
     };

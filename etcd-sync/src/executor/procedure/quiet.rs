@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use common_etcd::{Etcd, WatchMessage};
 use common_kube::ApiServer;
-use common_runtime::retry::Backoff;
+use common_runtime::retry;
 use common_text::span;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
 use etcd_sync_facts::apiserver;
@@ -56,13 +56,12 @@ pub async fn await_quiet(
     let deadline = Instant::now() + limit;
     let lived = lived(etcd, prefixes).await?;
     let mut unquiet = Unquiet { last: None, needed: if stopped { STOPPED } else { SILENCE } };
-    let mut backoff = Backoff::constant(PAUSE);
     while Instant::now() < deadline {
         let from = match etcd.identity().await {
             Ok(identity) => identity.revision,
             Err(error) if error.is_transient() => {
                 unquiet.last = Some(format!("it cannot be read just now: {error}"));
-                backoff.wait().await;
+                tokio::time::sleep(retry::jitter(PAUSE)).await;
                 continue;
             }
             Err(error) => return Err(error.into()),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use common_etcd::WriteError;
 use common_runtime::clock::now_ms;
-use common_runtime::retry::Backoff;
+use common_runtime::retry;
 use common_text::count;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::fence::other_role;
@@ -135,7 +135,6 @@ pub async fn promotion(
 ) -> Result<Outcome> {
     let Pair { standby, keys, .. } = pair;
     let mut trouble = "the standby's record keeps changing, so the promotion could not be bound to it".to_owned();
-    let mut backoff = Backoff::constant(PAUSE);
     for _ in 0..TRIES {
         let record = record(pair).await?;
         match Role::of_key(record.role.as_ref()) {
@@ -168,7 +167,7 @@ pub async fn promotion(
             Err(WriteError::Unknown(error) | WriteError::NotApplied(error)) if error.is_transient() => {
                 warn!(%error, "the promotion may not have been applied: looking");
                 trouble = error.to_string();
-                backoff.wait().await;
+                tokio::time::sleep(retry::jitter(PAUSE)).await;
             }
             Err(failure) => return Err(failure.error().clone()).context("the standby cannot be promoted"),
         }
