@@ -1,67 +1,16 @@
 //! Where values are saved that a command is about to take away.
 
-use std::collections::BTreeMap;
 use std::error::Error as StdError;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::etcd::request::Compare;
+use etcd_sync_facts::saved::{Kept, keep};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::saved_values;
 
 use super::saved_file::Saved;
 use crate::output::refuse;
-
-/// Values saved in one transaction: etcd takes 128 operations and 1.5 MiB.
-const KEPT_AT_ONCE: usize = 20;
-const KEPT_BYTES_AT_ONCE: usize = 1 << 20;
-
-/// What became of values that were to be kept on a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kept {
-    /// They are there.
-    Done,
-    /// There is no room for so many, or one of them would take the place of what was saved before.
-    TooMany,
-    /// The role is another one than the caller knows.
-    Changed,
-}
-
-/// Keeps values on the cluster that loses them, where `etcd-sync restore --saved` finds them. `role` must hold.
-///
-/// # Errors
-/// The cluster cannot be written.
-pub async fn keep(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> Result<Kept> {
-    // There is one place for each key: the newest value takes it, and never that of another one that was saved before.
-    let newest: BTreeMap<&[u8], &KeyValue> = values.iter().map(|kv| (&kv.key[..], *kv)).collect();
-    let values: Vec<&KeyValue> = newest.into_values().collect();
-    let before = saved_values(&pair.standby, &pair.keys).await.context("what was saved before cannot be read")?;
-    if before.iter().any(|old| values.iter().any(|kv| kv.key == old.key && kv.value != old.value)) {
-        return Ok(Kept::TooMany);
-    }
-    let bytes: u64 = values.iter().map(|kv| kv.value.len() as u64).sum();
-    if values.len() as u64 > SAVED_KEYS_MAX || bytes > SAVED_BYTES_MAX {
-        return Ok(Kept::TooMany);
-    }
-    let mut rest = &values[..];
-    while !rest.is_empty() {
-        let mut bytes = 0;
-        let fits = rest.iter().take(KEPT_AT_ONCE).take_while(|kv| {
-            bytes += kv.value.len();
-            bytes <= KEPT_BYTES_AT_ONCE
-        });
-        let (some, others) = rest.split_at(fits.count().max(1));
-        let put = |kv: &&KeyValue| Op::Put { key: pair.keys.saved_entry(&kv.key), value: kv.value.clone(), lease: 0 };
-        let txn = Txn { compares: vec![role.clone()], success: some.iter().map(put).collect(), failure: vec![] };
-        if !pair.standby.txn(txn).await.context("what is lost here cannot be saved")?.succeeded {
-            return Ok(Kept::Changed);
-        }
-        rest = others;
-    }
-    Ok(Kept::Done)
-}
 
 /// Where a command saves what it is about to take away: in a file, or, where files do not last, on the cluster itself.
 #[derive(Clone, Debug)]

@@ -1,7 +1,6 @@
 //! `etcd-sync accept`: shows what a paused link asks and what a yes would take away, saves that, and gives the answer.
 
 pub mod flags;
-mod losses;
 
 use std::io::IsTerminal;
 use std::time::{Duration, SystemTime};
@@ -15,6 +14,7 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::question::{Acceptance, Question, Topic};
 use etcd_sync_core::link::state::cluster_id_text;
+use etcd_sync_facts::losses::Look;
 use etcd_sync_planner::accept::{Gave, Given, Next, Plan, Refusal, gave, giving, is_same, may_answer};
 use etcd_sync_planner::saved::{FORMAT, Head, What, file_name};
 use etcd_sync_store::link::pair::Pair;
@@ -23,7 +23,6 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use self::flags::AcceptConfig;
-use self::losses::Look;
 use crate::executor::save_to::SaveTo;
 use crate::executor::saved_file::Saving;
 use crate::flags::output::{BackupPlace, TableOutput};
