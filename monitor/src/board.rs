@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::{Report, ResourceCount};
+use etcd_sync_compat::output::CheckFields;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
@@ -192,7 +193,7 @@ impl Board {
         let mut document = Vec::new();
         // One difference at a time under the lock: the others go on meanwhile.
         let since_ms = |finding: &_| self.history(|history| history.since_ms(finding));
-        report.write_json(&mut document, scope, limit, Some(ended_ms), since_ms)?;
+        report.write_json(&mut document, scope, limit, Some(ended_ms), since_ms, CheckFields::new(report))?;
         document.push(b'\n');
         Ok(document)
     }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Identity, Replaced};
 use common_runtime::clock::now_ms;
+use etcd_sync_compat::output::StandbyFields;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
@@ -13,6 +14,7 @@ use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::lag::Lag;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::role;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::Board;
@@ -56,8 +58,7 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<Board>) -> R
         seen.standby(standby);
         // After a promotion: the old primary may have become the standby of this cluster.
         if seen.is_promoted() && seen.primary.reachable {
-            let role = answer(pair.primary.get(&pair.keys.role)).await.ok();
-            seen.old_role = role.map(|(role, _)| Role::of_key(role.as_ref()));
+            seen.old_role = answer(role(&pair.primary)).await.ok();
         }
         // The one that serves users has no role before the first switch.
         let is_standby = seen.standby.role.as_deref() == Some("standby");
@@ -228,17 +229,19 @@ impl Seen {
 fn standby(record: &Record, checkpoint: Option<&Checkpoint>) -> view::Standby {
     let leader = record.candidates.first();
     let copied = record.copied.as_ref().filter(|_| checkpoint.is_none_or(|at| at.phase != Phase::Streaming));
+    let paused = record.condition.as_ref().map(|condition| view::Paused {
+        why: condition.paused.clone(),
+        since_ms: condition.since_ms,
+        holder: condition.holder.clone(),
+    });
     view::Standby {
         role: record.role.as_ref().map(|kv| printable(&kv.value)),
         phase: checkpoint.map(|checkpoint| checkpoint.phase.name()),
         leader: leader.map(|leader| leader.holder.clone()),
         epoch: leader.map(|leader| leader.epoch),
         candidates: record.candidates.iter().skip(1).map(|other| other.holder.clone()).collect(),
-        paused: record.condition.as_ref().map(|condition| view::Paused {
-            why: condition.paused.clone(),
-            since_ms: condition.since_ms,
-            holder: condition.holder.clone(),
-        }),
+        deprecated: StandbyFields::new(paused.clone()),
+        paused,
         checkpoint: checkpoint
             .map(|checkpoint| view::CheckpointView { revision: checkpoint.revision, written_ms: checkpoint.at_ms }),
         copied: copied.and_then(|kv| {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use etcd_sync_compare::check::{Basis, Report, ResourceCount};
+use etcd_sync_compat::output::StandbyFields;
 use serde::Serialize;
 
 /// Everything, for a page that has just been opened.
@@ -64,6 +65,8 @@ pub struct Standby {
     pub epoch: Option<i64>,
     pub candidates: Vec<String>,
     pub paused: Option<Paused>,
+    #[serde(flatten)]
+    pub deprecated: StandbyFields<Paused>,
     pub checkpoint: Option<CheckpointView>,
     pub copied: Option<Copied>,
     /// The synchronizer's last contact with the primary.

@@ -114,5 +114,7 @@ fn scope_flags(error: &ScopeError) -> &'static str {
         ScopeError::BadNamespace(_) | ScopeError::Contradiction(_) => "--exclude-namespace, --include-namespace",
         ScopeError::NotExcluded { .. } | ScopeError::OwnNamespace(_) => "--include-namespace",
         ScopeError::BadRule { .. } => "--rule",
+        ScopeError::BadPattern { .. } => "--cluster-local-add",
+        ScopeError::UnknownPattern(_) => "--cluster-local-remove",
     }
 }

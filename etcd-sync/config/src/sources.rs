@@ -10,6 +10,7 @@ pub const SOURCES: Sources = Sources {
     confirmations: CONFIRMATIONS,
     shared_keys: FILE_KEYS,
     file_creator: Some("config"),
+    deprecated: etcd_sync_compat::flags::DEPRECATED,
 };
 
 const CONFIRMATIONS: &[&str] = &[

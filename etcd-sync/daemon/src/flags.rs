@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, bytes, duration, listen, number, some_text};
+use etcd_sync_compat::accept_flags::{AcceptArgs, AcceptFlag};
 use etcd_sync_config::environment::{console, host, namespace, service_host, variable};
 use etcd_sync_core::link::format;
 use etcd_sync_session::BrakeLimits;
@@ -111,6 +112,10 @@ pub struct RunArgs {
     /// Continue although it cannot be proved that the standby's API server decrypts what the primary's has encrypted
     #[arg(long, switch = false, help_heading = "Guards")]
     pub allow_unproved_encryption: bool,
+
+    /// Flags of an earlier release.
+    #[command(flatten)]
+    pub deprecated: AcceptArgs,
 }
 
 /// `run`.
@@ -146,6 +151,8 @@ pub struct RunConfig {
     pub standby_quota_reserve: u64,
     /// Go on although it is not known whether the standby decrypts the primary's values.
     pub allow_unproved_encryption: bool,
+    /// Deprecated approval flags that are not recorded as consumed yet.
+    pub accept_flags: Vec<AcceptFlag>,
 }
 
 impl RunConfig {
@@ -172,6 +179,7 @@ impl RunConfig {
             },
             standby_quota_reserve: args.standby_quota_reserve,
             allow_unproved_encryption: args.allow_unproved_encryption,
+            accept_flags: args.deprecated.flags(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `etcd-sync run`: campaign, read the record, drive a session, and begin again whenever something is unclear.
 
+mod accept_flags;
 mod beside;
 mod condition;
 mod contact;
@@ -21,6 +22,7 @@ mod role;
 mod room;
 mod session;
 mod time;
+mod upgrade;
 mod versions;
 
 pub use health::Health;
@@ -39,6 +41,7 @@ use common_kube::lease::LeaderLease;
 use common_runtime::Shutdown;
 use common_runtime::retry::Backoff;
 use etcd_sync_cluster::ApiServers;
+use etcd_sync_compat::accept_flags::Offer;
 use etcd_sync_config::certificates::Watched;
 use etcd_sync_config::{Config, reload};
 use etcd_sync_core::link::fence::{Fence, Fenced};
@@ -107,6 +110,8 @@ struct Daemon {
     notes: NoteLimit,
     room: Room,
     prober: Prober,
+    /// Deprecated approval flags that this term may act on.
+    offer: Offer,
 }
 
 /// Why a term of leadership is over.
@@ -197,6 +202,7 @@ fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -
         notes: NoteLimit::default(),
         room,
         prober: Prober::default(),
+        offer: Offer::default(),
     })
 }
 
@@ -269,6 +275,7 @@ impl Daemon {
         let (mut force_copy, mut backoff) = (false, Backoff::exponential(2 * RETRY_FIRST, RETRY_MOST));
         tokio::spawn(role::name_others(self.standby.clone(), self.keys.clone()));
         self.carried = Carried::first();
+        self.offer = Offer::default();
         // It ends with the term, and when a session begins.
         let mut repair = JoinSet::new();
         loop {
@@ -280,6 +287,16 @@ impl Daemon {
                 force_copy = false;
                 backoff.reset();
             }
+            let asked = match &outcome {
+                Outcome::Ended(Ended::Refused(refusal)) => refusal
+                    .question(&self.primary_cluster, clocks().unix_ms, &self.run.holder)
+                    .map(|question| (refusal, question)),
+                _ => None,
+            };
+            let flag = self
+                .offer
+                .take(asked.as_ref().map(|(refusal, question)| (*refusal, question)), phase == Some(Phase::Streaming));
+            let question = asked.map(|(_, question)| question);
             let wait = match outcome {
                 Outcome::Stopped => return Term::Stopped,
                 Outcome::LeadershipLost | Outcome::Ended(Ended::Fenced(Fenced::Epoch)) => return Term::Lost,
@@ -310,9 +327,11 @@ impl Daemon {
                     paused
                 }
                 Outcome::Ended(Ended::Refused(refusal)) => {
-                    let question = refusal.question(&self.primary_cluster, clocks().unix_ms, &self.run.holder);
                     self.pause(&fence, refusal.label(), &refusal.to_string(), question.as_ref()).await;
-                    paused
+                    match flag.zip(question) {
+                        Some((flag, question)) if self.approve_with(&flag, &fence, &question).await => RETRY_FIRST,
+                        _ => paused,
+                    }
                 }
                 Outcome::Paused(label, why) => {
                     self.pause(&fence, label, &why, None).await;

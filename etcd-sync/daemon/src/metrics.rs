@@ -1,6 +1,7 @@
 //! `/metrics`, in Prometheus' text format. Every gauge is set from one snapshot at the moment of the scrape.
 
 use common_runtime::metrics::Registry;
+use etcd_sync_compat::output::DAEMON_PAUSED;
 use etcd_sync_config::certificates::Ends;
 use etcd_sync_core::link::state::Phase;
 
@@ -14,6 +15,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("etcd_sync_role", "1 for the state of this replica: starting, candidate or leader"),
     ("etcd_sync_phase", "1 for the phase of the link, as the leader sees it"),
     ("etcd_sync_paused", "1 while replication is paused; /readyz and the log have the reason"),
+    DAEMON_PAUSED,
     ("etcd_sync_paused_kinds", "Kinds that are paused while the clusters run different versions"),
     ("etcd_sync_checkpoint_revision", "Revision of the primary that the standby is consistent with"),
     ("etcd_sync_lag_revisions", "Revisions of the primary not applied yet"),
@@ -63,7 +65,9 @@ impl Metrics {
             self.0.gauge("etcd_sync_phase", Some(("phase", phase.name())), f64::from(now));
         }
         let paused = snapshot.paused.as_ref().map(|(reason, _)| *reason);
-        self.0.gauge("etcd_sync_paused", None, f64::from(paused.is_some()));
+        for name in ["etcd_sync_paused", DAEMON_PAUSED.0] {
+            self.0.gauge(name, None, f64::from(paused.is_some()));
+        }
         self.0.gauge("etcd_sync_paused_kinds", None, snapshot.paused_kinds.0.len() as f64);
         let leader = snapshot.role == Role::Leader;
         // What is not known is NaN, which no alert takes for zero.

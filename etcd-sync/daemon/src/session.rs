@@ -19,6 +19,7 @@ use super::condition::ConditionKey;
 use super::drive::{Driver, Outcome};
 use super::read_back::Reader;
 use super::time::clocks;
+use super::upgrade::upgrade_record;
 use super::{Daemon, role};
 
 impl Daemon {
@@ -75,6 +76,8 @@ impl Daemon {
         let primary = self.primary.renewed().map_err(Outcome::Failed)?;
         self.primary = primary.clone();
         self.renew_encryption().map_err(|error| Outcome::Paused("encryption_config", error.to_string()))?;
+        self.consume_accept_flags().await.map_err(Outcome::Failed)?;
+        upgrade_record(&self.standby, fence, &self.scope, self.session.limits.ops).await?;
         // Whoever was promoted over a primary that is gone must not wait for its answer to know it.
         let (role, served) = tokio::join!(self.standby.get(&self.keys.role), self.standby.get(&self.keys.served));
         match (role, served) {

@@ -3,14 +3,15 @@
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, prefix_end, printable, successor};
-use etcd_sync_core::etcd::request::{Page, ReadRange};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{ROLE, ROLE_STANDBY, StateKeys};
-use etcd_sync_core::scope::{STATE_ROOT, Scope};
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::bootstrap::is_receiving;
 use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::{link_names, role};
 
 /// A link of which a cluster has a record.
 #[derive(Clone, Debug)]
@@ -21,8 +22,6 @@ pub struct Link {
     pub scope: Option<KeyValue>,
     /// Something was synchronized with it.
     pub ran: bool,
-    /// It was made by a version in which each link had a role of its own, and this one was a standby's.
-    pub old_standby: bool,
 }
 
 impl Link {
@@ -41,7 +40,7 @@ impl Link {
 
     /// Whether it is more than a synchronizer that was refused.
     fn counts(&self) -> bool {
-        self.scope.is_some() || self.ran || self.old_standby
+        self.scope.is_some() || self.ran
     }
 }
 
@@ -51,19 +50,8 @@ impl Link {
 /// Why the cluster cannot be read.
 pub async fn links(etcd: &Etcd) -> Result<Vec<Link>, Error> {
     let mut links = Vec::new();
-    let mut range = KeyRange::prefix(STATE_ROOT);
-    while let Page { kvs, .. } =
-        etcd.read(ReadRange { range: range.clone(), limit: 1, keys_only: true, revision: 0 }).await?
-        && let Some(first) = kvs.first()
-    {
-        let below = &first.key[STATE_ROOT.len()..];
-        // Without a second slash it is the cluster's own.
-        let Some(slash) = below.iter().position(|&byte| byte == b'/') else {
-            range = range.from(successor(&first.key));
-            continue;
-        };
-        links.push(link(etcd, &printable(&below[..slash])).await?);
-        range = range.from(prefix_end(&first.key[..=STATE_ROOT.len() + slash]));
+    for name in link_names(etcd, 0).await? {
+        links.push(link(etcd, &name).await?);
     }
     links.retain(Link::counts);
     Ok(links)
@@ -71,11 +59,8 @@ pub async fn links(etcd: &Etcd) -> Result<Vec<Link>, Error> {
 
 async fn link(etcd: &Etcd, name: &str) -> Result<Link, Error> {
     let keys = StateKeys::new(name);
-    let old_role = [&keys.root[..], b"role"].concat();
-    let (scope, checkpoint, old_role) =
-        tokio::try_join!(etcd.get(&keys.scope), etcd.get(&keys.checkpoint), etcd.get(&old_role))?;
-    let old_standby = old_role.0.is_some_and(|kv| kv.value == ROLE_STANDBY);
-    Ok(Link { name: name.to_owned(), scope: scope.0, ran: checkpoint.0.is_some(), old_standby })
+    let (scope, checkpoint) = tokio::try_join!(etcd.get(&keys.scope), etcd.get(&keys.checkpoint))?;
+    Ok(Link { name: name.to_owned(), scope: scope.0, ran: checkpoint.0.is_some() })
 }
 
 /// The other links of a standby that still receive from their primaries, each with the cluster id of that one.
@@ -99,18 +84,11 @@ pub async fn receiving(standby: &Etcd, keys: &StateKeys) -> Result<Vec<(String, 
 /// # Errors
 /// Why the cluster cannot be read.
 pub async fn standby_links(etcd: &Etcd) -> Result<Vec<String>, Error> {
-    let ((role, _), links) = tokio::try_join!(etcd.get(ROLE), links(etcd))?;
-    let role = Role::of_key(role.as_ref());
-    if !matches!(role, Role::None | Role::Standby) {
+    if role(etcd).await? != Role::Standby {
         return Ok(vec![]);
     }
-    let links = links.into_iter();
-    let names: Vec<String> =
-        links.filter(|link| role == Role::Standby || link.old_standby).map(|link| link.name).collect();
-    Ok(match role {
-        Role::Standby if names.is_empty() => vec!["none on record".to_owned()],
-        _ => names,
-    })
+    let names: Vec<String> = links(etcd).await?.into_iter().map(|link| link.name).collect();
+    Ok(if names.is_empty() { vec!["none on record".to_owned()] } else { names })
 }
 
 /// The links that have run in this standby, whatever became of its role.
@@ -119,7 +97,7 @@ pub async fn standby_links(etcd: &Etcd) -> Result<Vec<String>, Error> {
 /// Why the standby cannot be read.
 pub async fn ran(standby: &Etcd) -> Result<Vec<String>, Error> {
     let links = links(standby).await?.into_iter();
-    Ok(links.filter(|link| link.ran || link.old_standby).map(|link| link.name).collect())
+    Ok(links.filter(|link| link.ran).map(|link| link.name).collect())
 }
 
 /// The links of a standby beside the one with these keys.

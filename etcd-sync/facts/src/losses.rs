@@ -50,7 +50,7 @@ impl<'a> Look<'a> {
         };
         let mut look = Look { pair, encryption, judge };
         let (mut kinds, mut going) = (Kinds::default(), Going::default());
-        look.pages(&scope.ranges_below(CRDS), async |chunk| {
+        look.pages(&scope.ranges_below(CRDS), |chunk| {
             let plain = chunk.follow.iter().filter_map(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok());
             plain.for_each(|plain| kinds.learn(&plain));
             for joined in join(chunk) {
@@ -66,7 +66,7 @@ impl<'a> Look<'a> {
         look.judge.kinds = kinds;
         // Of a copy, only what it writes itself is shown.
         if question.topic == Topic::Brake {
-            look.pages(&scope.ranges_below(NAMESPACES), async |chunk| {
+            look.pages(&scope.ranges_below(NAMESPACES), |chunk| {
                 chunk.follow.iter().for_each(|kv| going.learn(scope, &encryption.keyring, kv));
                 Ok(())
             })
@@ -80,9 +80,9 @@ impl<'a> Look<'a> {
     ///
     /// # Errors
     /// Why one of the clusters cannot be read, or what `each` gave.
-    pub async fn losses(&self, mut each: impl AsyncFnMut(&KeyValue, Loss) -> Result<()>) -> Result<()> {
+    pub async fn losses(&self, mut each: impl FnMut(&KeyValue, Loss) -> Result<()>) -> Result<()> {
         let judge = &self.judge;
-        self.pages(judge.scope.ranges(), async |mut chunk| {
+        self.pages(judge.scope.ranges(), |mut chunk| {
             chunk.lead.retain(|kv| judge.is_in_scope(kv));
             chunk.follow.retain(|kv| judge.is_in_scope(kv));
             for joined in join(chunk) {
@@ -92,7 +92,7 @@ impl<'a> Look<'a> {
                     Joined::Follow(_) => continue,
                 };
                 if let Some(loss) = judge.judge(&standby, primary.as_ref()) {
-                    each(&standby, loss).await?;
+                    each(&standby, loss)?;
                 }
             }
             Ok(())
@@ -101,12 +101,12 @@ impl<'a> Look<'a> {
     }
 
     /// Both sides in lockstep at their newest revisions, the standby first.
-    async fn pages(&self, ranges: &[KeyRange], mut each: impl AsyncFnMut(Chunk) -> Result<()>) -> Result<()> {
+    async fn pages(&self, ranges: &[KeyRange], mut each: impl FnMut(Chunk) -> Result<()>) -> Result<()> {
         let mut walk = Walk::new(ranges, WalkOptions::new(Side::Standby));
         let mut chunks = self.pair.chunks(&mut walk);
         while let Some(chunk) = chunks.next().await.context("the clusters cannot be compared")? {
             self.encryption.unwrap_keys(&chunk.follow).await;
-            each(chunk).await?;
+            each(chunk)?;
         }
         Ok(())
     }

@@ -21,6 +21,7 @@ use etcd_sync_session::{BACKLOG_LEAST, Carried, CatchUp, Diverged, Now, Refusal,
 use etcd_sync_store::Wanted;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, ask_witness, damaged_keys, edited_keys, finished_keys, local_keys};
+use etcd_sync_store::link::role::stored_roles;
 use etcd_sync_store::link::waiting::{has_mirrored_volumes, waiting};
 use etcd_sync_store::link::{history, identity, sample};
 use tokio::time::timeout;
@@ -116,6 +117,7 @@ pub async fn gather(
         ran,
         carried,
         force_copy: force_copy || has_volumes,
+        is_upgrade: checkpoint.is_some_and(|checkpoint| scope.is_upgrade_of(&checkpoint.scope)),
         now,
     })
 }
@@ -208,10 +210,10 @@ async fn count(etcd: &Etcd, scope: &Scope) -> Result<u64, Error> {
 
 /// What is recorded on the primary about its own promotion.
 pub async fn diverged(primary: &Etcd, keys: &StateKeys) -> Result<Diverged, Error> {
-    let (promotion, _) = primary.get(&keys.promotion).await?;
+    let roles = stored_roles(primary, 0).await?;
     // One that this version cannot read names nobody.
-    let over = promotion.and_then(|kv| Promotion::decode(&kv.value).ok()).map(|promotion| promotion.primary);
-    let unrecorded = over.is_none() && Role::of_key(primary.get(&keys.role).await?.0.as_ref()) == Role::Primary;
+    let over = roles.promotion().and_then(|kv| Promotion::decode(&kv.value).ok()).map(|promotion| promotion.primary);
+    let unrecorded = over.is_none() && Role::of_key(roles.role()) == Role::Primary;
     let on_this_link = over.is_some() && primary.get(&keys.checkpoint).await?.0.is_some();
     Ok(Diverged { over, unrecorded, on_this_link })
 }

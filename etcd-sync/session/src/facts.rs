@@ -76,6 +76,8 @@ pub struct Trust {
     pub proves_by_value: bool,
     /// Other keys are in scope than when that was proved. Only those on record as changed by others were in scope then for sure.
     pub other_scope: bool,
+    /// An earlier release followed the standby without recording what others changed there, so no key counts as untouched.
+    pub edits_unknown: bool,
 }
 
 impl Trust {
@@ -86,11 +88,11 @@ impl Trust {
         proved_on_standby: Revision::MAX,
         proves_by_value: false,
         other_scope: false,
+        edits_unknown: false,
     };
 
     /// Nothing is proved, and no revision of the primary can be compared with what was mirrored.
-    pub const NOTHING: Trust =
-        Trust { floor: Revision::MAX, proved: 0, proved_on_standby: 0, proves_by_value: false, other_scope: false };
+    pub const NOTHING: Trust = Trust { floor: Revision::MAX, proved: 0, proved_on_standby: 0, ..Trust::WHOLE };
 
     /// Whether the loss of a key that was changed on the standby at `mod_revision` is proved to be right.
     pub fn covers(&self, mod_revision: Revision) -> bool {

@@ -56,7 +56,8 @@ impl LossPolicy<'_> {
     /// Whether nobody but us has changed the mirrored copy, as far as the record shows: everything that others changed up to
     /// `seen` is on it.
     fn is_untouched(&self, standby: &KeyValue) -> bool {
-        standby.mod_revision <= self.standby.origins.moments.seen
+        !self.history.trust.edits_unknown
+            && standby.mod_revision <= self.standby.origins.moments.seen
             && self.standby.edited.is_untouched(&standby.key)
             && !self.standby.ledger.holds(&standby.key)
     }
@@ -98,7 +99,8 @@ impl LossPolicy<'_> {
     pub(super) fn check_limit(&self, losses: &Losses, scope: u64) -> Result<(), Ended> {
         // What rejoin accepted for this copy is known; the limit is for what comes on top.
         let unknown = losses.count().saturating_sub(self.standby.checkpoint.accepted_deletions.unwrap_or(0));
-        if self.ctx.config.deletion_guard.allows(unknown, scope) {
+        let approved = self.history.acceptance.as_ref().and_then(|answer| answer.losses_max).unwrap_or(0);
+        if unknown <= approved || self.ctx.config.deletion_guard.allows(unknown, scope) {
             return Ok(());
         }
         Err(Ended::Refused(Refusal::Deletions { losses: Box::new(losses.clone()), scope }))

@@ -161,6 +161,8 @@ pub struct Start {
     pub carried: Carried,
     /// Copy by difference even if the checkpoint could be resumed: history before it is gone on one side.
     pub force_copy: bool,
+    /// An earlier release wrote the checkpoint, with the same scope flags. The standby's keys that came into scope are in the ledger.
+    pub is_upgrade: bool,
     /// When.
     pub now: Now,
 }
@@ -292,7 +294,7 @@ pub fn open(start: &Start, scope_fingerprint: &str) -> Result<Beginning, Refusal
     if start.swapped && accepted(Topic::EmptyPrimary).is_none() {
         return Err(Refusal::Swapped);
     }
-    let same_scope = recorded.as_ref().is_some_and(|recorded| recorded.scope == scope_fingerprint);
+    let same_scope = start.is_upgrade || recorded.as_ref().is_some_and(|recorded| recorded.scope == scope_fingerprint);
     // A copy under another scope begins with nothing seen, and may be interrupted.
     let other_scope =
         !same_scope || recorded.as_ref().is_some_and(|recorded| recorded.phase == Phase::Resync && recorded.seen == 0);
@@ -303,7 +305,11 @@ pub fn open(start: &Start, scope_fingerprint: &str) -> Result<Beginning, Refusal
         None if other_scope && known.trust.floor > 0 => {
             Trust { proved: 0, proves_by_value: false, other_scope, ..known.trust }
         }
-        None => Trust { proves_by_value: known.trust.proves_by_value && same_scope && streamed, ..known.trust },
+        None => Trust {
+            proves_by_value: known.trust.proves_by_value && same_scope && streamed,
+            edits_unknown: start.is_upgrade,
+            ..known.trust
+        },
     };
     let first = recorded.as_ref().is_none_or(|recorded| recorded.phase == Phase::FirstSync);
     let begin = Checkpoint {
@@ -317,10 +323,7 @@ pub fn open(start: &Start, scope_fingerprint: &str) -> Result<Beginning, Refusal
         witness: None,
         scope: scope_fingerprint.into(),
         // What was out of scope then was never checked, however old it is.
-        seen: recorded
-            .as_ref()
-            .filter(|recorded| recorded.scope == scope_fingerprint)
-            .map_or(0, |recorded| recorded.seen),
+        seen: recorded.as_ref().filter(|_| same_scope).map_or(0, |recorded| recorded.seen),
         own: recorded.as_ref().map(|recorded| recorded.own.clone()).unwrap_or_default(),
         base: recorded.as_ref().map_or(start.standby_revision, |recorded| recorded.base),
         at_ms: start.now.unix_ms,

@@ -2,7 +2,9 @@
 
 use anyhow::Result;
 use etcd_sync_config::Config;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_store::link::role::role;
 
 use crate::executor::activate::Activation;
 use crate::output::{Outcome, print, refuse};
@@ -11,7 +13,7 @@ use crate::output::{Outcome, print, refuse};
 pub async fn run(config: Config) -> Result<Outcome> {
     let (etcd, keys, encryption) = (config.standby.etcd()?, StateKeys::new(&config.link), config.encryption()?);
     // After a failover of another link, this one's primary may live: it manages the same volumes.
-    if let Ok((None, _)) = config.primary.etcd()?.get(&keys.role).await {
+    if let Ok(Role::None) = role(&config.primary.etcd()?).await {
         return refuse(format!(
             "the primary of link {0} serves, and uses the volumes that wait here: stop it first; or, if it is to go on, remove the record of \
              this link, and what waits with it: `etcd-sync unlink {0}`",

@@ -9,6 +9,7 @@ use etcd_sync_facts::damage::{Found, damaged};
 use etcd_sync_planner::damage::{Damaged, json, text};
 use etcd_sync_planner::prune::standby;
 use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::keys_for_writes;
 use serde_json::json;
 
 use crate::flags::confirm::ConfirmArgs;
@@ -30,6 +31,7 @@ const AGAIN_MAX: u32 = 5;
 pub async fn run(config: Config, options: ConfirmArgs) -> Result<Outcome> {
     let (etcd, encryption) = (config.standby.etcd()?, config.encryption()?);
     let keys = etcd_sync_core::link::state::StateKeys::new(&config.link);
+    let keys = keys_for_writes(&etcd, &keys).await.context("the standby's record cannot be read")?;
     let record = Record::read(&etcd, &keys).await.context("the standby's record cannot be read")?;
     standby(record.role.as_ref().map(|role| &role.value[..])).or_else(refuse)?;
     let look = || damaged(&etcd, &keys, &config.scope, &encryption);

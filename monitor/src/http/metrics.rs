@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use common_runtime::clock::now_ms;
 use common_runtime::metrics::Registry;
 use etcd_sync_compare::check::ResourceCount;
+use etcd_sync_compat::output::MONITOR_PAUSED;
 use etcd_sync_config::certificates::Ends;
 use etcd_sync_core::link::side::Side;
 
@@ -39,6 +40,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("etcd_sync_monitor_leader", "1 while a synchronizer is the leader"),
     ("etcd_sync_monitor_members_agree", "1 while all members of the cluster's etcd hold the same data, 0 if not"),
     ("etcd_sync_monitor_paused", "1 while replication is paused"),
+    MONITOR_PAUSED,
     ("etcd_sync_monitor_open_run", "1 while a run of a failover command is not finished"),
     ("etcd_sync_monitor_old_primary_writes", "1 while this cluster is primary and the old one takes writes, too"),
     ("etcd_sync_monitor_lag_revisions", "Revisions of the primary not applied on the standby yet"),
@@ -114,7 +116,9 @@ impl Metrics {
         }
         self.0.gauge("etcd_sync_monitor_followed", None, observed.followed.map_or(f64::NAN, f64::from));
         self.0.gauge("etcd_sync_monitor_leader", None, known(standby.leader.is_some()));
-        self.0.gauge("etcd_sync_monitor_paused", None, known(standby.paused.is_some()));
+        for name in ["etcd_sync_monitor_paused", MONITOR_PAUSED.0] {
+            self.0.gauge(name, None, known(standby.paused.is_some()));
+        }
         self.0.gauge("etcd_sync_monitor_open_run", None, known(standby.open_run));
         self.0.gauge(
             "etcd_sync_monitor_old_primary_writes",

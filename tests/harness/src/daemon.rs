@@ -55,6 +55,11 @@ impl Daemon {
         Daemon::spawn("etcd-sync-monitor", &tools::etcd_sync_monitor()?, host, args, env)
     }
 
+    /// Starts another build of the monitor on 127.0.0.1.
+    pub fn start_monitor_program(program: &Path, args: &[String]) -> Result<Daemon> {
+        Daemon::spawn("etcd-sync-monitor", program, "127.0.0.1", args, &[])
+    }
+
     /// Starts a container's program; only its listener is moved to a free port of 127.0.0.1.
     pub fn start_container(name: &str, container: Container) -> Result<Daemon> {
         let mut env: Vec<(&str, &str)> =
@@ -259,7 +264,12 @@ pub async fn run_command(args: &[String]) -> Result<Output> {
 
 /// [`run_command`] with variables and a time limit of its own.
 pub async fn run_command_with(args: &[String], env: &[(&str, &str)], timeout: Duration) -> Result<Output> {
-    let mut command = tokio::process::Command::from(clean_command(&tools::etcd_sync()?, env));
+    run_program(&tools::etcd_sync()?, args, env, timeout).await
+}
+
+/// [`run_command_with`] for another program or build.
+pub async fn run_program(program: &Path, args: &[String], env: &[(&str, &str)], timeout: Duration) -> Result<Output> {
+    let mut command = tokio::process::Command::from(clean_command(program, env));
     command.args(args).stdin(Stdio::null()).kill_on_drop(true);
     let shown = args.first().map_or("", String::as_str);
     let output = tokio::time::timeout(timeout, command.output()).await;

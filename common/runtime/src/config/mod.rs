@@ -1,6 +1,7 @@
 //! Configuration in layers. Every flag is also an environment variable and a key in the YAML file of `--config`. A flag wins over the
 //! environment, the environment over the file, and the file over the default.
 
+mod deprecated;
 mod error;
 mod file;
 mod sources;
@@ -8,6 +9,7 @@ mod sources;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+pub use deprecated::{Deprecated, Successor};
 pub use error::ConfigError;
 pub use file::parse_settings;
 pub use sources::{Sources, file_keys};

@@ -9,6 +9,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, Parser};
 
+use super::deprecated::Deprecated;
 use super::error::ConfigError;
 use super::{Environment, Settings, file};
 
@@ -26,12 +27,14 @@ pub struct Sources {
     pub shared_keys: &'static [&'static str],
     /// A subcommand that creates the file. It does not read the file that the environment names.
     pub file_creator: Option<&'static str>,
+    /// Flags of earlier releases that still work.
+    pub deprecated: &'static [Deprecated],
 }
 
 impl Sources {
     /// The sources of a program that shares its file with no other.
     pub const fn new(env_prefix: &'static str) -> Sources {
-        Sources { env_prefix, confirmations: &[], shared_keys: &[], file_creator: None }
+        Sources { env_prefix, confirmations: &[], shared_keys: &[], file_creator: None, deprecated: &[] }
     }
 
     /// Reads this process's variables that have the prefix or are named in `others`.
@@ -66,13 +69,23 @@ impl Sources {
             !sources.any(|matches| matches.value_source(id) == Some(ValueSource::CommandLine))
         };
         let mut added = Vec::new();
-        for arg in commands.iter().flat_map(|command| command.get_arguments()).filter(is_unset) {
+        for arg in commands.iter().flat_map(|command| command.get_arguments()) {
             let Some(flag) = flag(arg) else { continue };
-            let from_file = || from_file(arg, flag, &settings, file.as_deref()?);
-            let Some((origin, values)) = self.lookup_variable(arg, flag, environment).or_else(from_file) else {
+            let deprecated = self.deprecated.iter().find(|old| old.sets(arg));
+            if !is_unset(&arg) {
+                if let Some(old) = deprecated.filter(|old| old.is_in(&args)) {
+                    old.warn(&format!("--{}", old.flag));
+                }
                 continue;
-            };
-            if self.confirmations.contains(&flag) {
+            }
+            let mut names = std::iter::once(flag).chain(deprecated.map(|old| old.flag));
+            let from_variable =
+                names.clone().find_map(|name| Some((name, self.lookup_variable(arg, name, environment)?)));
+            let from_file = || names.find_map(|name| Some((name, from_file(arg, name, &settings, file.as_deref()?)?)));
+            let Some((name, (origin, values))) = from_variable.or_else(from_file) else { continue };
+            if let Some(old) = deprecated.filter(|old| old.flag == name) {
+                old.warn(&origin);
+            } else if self.confirmations.contains(&flag) {
                 eprintln!("{origin} does not count: what confirms a plan is given on the command line, as --{flag}");
                 continue;
             }
@@ -94,9 +107,12 @@ impl Sources {
         ConfigError::Missing { flag: flag.to_owned(), variable: self.variable(flag), what }
     }
 
-    /// Adds the environment variables to a command's help.
+    /// Adds the environment variables to a command's help, and the former names of renamed flags as hidden aliases.
     pub fn document(&self, command: Command) -> Command {
         let command = command.mut_args(|arg| {
+            let aliases: Vec<&str> =
+                self.deprecated.iter().filter(|old| old.is_alias_of(&arg)).map(|old| old.flag).collect();
+            let arg = arg.aliases(aliases);
             let Some(flag) = flag(&arg).filter(|flag| !self.confirmations.contains(flag)) else { return arg };
             let variable = self.variable(flag);
             let with_variable = |text: String| format!("{text} [env: {variable}]");
@@ -122,7 +138,10 @@ impl Sources {
         let settings = file::read(file)?;
         let mut keys = file_keys(command);
         keys.extend(self.shared_keys);
-        let Some(key) = settings.keys().find(|key| !keys.contains(key.as_str())) else { return Ok(settings) };
+        let is_deprecated = |key: &str| self.deprecated.iter().any(|old| old.flag == key);
+        let Some(key) = settings.keys().find(|key| !keys.contains(key.as_str()) && !is_deprecated(key)) else {
+            return Ok(settings);
+        };
         Err(ConfigError::FileUnknownKey { file: file.to_owned(), key: key.clone(), near: most_similar(key, &keys) })
     }
 
@@ -139,9 +158,9 @@ impl Sources {
     }
 }
 
-/// The keys that a file may have for a command and its subcommands.
+/// The keys that a file may have for a command and its subcommands, without those of hidden flags.
 pub fn file_keys(command: &Command) -> BTreeSet<&str> {
-    let own = command.get_arguments().filter_map(flag).filter(|flag| *flag != CONFIG);
+    let own = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(flag).filter(|flag| *flag != CONFIG);
     own.chain(command.get_subcommands().flat_map(file_keys)).collect()
 }
 

@@ -104,7 +104,7 @@ pub struct Report {
 /// One JSON document: the arrays that scripts read, and everything else beside them.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Document<'a> {
+struct Document<'a, M> {
     consistent: bool,
     complete: bool,
     basis: Basis,
@@ -145,6 +145,8 @@ struct Document<'a> {
     own_status_keys: Vec<&'a str>,
     waiting_keys: Vec<&'a str>,
     details: Vec<Detail<'a>>,
+    #[serde(flatten)]
+    more: M,
 }
 
 #[derive(Serialize)]
@@ -334,7 +336,7 @@ impl Report {
 
     /// The report for programs: one JSON document with at most `limit` keys in each array, and details of at most
     /// [`DESCRIBED_MAX`] of each kind. `ended_ms` says when the comparison ended, in Unix milliseconds; `since_ms` gives since
-    /// when a difference is known, if it is.
+    /// when a difference is known, if it is. The fields of `more` are appended.
     ///
     /// # Errors
     /// The writer's.
@@ -345,6 +347,7 @@ impl Report {
         limit: usize,
         ended_ms: Option<u64>,
         since_ms: impl Fn(&Finding) -> Option<u64>,
+        more: impl Serialize,
     ) -> serde_json::Result<()> {
         fn first(kept: &Kept, limit: usize) -> &[Finding] {
             &kept.first[..limit.min(kept.first.len())]
@@ -391,6 +394,7 @@ impl Report {
             own_status_keys: keys(&self.status),
             waiting_keys: self.waiting.first.iter().take(limit).map(|key| &**key).collect(),
             details: details.collect(),
+            more,
         };
         serde_json::to_writer_pretty(writer, &document)
     }

@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use common_runtime::flags::{Switch, some_text};
-use etcd_sync_core::scope::ScopeConfig;
+use etcd_sync_compat::scope::ScopeFlags;
+use etcd_sync_core::scope::rules::OWN_NAMESPACES;
+use etcd_sync_core::scope::{EXCLUDED_NAMESPACES, ScopeConfig};
 
 /// The only value of a list that is meant to be empty.
 const NONE: &str = "none";
@@ -36,7 +38,7 @@ pub struct ScopeArgs {
     pub rules_file: Option<PathBuf>,
 
     /// Namespaces that are not synchronized, beside those that are excluded by default: `default`, `cpaas-system` and others
-    /// (docs/scope.md). Comma separated or repeated
+    /// (docs/scope.md). Comma separated or repeated. `none` lifts the defaults, except the three kube-* namespaces
     #[arg(long, global = true, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = some_text)]
     pub exclude_namespace: Vec<String>,
 
@@ -53,19 +55,30 @@ pub struct ScopeArgs {
     /// repeated: what acts in the world outside does so once
     #[arg(long, global = true, value_name = "RESOURCE,...", value_delimiter = ',', value_parser = some_text)]
     pub defer: Vec<String>,
+
+    /// Flags of an earlier release.
+    #[command(flatten)]
+    pub deprecated: ScopeFlags,
 }
 
 impl From<ScopeArgs> for ScopeConfig {
     fn from(args: ScopeArgs) -> Self {
-        ScopeConfig {
+        let (mut excluded, mut included) = (args.exclude_namespace, args.include_namespace);
+        if excluded.iter().any(|name| name == NONE) {
+            excluded.retain(|name| name != NONE);
+            let stays = |name: &&str| OWN_NAMESPACES.contains(name) || excluded.iter().any(|given| given == name);
+            included.extend(EXCLUDED_NAMESPACES.into_iter().filter(|name| !stays(name)).map(String::from));
+        }
+        args.deprecated.apply(ScopeConfig {
             prefixes: or_none(args.prefix),
             plain_prefixes: args.plain_prefix,
-            excluded_namespaces: args.exclude_namespace,
-            included_namespaces: args.include_namespace,
+            excluded_namespaces: excluded,
+            included_namespaces: included,
             rules: args.rule,
             live_volumes: args.live_volumes,
             deferred: args.defer,
-        }
+            ..ScopeConfig::default()
+        })
     }
 }
 

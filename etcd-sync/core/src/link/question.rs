@@ -231,6 +231,9 @@ pub struct Acceptance {
     pub primary_raft: Option<RaftMark>,
     /// Deletions in these groups are covered, however many they are: a namespace goes in batches.
     pub groups: Vec<Group>,
+    /// The deletion guard also passes a copy that takes away at most this many keys, whatever their groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub losses_max: Option<u64>,
     /// Answers that were good when this one took their place: one start may meet several questions, one after the other.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Answered>,
@@ -329,6 +332,7 @@ mod tests {
         assert_eq!(Question::decode(&question.encode()), Ok(question));
         let acceptance = Acceptance {
             format: Acceptance::FORMAT,
+            losses_max: None,
             topic: Topic::Deletions,
             evidence: "e".into(),
             primary: "c1".into(),
@@ -353,6 +357,7 @@ mod tests {
     fn an_answer_keeps_those_before_it() {
         let mut acceptance = Acceptance {
             format: Acceptance::FORMAT,
+            losses_max: None,
             topic: Topic::EmptyPrimary,
             evidence: "empty".into(),
             primary: "c1".into(),

@@ -118,6 +118,6 @@ pub fn ledger_changes(
 
 /// Whether the role is as it was read (`None`: there was none).
 pub fn role_unchanged(keys: &StateKeys, role: Option<&KeyValue>) -> Compare {
-    let revision: Revision = role.map_or(0, |role| role.mod_revision);
-    Compare::ModRevision { key: keys.role.clone(), revision }
+    let (key, revision) = role.map_or((&keys.role, 0), |role| (&role.key, role.mod_revision));
+    Compare::ModRevision { key: key.clone(), revision }
 }

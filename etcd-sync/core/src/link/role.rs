@@ -16,7 +16,7 @@ use crate::link::fence::is_standby;
 use crate::link::state::{BadRecord, Checkpoint, Phase, ROLE_PRIMARY, ROLE_STANDBY, StateKeys};
 
 /// How the value of a demoted cluster's role begins; the id of the run that marked it follows.
-const DEMOTED: &str = "demoted:";
+pub const DEMOTED: &str = "demoted:";
 
 /// What a cluster is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,6 +86,9 @@ pub struct Promotion {
     pub offset: u64,
     /// When, in Unix milliseconds, by the clock of whoever promoted it.
     pub at_ms: u64,
+    /// This cluster's revision at the promotion, if the record was moved afterwards. See [`Promotion::promoted_at`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promoted_revision: Option<Revision>,
 }
 
 impl Promotion {
@@ -109,6 +112,14 @@ impl Promotion {
     /// It is none, or another version's.
     pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
         BadRecord::decode("promotion", Self::FORMAT, value)
+    }
+
+    /// The revision of the promoted cluster at which it was promoted. `stored` is the key of the promotion.
+    pub fn promoted_at(stored: &KeyValue) -> Revision {
+        Promotion::decode(&stored.value)
+            .ok()
+            .and_then(|promotion| promotion.promoted_revision)
+            .unwrap_or(stored.mod_revision)
     }
 
     /// The same for any link of the cluster, by its own checkpoint: the promotion ended all of them, and none has moved since.
@@ -186,7 +197,8 @@ pub fn clear_demoted(keys: &StateKeys, role: &KeyValue, had_role: bool) -> Txn {
 
 /// A change that holds only for the role as it was read.
 fn change(keys: &StateKeys, role: Option<&KeyValue>, op: Op) -> Txn {
-    let revision = role.map_or(0, |role| role.mod_revision);
+    // A role that was read from another key means that this one does not exist.
+    let revision = role.filter(|role| role.key == keys.role).map_or(0, |role| role.mod_revision);
     Txn {
         compares: vec![Compare::ModRevision { key: keys.role.clone(), revision }],
         success: vec![op],
@@ -206,6 +218,7 @@ mod tests {
     fn promotion() -> Promotion {
         Promotion {
             format: Promotion::FORMAT,
+            promoted_revision: None,
             run: "r1".into(),
             how: How::Failover,
             primary: "c1".into(),

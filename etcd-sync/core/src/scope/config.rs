@@ -39,6 +39,18 @@ pub struct ScopeConfig {
     pub live_volumes: bool,
     /// Resources whose objects wait for the promotion, as kubectl names them: `cronjobs.batch`.
     pub deferred: Vec<String>,
+    /// Keys to include, before all rules. They are compared literally, so they may contain spaces and stars.
+    pub included_keys: Vec<String>,
+    /// Keys to exclude, before all rules and before `included_keys`.
+    pub excluded_keys: Vec<String>,
+    /// Patterns to add to the cluster-local policy.
+    pub policy_additions: Vec<String>,
+    /// Patterns of the cluster-local policy that do not apply.
+    pub policy_removals: Vec<String>,
+    /// Fingerprints that an earlier release computed from the same flags. They do not count if there are rules, which it did not have.
+    pub earlier_fingerprints: Vec<String>,
+    /// Directories behind a Kubernetes prefix that were out of scope under those fingerprints.
+    pub added_directories: Vec<String>,
 }
 
 impl Default for ScopeConfig {
@@ -51,6 +63,12 @@ impl Default for ScopeConfig {
             rules: Vec::new(),
             live_volumes: false,
             deferred: Vec::new(),
+            included_keys: Vec::new(),
+            excluded_keys: Vec::new(),
+            policy_additions: Vec::new(),
+            policy_removals: Vec::new(),
+            earlier_fingerprints: Vec::new(),
+            added_directories: Vec::new(),
         }
     }
 }

@@ -3,6 +3,7 @@
 use thiserror::Error;
 
 use crate::scope::config::EXCLUDED_NAMESPACES;
+use crate::scope::policy::PatternError;
 use crate::scope::rules::RuleError;
 
 /// Why a [`ScopeConfig`] cannot be used.
@@ -54,6 +55,19 @@ pub enum ScopeError {
         /// What is wrong with it.
         source: RuleError,
     },
+    /// A malformed addition to the cluster-local policy.
+    #[error("the pattern {pattern:?}: {source}")]
+    BadPattern {
+        /// The pattern.
+        pattern: String,
+        /// Its mistake.
+        source: PatternError,
+    },
+    /// A removal that is not in the cluster-local policy.
+    #[error(
+        "the pattern {0:?} is not in the cluster-local policy: give it exactly as in cluster-local.yaml, or use --rule"
+    )]
+    UnknownPattern(String),
     /// Not the name of a resource.
     #[error("{0:?} is not a resource: name it as kubectl does, like cronjobs.batch or machines.cluster.x-k8s.io")]
     BadResource(String),

@@ -4,6 +4,7 @@ mod config;
 pub mod content;
 pub mod directory;
 mod error;
+mod fingerprint;
 pub mod policy;
 mod prefixes;
 mod reason;
@@ -11,14 +12,16 @@ pub mod rules;
 
 pub use self::config::{EXCLUDED_NAMESPACES, ScopeConfig};
 pub use self::error::ScopeError;
-pub use self::prefixes::STATE_ROOT;
+pub use self::fingerprint::Fingerprint;
+pub use self::prefixes::{STATE_ROOT, with_slashes};
 pub use self::reason::{Decision, Reason};
 
+use self::rules::RuleError;
 use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::Header;
 use crate::object::object_key::{Parts, namespace_of};
 use crate::scope::directory::directory_of;
-use crate::scope::policy::{Line, Names, Policy, builtin_lines};
+use crate::scope::policy::{Line, Names, Policy, lines_with};
 use crate::scope::prefixes::{Prefix, check_key, prefixes};
 use crate::scope::rules::{OWN_NAMESPACES, Rule};
 
@@ -35,7 +38,9 @@ pub struct Scope {
     live_volumes: bool,
     /// Directories behind a Kubernetes prefix.
     deferred: Vec<String>,
-    fingerprint: u64,
+    fingerprint: Fingerprint,
+    earlier_fingerprints: Vec<String>,
+    added_directories: Vec<String>,
 }
 
 impl Scope {
@@ -43,14 +48,11 @@ impl Scope {
     pub fn new(config: &ScopeConfig) -> Result<Scope, ScopeError> {
         let prefixes = prefixes(config)?;
         let excluded_namespaces = excluded_namespaces(config)?;
-        let rule = |text: &String| {
-            let rule = Rule::parse(text).and_then(|rule| check_key(&rule, &prefixes).map(|()| rule));
-            rule.map_err(|source| ScopeError::BadRule { rule: text.clone(), source })
-        };
-        let rules = config.rules.iter().map(rule).collect::<Result<Vec<_>, _>>()?;
-        let lines = builtin_lines();
+        let rules = rules(config, &prefixes)?;
+        let lines = lines_with(&sorted(&config.policy_additions), &sorted(&config.policy_removals))
+            .map_err(ScopeError::UnknownPattern)?;
 
-        let mut fingerprint = Fingerprint::new();
+        let mut fingerprint = Fingerprint::default();
         for kind in [false, true] {
             let prefixes = prefixes.iter().filter(|prefix| prefix.plain == kind);
             fingerprint.list(prefixes.map(|prefix| prefix.text.as_str()));
@@ -70,11 +72,26 @@ impl Scope {
 
         let mut policy = Policy::default();
         for line in lines {
-            policy.add(line).expect("a test reads every line of the embedded policy");
+            let pattern = line.pattern.clone();
+            policy.add(line).map_err(|source| ScopeError::BadPattern { pattern, source })?;
         }
         let ranges = prefixes.iter().map(|prefix| KeyRange::prefix(prefix.text.as_bytes())).collect();
-        let (live_volumes, fingerprint) = (config.live_volumes, fingerprint.0);
-        Ok(Scope { prefixes, ranges, excluded_namespaces, rules, policy, live_volumes, deferred, fingerprint })
+        Ok(Scope {
+            prefixes,
+            ranges,
+            excluded_namespaces,
+            rules,
+            policy,
+            live_volumes: config.live_volumes,
+            deferred,
+            fingerprint,
+            earlier_fingerprints: if config.rules.is_empty() {
+                config.earlier_fingerprints.clone()
+            } else {
+                Vec::new()
+            },
+            added_directories: config.added_directories.clone(),
+        })
     }
 
     /// What becomes of `key`, as far as the key alone tells.
@@ -84,7 +101,7 @@ impl Scope {
         };
         let rule = self.rule_of(key, None).map(|index| &self.rules[index]);
         if let Some(rule) = rule.filter(|rule| !rule.includes()) {
-            return Decision::Out(Reason::Rule(rule.text()));
+            return Decision::Out(if rule.is_literal() { Reason::ExcludedKey } else { Reason::Rule(rule.text()) });
         }
         if prefix.plain {
             return Decision::InScope;
@@ -223,8 +240,37 @@ impl Scope {
     /// Sixteen hex digits that change whenever a decision could: a hash (64-bit FNV-1a) of the normalized configuration
     /// and the patterns of the policy. Wording there does not count, nor does any order but that of the rules.
     pub fn fingerprint(&self) -> String {
-        format!("{:016x}", self.fingerprint)
+        self.fingerprint.to_string()
     }
+
+    /// Whether a checkpoint with this fingerprint was written with the same flags, by this release or an earlier one.
+    pub fn matches(&self, recorded: &str) -> bool {
+        recorded == self.fingerprint() || self.is_upgrade_of(recorded)
+    }
+
+    /// Whether an earlier release wrote a checkpoint with this fingerprint, with the same flags. Everything in scope now was in scope then,
+    /// except in [`Scope::added_ranges`].
+    pub fn is_upgrade_of(&self, recorded: &str) -> bool {
+        recorded != self.fingerprint() && self.earlier_fingerprints.iter().any(|earlier| earlier == recorded)
+    }
+
+    /// The ranges that have come into scope with the upgrade.
+    pub fn added_ranges(&self) -> Vec<KeyRange> {
+        self.added_directories.iter().flat_map(|directory| self.ranges_below(directory)).collect()
+    }
+}
+
+/// The literal keys, then the operator's rules.
+fn rules(config: &ScopeConfig, prefixes: &[Prefix]) -> Result<Vec<Rule>, ScopeError> {
+    let excluded = sorted(&config.excluded_keys).into_iter().map(|key| Rule::literal(false, key));
+    let included = sorted(&config.included_keys).into_iter().map(|key| Rule::literal(true, key));
+    let literal = excluded.chain(included).map(|rule| (rule.text().to_owned(), Ok(rule)));
+    let parsed = config.rules.iter().map(|text| (text.clone(), Rule::parse(text)));
+    let validate = |(text, rule): (String, Result<Rule, RuleError>)| {
+        let rule = rule.and_then(|rule| check_key(&rule, prefixes).map(|()| rule));
+        rule.map_err(|source| ScopeError::BadRule { rule: text, source })
+    };
+    literal.chain(parsed).map(validate).collect()
 }
 
 /// The default list, with what the operator adds and without what he takes out.
@@ -272,33 +318,6 @@ fn sorted<'a>(list: impl IntoIterator<Item = &'a String>) -> Vec<String> {
 fn find<'a>(sorted: &'a [String], text: &[u8]) -> Option<&'a str> {
     let at = sorted.binary_search_by(|entry| entry.as_bytes().cmp(text)).ok()?;
     Some(&sorted[at])
-}
-
-/// 64-bit FNV-1a: stable over builds and machines, which the standard library's hasher is not.
-struct Fingerprint(u64);
-
-impl Fingerprint {
-    fn new() -> Self {
-        Fingerprint(0xcbf2_9ce4_8422_2325)
-    }
-
-    /// Lengths go in as well, so that no two lists of lists look alike.
-    fn list<'a>(&mut self, entries: impl Iterator<Item = &'a str>) {
-        let mut count = 0;
-        for entry in entries {
-            self.bytes(&(entry.len() as u64).to_le_bytes());
-            self.bytes(entry.as_bytes());
-            count += 1;
-        }
-        self.bytes(&u64::MAX.to_le_bytes());
-        self.bytes(&(count as u64).to_le_bytes());
-    }
-
-    fn bytes(&mut self, bytes: &[u8]) {
-        for &byte in bytes {
-            self.0 = (self.0 ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        }
-    }
 }
 
 #[cfg(test)]

@@ -40,6 +40,23 @@ pub fn builtin_lines() -> Vec<Line> {
     serde_saphyr::from_str(include_str!("cluster-local.yaml")).expect("the embedded policy is read by a test")
 }
 
+/// The lines that ship with the program, without `removals` and followed by `additions`. The error is a removal that matches no line.
+pub(super) fn lines_with(additions: &[String], removals: &[String]) -> Result<Vec<Line>, String> {
+    let mut lines = builtin_lines();
+    let has = |lines: &[Line], pattern: &String| lines.iter().any(|line| line.pattern == *pattern);
+    if let Some(unknown) = removals.iter().find(|pattern| !has(&lines, pattern)) {
+        return Err(unknown.clone());
+    }
+    lines.retain(|line| !removals.contains(&line.pattern));
+    for pattern in additions {
+        if !has(&lines, pattern) {
+            let why = format!("Added by the operator: {pattern}.");
+            lines.push(Line { pattern: pattern.clone(), reason: "configured".into(), why });
+        }
+    }
+    Ok(lines)
+}
+
 /// What a line of the policy names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Names {

@@ -51,11 +51,14 @@ pub(super) fn prefixes(config: &ScopeConfig) -> Result<Vec<Prefix>, ScopeError> 
 /// Refuses a rule for a key that cannot be meant, as far as only the prefixes tell.
 pub(super) fn check_key(rule: &Rule, prefixes: &[Prefix]) -> Result<(), RuleError> {
     let Some(key) = rule.key() else { return Ok(()) };
+    if rule.is_literal() && !rule.includes() {
+        return Ok(());
+    }
     let prefix = prefixes.iter().find(|prefix| key.starts_with(&prefix.text)).ok_or(RuleError::KeyOutsidePrefixes)?;
     if prefix.plain {
         return Ok(());
     }
-    if key.contains('*') {
+    if key.contains('*') && !rule.is_literal() {
         return Err(RuleError::KeyPattern);
     }
     match key[prefix.text.len()..].strip_prefix("namespaces/") {
@@ -65,6 +68,6 @@ pub(super) fn check_key(rule: &Rule, prefixes: &[Prefix]) -> Result<(), RuleErro
 }
 
 /// What the API server makes of its `--etcd-prefix`.
-fn with_slashes(text: &str) -> String {
+pub fn with_slashes(text: &str) -> String {
     format!("{}{text}{}", if text.starts_with('/') { "" } else { "/" }, if text.ends_with('/') { "" } else { "/" })
 }

@@ -27,6 +27,8 @@ pub enum Reason<'a> {
     },
     /// A rule of the operator, as it was given.
     Rule(&'a str),
+    /// One of [`ScopeConfig::excluded_keys`](super::ScopeConfig::excluded_keys).
+    ExcludedKey,
     /// It expires with an etcd lease, and leases cannot be copied.
     LeaseBound,
     /// Its labels say that the local API server writes it (see [`crate::scope::content`]).
@@ -53,6 +55,7 @@ impl Reason<'_> {
             Reason::ExcludedNamespace(_) => "excluded_namespace",
             Reason::ClusterLocal { .. } => "cluster_local",
             Reason::Rule(_) => "rule",
+            Reason::ExcludedKey => "excluded_key",
             Reason::LeaseBound => "lease_bound",
             Reason::RewrittenLocally => "rewritten_locally",
             Reason::ElectionLock => "election_lock",
@@ -72,6 +75,7 @@ impl fmt::Display for Reason<'_> {
             Reason::ExcludedNamespace(name) => write!(f, "namespace {name} is excluded (--exclude-namespace)"),
             Reason::ClusterLocal { reason, why } => write!(f, "belongs to one cluster ({reason}): {why}"),
             Reason::Rule(rule) => write!(f, "excluded by the rule: {rule}"),
+            Reason::ExcludedKey => f.write_str("this key is excluded (--exclude-key)"),
             Reason::LeaseBound => f.write_str("bound to an etcd lease, which exists in its own cluster only"),
             Reason::RewrittenLocally => f.write_str("written by the local API server itself (see its labels)"),
             Reason::ElectionLock => f.write_str("the lock of a leader election: a foreign holder blocks the standby's own"),

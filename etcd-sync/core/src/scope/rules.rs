@@ -77,6 +77,8 @@ pub struct Rule {
 enum Subject {
     /// A whole key; below a plain prefix also a pattern.
     Key(String),
+    /// A whole key in which a star is an ordinary character.
+    Literal(String),
     Objects {
         resource: Resource,
         namespace: Option<String>,
@@ -130,6 +132,17 @@ impl Rule {
         Ok(rule)
     }
 
+    /// A rule for exactly one key, whichever characters it has.
+    pub(super) fn literal(includes: bool, key: String) -> Rule {
+        let text = format!("{} key={key}", if includes { "include" } else { "exclude" });
+        Rule { text, includes, subject: Subject::Literal(key) }
+    }
+
+    /// Whether [`Rule::literal`] made it.
+    pub(super) fn is_literal(&self) -> bool {
+        matches!(self.subject, Subject::Literal(_))
+    }
+
     /// The rule as it was given, with single spaces.
     pub fn text(&self) -> &str {
         &self.text
@@ -143,7 +156,7 @@ impl Rule {
     /// The key that it names in full, or as a pattern.
     pub fn key(&self) -> Option<&str> {
         match &self.subject {
-            Subject::Key(key) => Some(key),
+            Subject::Key(key) | Subject::Literal(key) => Some(key),
             Subject::Objects { .. } => None,
         }
     }
@@ -168,6 +181,7 @@ impl Rule {
     /// Whether it decides for a key. `object`: what the key says of an object, if it is one; `header`: what its value says, if it was read.
     pub(super) fn matches(&self, key: &[u8], relative: &[u8], object: Option<&Parts>, header: Option<&Header>) -> bool {
         let (resource, namespace, name, content) = match &self.subject {
+            Subject::Literal(literal) => return literal.as_bytes() == key,
             Subject::Key(pattern) => return glob_matches(pattern.as_bytes(), key),
             Subject::Objects { resource, namespace, name, content } => (resource, namespace, name, content),
         };
@@ -191,7 +205,7 @@ impl Rule {
     /// Whether it names what a line of the cluster-local policy names: only then it overrides that line.
     pub(super) fn names(&self, what: Names) -> bool {
         match &self.subject {
-            Subject::Key(_) => true,
+            Subject::Key(_) | Subject::Literal(_) => true,
             Subject::Objects { resource, namespace, name, .. } => match what {
                 Names::Resource => *resource != Resource::Any,
                 Names::Namespace => !is_any(namespace),

@@ -298,6 +298,7 @@ impl Plan {
         let Question { topic, evidence, primary, .. } = self.question.clone();
         Acceptance {
             format: Acceptance::FORMAT,
+            losses_max: None,
             earlier: self.earlier(earlier),
             topic,
             evidence,

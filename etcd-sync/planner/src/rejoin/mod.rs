@@ -69,8 +69,8 @@ pub struct Facts {
     /// Whether keys stand on the old primary as they are on record of the cluster that was synchronized. A restore with other initial
     /// members changes the cluster id, and leaves them.
     pub keys_recognized: bool,
-    /// Fingerprint of the scope asked for.
-    pub scope: String,
+    /// Whether the new primary was synchronized with the scope that is configured now.
+    pub same_scope: bool,
     /// The operator's word that the old primary's history need not be the one that was synchronized.
     pub accept_other_history: bool,
 }
@@ -268,7 +268,7 @@ pub fn stand(facts: &Facts, role_key: &str, promotion_key: &str) -> Result<Stand
     if promotion.primary != old && !facts.keys_recognized {
         return Err(Refusal::OtherCluster { recorded: promotion.primary.clone(), found: old });
     }
-    if facts.new_checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.scope != facts.scope) {
+    if !facts.same_scope {
         return Err(Refusal::OtherScope);
     }
     let divergence = Divergence { revision: promotion.revision, offset: promotion.offset, promoted: *promoted };

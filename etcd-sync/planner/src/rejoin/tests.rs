@@ -20,6 +20,7 @@ fn kv(value: &'static str, create_revision: Revision, mod_revision: Revision) ->
 fn promotion() -> Promotion {
     Promotion {
         format: Promotion::FORMAT,
+        promoted_revision: None,
         run: "2026-01-02-f3a9".into(),
         how: How::Failover,
         primary: cluster_id_text(OLD),
@@ -66,7 +67,7 @@ fn facts() -> Facts {
         new_checkpoint: Some(checkpoint(OLD)),
         witness_recognized: Some(true),
         keys_recognized: true,
-        scope: "s".into(),
+        same_scope: true,
         accept_other_history: false,
     }
 }
@@ -96,7 +97,7 @@ fn what_does_not_fit_is_refused() {
     assert!(matches!(refused(Facts { promotion: None, ..facts() }), Refusal::NoPromotion { .. }));
     let unrelated = Facts { old_cluster: 0xc3, keys_recognized: false, ..facts() };
     assert!(matches!(refused(unrelated), Refusal::OtherCluster { .. }));
-    assert!(matches!(refused(Facts { scope: "t".into(), ..facts() }), Refusal::OtherScope));
+    assert!(matches!(refused(Facts { same_scope: false, ..facts() }), Refusal::OtherScope));
     let odd = Role::Other("PRIMARY".into());
     assert!(matches!(refused(Facts { old_role: odd, ..facts() }), Refusal::UnknownRole { .. }));
     let elsewhere = Facts { old_role: Role::Standby, old_checkpoint: Some(checkpoint(0xc3)), ..facts() };

@@ -79,6 +79,7 @@ mod tests {
     fn promotion() -> Promotion {
         Promotion {
             format: Promotion::FORMAT,
+            promoted_revision: None,
             run: "20260102T030405Z-123a".into(),
             how: How::Failover,
             primary: "c1".into(),

@@ -372,6 +372,7 @@ Revisions        standby 40, primary 160: programs that watch the platform go on
         };
         let acceptance = Acceptance {
             format: Acceptance::FORMAT,
+            losses_max: None,
             topic: Topic::OtherHistory,
             evidence: "e".into(),
             primary: "c1".into(),

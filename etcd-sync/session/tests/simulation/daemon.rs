@@ -180,6 +180,7 @@ impl Daemon {
         let count = || self.scope.ranges().iter().map(|range| standby.state(range, Revision::MAX).len() as u64).sum();
         let standby_keys = is_long.then(count);
         let start = Start {
+            is_upgrade: false,
             skew: Default::default(),
             fence: Fence { keys: self.keys.clone(), leader_key, epoch },
             role: record(&self.keys.role).map(|kv| kv.value),

@@ -555,6 +555,7 @@ impl Histories {
         });
         let acceptance = Acceptance {
             format: Acceptance::FORMAT,
+            losses_max: None,
             topic: question.topic,
             evidence: question.evidence,
             primary: cluster,

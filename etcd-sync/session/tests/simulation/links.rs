@@ -117,6 +117,7 @@ impl Links {
         let of = Checkpoint::decode(&checkpoint.value).expect("the checkpoint is readable");
         let promotion = Promotion {
             format: Promotion::FORMAT,
+            promoted_revision: None,
             run: "r".into(),
             how: How::Failover,
             primary: of.primary,

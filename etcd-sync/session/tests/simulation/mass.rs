@@ -199,6 +199,7 @@ impl World {
         let groups = question.losses.expect("what would be lost").groups.into_keys().collect();
         let acceptance = Acceptance {
             format: Acceptance::FORMAT,
+            losses_max: None,
             topic: question.topic,
             evidence: question.evidence,
             primary: question.primary,

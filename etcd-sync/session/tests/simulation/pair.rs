@@ -206,6 +206,7 @@ impl Pair {
         assert_eq!(question.topic, Topic::Brake);
         let answer = Acceptance {
             format: Acceptance::FORMAT,
+            losses_max: None,
             topic: question.topic,
             evidence: question.evidence,
             primary: question.primary,

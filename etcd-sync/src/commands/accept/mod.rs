@@ -82,7 +82,7 @@ impl Command<'_> {
             good.filter(|answer| is_answer(answer, &asked.question)).map(|answer| (answer.given_ms, answer.by.clone()));
         if let Some(look) = &look {
             plan.compared = true;
-            look.losses(async |standby, loss| {
+            look.losses(|standby, loss| {
                 plan.add(&self.config.scope, standby, loss, limit);
                 Ok(())
             })
@@ -155,7 +155,7 @@ impl Command<'_> {
         };
         let mut file = if to_stdout { Saving::to_stdout(&head)? } else { Saving::create(&place.path, &head)? };
         let mut saved = 0;
-        look.losses(async |standby, _| {
+        look.losses(|standby, _| {
             saved += 1;
             file.add(standby)
         })

@@ -3,6 +3,7 @@
 pub mod flags;
 
 use anyhow::Result;
+use etcd_sync_compat::output::CheckFields;
 use etcd_sync_config::Config;
 use etcd_sync_facts::comparison::compare;
 
@@ -20,7 +21,7 @@ pub async fn run(config: Config, check: CheckConfig) -> Result<Outcome> {
         CheckOutput::Text => print(&report.text(limit, "--limit 0 shows all")),
         CheckOutput::Json => {
             let mut document = Vec::new();
-            report.write_json(&mut document, &config.scope, usize::MAX, None, |_| None)?;
+            report.write_json(&mut document, &config.scope, usize::MAX, None, |_| None, CheckFields::new(&report))?;
             document.push(b'\n');
             print(&String::from_utf8_lossy(&document));
         }

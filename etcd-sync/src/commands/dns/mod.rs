@@ -11,6 +11,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_planner::dns::{Answer as DnsAnswer, Verdict, list};
 use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::role::role;
 use serde_json::{Value, json};
 use tracing::info;
 
@@ -43,9 +44,8 @@ pub async fn run(config: Config, command: DnsCommandConfig) -> Result<Outcome> {
 
 /// Whether the standby's etcd is known, and says so; the domain can be switched without it.
 async fn is_standby(config: &Config) -> bool {
-    let Ok(Pair { standby, keys, .. }) = config.pair() else { return false };
-    let role = tokio::time::timeout(PATIENCE, standby.get(&keys.role)).await;
-    matches!(role, Ok(Ok((role, _))) if Role::of_key(role.as_ref()) == Role::Standby)
+    let Ok(Pair { standby, .. }) = config.pair() else { return false };
+    matches!(tokio::time::timeout(PATIENCE, role(&standby)).await, Ok(Ok(Role::Standby)))
 }
 
 async fn verify(dns: &Dns, output: TableOutput) -> Result<Outcome> {

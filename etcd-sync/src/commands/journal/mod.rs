@@ -4,6 +4,7 @@ pub mod flags;
 
 use anyhow::Result;
 use common_text::wrap;
+use etcd_sync_compat::output;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
@@ -39,13 +40,13 @@ pub async fn run(config: Config, options: JournalConfig) -> Result<Outcome> {
             (Some(run), output) => {
                 match output {
                     TableOutput::Table => print(&run.text()),
-                    TableOutput::Json => print_json(&run.json()),
+                    TableOutput::Json => print_json(&output::run(run)),
                 }
                 Ok(if run.state == State::Open { Outcome::Differences } else { Outcome::Success })
             }
         },
         (None, TableOutput::Json) => {
-            print_json(&json!({ "runs": runs.iter().map(Run::json).collect::<Vec<Value>>() }));
+            print_json(&json!({ "runs": runs.iter().map(output::run).collect::<Vec<Value>>() }));
             Ok(outcome)
         }
         (None, TableOutput::Table) => {
@@ -64,7 +65,7 @@ async fn abandon(config: &Config, options: &JournalConfig) -> Result<Outcome> {
     let (run, said) = given_up?;
     match output {
         TableOutput::Table => print(&said),
-        TableOutput::Json => print_json(&json!({ "run": run.map(|run| run.json()), "said": said })),
+        TableOutput::Json => print_json(&json!({ "run": run.as_ref().map(output::run), "said": said })),
     }
     Ok(Outcome::Success)
 }

@@ -90,7 +90,14 @@ pub async fn run(config: Config, options: PlanConfig) -> Result<Outcome> {
     let conflicts = plan.take_conflicts(scope, served);
     let phase = checkpoint.as_ref().map(|checkpoint| checkpoint.phase.name());
     match options.output {
-        TableOutput::Json => print_json(&plan::json(&plan, scope, &conflicts, paused.as_deref(), phase, &findings)),
+        TableOutput::Json => print_json(&etcd_sync_compat::output::plan(plan::json(
+            &plan,
+            scope,
+            &conflicts,
+            paused.as_deref(),
+            phase,
+            &findings,
+        ))),
         TableOutput::Table => {
             print(&plan::text(&plan, scope, &conflicts, paused.is_some(), phase, &findings));
         }

@@ -7,6 +7,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_planner::preflight::{Level, worst};
 use etcd_sync_store::link::followed::is_followed;
+use etcd_sync_store::link::role::role;
 
 use self::flags::PreflightConfig;
 use crate::executor::dns::Dns;
@@ -31,8 +32,7 @@ pub async fn run(config: Config, options: PreflightConfig) -> Result<Outcome> {
     if is_followed(&pair).await.unwrap_or(false) {
         return Ok(refused_as(options.output, &Refusal::Followed.to_string()));
     }
-    let role = pair.standby.get(&pair.keys.role).await;
-    if role.is_ok_and(|(role, _)| Role::of_key(role.as_ref()) == Role::Primary) {
+    if role(&pair.standby).await.is_ok_and(|role| role == Role::Primary) {
         return Ok(refused_as(options.output, &Refusal::Promoted.to_string()));
     }
     let dns = Dns::new(&options.dns)?;

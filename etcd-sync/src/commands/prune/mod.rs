@@ -23,6 +23,7 @@ use etcd_sync_planner::prune::{
 use etcd_sync_planner::saved::{FORMAT, Head, What, file_name};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::keys_for_writes;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::{Value, json};
 
@@ -45,7 +46,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// Plans, asks, saves, deletes. Exit code 1: refused, or something of the plan stays.
 pub async fn run(config: Config, options: PruneConfig) -> Result<Outcome> {
-    let pair = config.pair()?;
+    let mut pair = config.pair()?;
+    pair.keys = keys_for_writes(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let encryption = config.encryption()?;
     let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let checkpoint = record.checkpoint()?;

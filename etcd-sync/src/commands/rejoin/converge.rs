@@ -59,6 +59,7 @@ impl Synchronizer {
             // A command that somebody watches goes as far as etcd lets it.
             standby_quota_reserve: 0,
             allow_unproved_encryption: rejoin.options.allow_unproved_encryption,
+            accept_flags: Vec::new(),
         };
         let (switch, stop) = stop.child();
         let health = Arc::new(Health::new(run.ready_lag));

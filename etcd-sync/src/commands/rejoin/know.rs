@@ -41,18 +41,17 @@ impl Rejoin<'_> {
         let (old, new, keys) = (&self.pair.standby, &self.pair.primary, &self.pair.keys);
         let new_identity = new.identity().await.context("the new primary cannot be read")?;
         let new_record = Record::read(new, keys).await.context("the new primary's record cannot be read")?;
-        let promotion = new.get(&keys.promotion).await.context("the new primary's record cannot be read")?.0;
         let old_identity = old.identity().await.context("the old primary cannot be read")?;
         let old_record = Record::read(old, keys).await.context("the old primary's record cannot be read")?;
         let rejoining = old.get(&keys.rejoin).await.context("the old primary's record cannot be read")?.0;
         let new_checkpoint = new_record.checkpoint().context("the new primary's record cannot be used")?;
         // What an earlier life has left matters only where this one goes on with it.
         let old_checkpoint = old_record.checkpoint().ok().flatten();
-        let promotion = match promotion {
+        let promotion = match &new_record.promotion {
             Some(kv) => {
                 let promotion = Promotion::decode(&kv.value)?;
                 let of_link = new_checkpoint.as_ref().map(|checkpoint| promotion.clone().of_link(checkpoint));
-                Some((of_link.unwrap_or(promotion), kv.mod_revision))
+                Some((of_link.unwrap_or(promotion), Promotion::promoted_at(kv)))
             }
             None => None,
         };
@@ -70,6 +69,8 @@ impl Rejoin<'_> {
             }
             None => false,
         };
+        let scope = &self.config.scope;
+        let same_scope = new_checkpoint.as_ref().is_none_or(|checkpoint| scope.matches(&checkpoint.scope));
         let facts = Facts {
             old_cluster: old_identity.cluster_id,
             new_cluster: new_identity.cluster_id,
@@ -82,7 +83,7 @@ impl Rejoin<'_> {
             new_checkpoint,
             witness_recognized,
             keys_recognized,
-            scope: self.config.scope.fingerprint(),
+            same_scope,
             accept_other_history: self.options.accept_other_history,
         };
         let stand = stand(&facts, &printable(&keys.role), &printable(&keys.promotion)).or_else(refuse)?;

@@ -17,6 +17,7 @@ use anyhow::{Context, Error, Result};
 use common_etcd::Etcd;
 use common_runtime::Shutdown;
 use common_text::wrap;
+use etcd_sync_compat::output::rejoin_plan;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
@@ -26,6 +27,7 @@ use etcd_sync_planner::rejoin::{Divergence, Outcome as Done, Plan, Refusal, Stan
 use etcd_sync_planner::saved::{What, file_name};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::stored_roles;
 use serde_json::json;
 
 use self::context::Rejoin;
@@ -71,13 +73,13 @@ pub async fn run(config: Config, options: RejoinConfig) -> Result<Outcome> {
 /// Whether the configuration is still the one of before the switch: it names the promoted cluster as the standby of the other one. Then
 /// the roles tell the direction, and nobody has to write another file.
 pub async fn is_of_before(config: &Config) -> bool {
-    let Ok(Pair { primary, standby, keys }) = config.pair() else { return false };
+    let Ok(Pair { primary, standby, .. }) = config.pair() else { return false };
     // When the one was promoted over the other. Whatever cannot be read is told where it is needed.
     let promoted = async |cluster: &Etcd, over: &Etcd| -> Option<u64> {
-        let (role, promotion) = tokio::try_join!(cluster.get(&keys.role), cluster.get(&keys.promotion)).ok()?;
-        let promotion = Promotion::decode(&promotion.0?.value).ok()?;
+        let roles = stored_roles(cluster, 0).await.ok()?;
+        let promotion = Promotion::decode(&roles.promotion()?.value).ok()?;
         let is_over = promotion.primary == cluster_id_text(over.identity().await.ok()?.cluster_id);
-        (Role::of_key(role.0.as_ref()) == Role::Primary && is_over).then_some(promotion.at_ms)
+        (Role::of_key(roles.role()) == Role::Primary && is_over).then_some(promotion.at_ms)
     };
     // Both were, after some switches: the last one counts.
     promoted(&standby, &primary).await > promoted(&primary, &standby).await
@@ -263,7 +265,7 @@ impl Command<'_> {
     ) {
         if self.options.output == TableOutput::Json {
             let error = error.map(|error| format!("{error:#}"));
-            let (plan, result) = (plan.map(Plan::json), done.map(Done::json));
+            let (plan, result) = (plan.map(Plan::json).map(rejoin_plan), done.map(Done::json));
             print_json(&json!({
                 "plan": plan, "run": run, "skipped": null, "refused": refused, "error": error, "result": result,
             }));

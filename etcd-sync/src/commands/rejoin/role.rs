@@ -4,6 +4,7 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use common_etcd::WriteError;
 use common_runtime::clock::now_ms;
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::{Rejoining, ledger_changes, take_role};
@@ -11,6 +12,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::links::others;
 use etcd_sync_store::link::record::local_keys;
+use etcd_sync_store::link::role::{migrate, stored_roles};
 
 use super::context::Rejoin;
 use super::know::Known;
@@ -22,7 +24,8 @@ const ENTRIES_AT_ONCE: usize = 120;
 impl Rejoin<'_> {
     /// Makes the old primary a standby. `deletions` is what the operator accepted.
     pub async fn take_role(&self, known: &Known, saved: &Saved, deletions: u64, run: &str) -> Result<Rejoining> {
-        self.prepare_ledger(known, &saved.own).await?;
+        let role = self.migrated_role(known).await?;
+        self.prepare_ledger(role.as_ref(), &saved.own).await?;
         let rejoining = Rejoining {
             format: Rejoining::FORMAT,
             primary: known.clusters[1].clone(),
@@ -40,7 +43,7 @@ impl Rejoin<'_> {
             _ => others(&self.pair.standby, keys).await.context("the links of this cluster cannot be read")?,
         };
         let others: Vec<StateKeys> = others.iter().map(|link| StateKeys::new(&link.name)).collect();
-        let mut txn = take_role(keys, &others, known.role.as_ref(), &rejoining, &scope, known.writes, deletions);
+        let mut txn = take_role(keys, &others, role.as_ref(), &rejoining, &scope, known.writes, deletions);
         // A run that was given up changes nothing any more.
         txn.compares.push(Compare::Value { key: keys.open_run.clone(), value: run.to_owned().into_bytes().into() });
         match self.pair.standby.txn(txn).await {
@@ -61,8 +64,20 @@ impl Rejoin<'_> {
         }
     }
 
+    /// Migrates the role of an earlier release, and returns the key that the change of role must compare.
+    async fn migrated_role(&self, known: &Known) -> Result<Option<KeyValue>> {
+        if !migrate(&self.pair.standby).await? {
+            return Ok(known.role.clone());
+        }
+        let role = stored_roles(&self.pair.standby, 0).await?.cluster_role;
+        if Role::of_key(role.as_ref()) != Role::of_key(known.role.as_ref()) {
+            bail!("the role of this cluster was changed by another client meanwhile");
+        }
+        Ok(role)
+    }
+
     /// The ledger holds exactly the old primary's own keys afterwards. Nobody heeds it before the role changes.
-    async fn prepare_ledger(&self, known: &Known, own: &[Bytes]) -> Result<()> {
+    async fn prepare_ledger(&self, role: Option<&KeyValue>, own: &[Bytes]) -> Result<()> {
         let failed = "the record of local keys cannot be made new";
         loop {
             let found = local_keys(&self.pair.standby, &self.pair.keys).await.context(failed)?;
@@ -76,7 +91,7 @@ impl Rejoin<'_> {
             for some in changes.chunks(ENTRIES_AT_ONCE) {
                 let pick =
                     |added: bool| some.iter().filter(move |change| change.1 == added).map(|change| change.0.clone());
-                let txn = ledger_changes(&self.pair.keys, known.role.as_ref(), pick(false), pick(true));
+                let txn = ledger_changes(&self.pair.keys, role, pick(false), pick(true));
                 match self.pair.standby.txn(txn).await {
                     Ok(reply) if !reply.succeeded => {
                         bail!("the role of this cluster was changed by another client meanwhile")

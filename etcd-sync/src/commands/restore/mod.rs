@@ -23,6 +23,7 @@ use etcd_sync_planner::saved::Head;
 use etcd_sync_store::link::compare::CheckError;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, saved_keys, saved_values};
+use etcd_sync_store::link::role::{keys_for_writes, role};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::json;
 
@@ -46,11 +47,13 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// Checks the file, plans, asks, puts back. Exit code 1: refused, or something is left alone.
 pub async fn run(config: Config, options: RestoreConfig) -> Result<Outcome> {
-    let pair = config.pair()?;
+    let mut pair = config.pair()?;
     let encryption = config.encryption()?;
-    let (role, _) = pair.standby.get(&pair.keys.role).await.context("this cluster's role cannot be read")?;
+    let unreadable = "this cluster's role cannot be read";
+    pair.keys = keys_for_writes(&pair.standby, &pair.keys).await.context(unreadable)?;
+    let role = role(&pair.standby).await.context(unreadable)?;
     // Users are here: what one of the two clusters lost is put back where they find it, and the standby gets it from here.
-    let serves = matches!(options.source, RestoreSource::Saved { .. }) && Role::of_key(role.as_ref()) == Role::Primary;
+    let serves = matches!(options.source, RestoreSource::Saved { .. }) && role == Role::Primary;
     let place = if serves && holds_saved(&pair.turned()).await { pair.turned() } else { pair.clone() };
     let (source, items) = read(&place, &config.scope, &encryption, &options.source).await?;
     let Source { values, head } = &source;
@@ -232,7 +235,7 @@ async fn fit(pair: &Pair, config: &Config, head: Option<&Head>, accept_other_clu
     };
     match checkpoint.phase {
         phase @ (Phase::FirstSync | Phase::Resync) => refuse(Refusal::Copying { phase }),
-        Phase::Streaming if checkpoint.scope != config.scope.fingerprint() => refuse(CheckError::OtherScope),
+        Phase::Streaming if !config.scope.matches(&checkpoint.scope) => refuse(CheckError::OtherScope),
         Phase::Streaming => Ok(checkpoint),
     }
 }

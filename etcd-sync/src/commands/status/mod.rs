@@ -62,7 +62,7 @@ pub async fn run(config: Config, options: StatusConfig) -> Result<Outcome> {
         now_ms: now_ms(),
     };
     match options.output {
-        TableOutput::Json => print_json(&status.json()),
+        TableOutput::Json => print_json(&etcd_sync_compat::output::status(status.json())),
         TableOutput::Table => print(&status.table()),
     }
     Ok(if status.is_replicating() { Outcome::Success } else { Outcome::Differences })

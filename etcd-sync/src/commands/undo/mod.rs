@@ -10,19 +10,21 @@ use bytes::Bytes;
 use common_etcd::{Error, WatchError};
 use common_kms::Encryption;
 use common_text::{count, moment, wrap};
+use etcd_sync_compat::records;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange};
 use etcd_sync_core::link::fence::{is_primary, other_role};
-use etcd_sync_core::link::role::{Role, take_back};
+use etcd_sync_core::link::role::{Promotion, Role, take_back};
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_facts::links::others;
 use etcd_sync_facts::saved::{Kept, keep};
 use etcd_sync_planner::dns::list;
-use etcd_sync_planner::procedure::{Left, Run, State, Step};
+use etcd_sync_planner::procedure::{Left, State, Step};
 use etcd_sync_planner::undo::{Refusal, What, Written, judge_key, may_serve, text};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::{migrate, role, stored_roles};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -60,7 +62,8 @@ pub async fn run(config: Config, UndoConfig { confirm: options, dns }: UndoConfi
         let names: Vec<String> = others.into_iter().map(|link| link.name).collect();
         return refuse(Refusal::OtherLinks(names.join(", ")));
     }
-    let since = Since { config: &config, pair: &pair, encryption: &encryption, promoted: promotion.mod_revision };
+    let since =
+        Since { config: &config, pair: &pair, encryption: &encryption, promoted: Promotion::promoted_at(promotion) };
     let written = since.written().await?;
 
     let is_table = options.output == TableOutput::Table;
@@ -90,6 +93,8 @@ pub async fn run(config: Config, UndoConfig { confirm: options, dns }: UndoConfi
         if !written.iter().filter(|one| !one.is_silent()).eq(shown.iter().copied()) {
             return refuse(Refusal::WrittenMeanwhile);
         }
+        let migrated = if migrate(standby).await? { stored_roles(standby, 0).await? } else { Default::default() };
+        let (role, promotion) = (migrated.role().unwrap_or(role), migrated.promotion().unwrap_or(promotion));
         let saved = since.save(&written).await?;
         // It was asked before the question.
         let old_role = old_primary(&pair, &told.primary).await?;
@@ -99,7 +104,7 @@ pub async fn run(config: Config, UndoConfig { confirm: options, dns }: UndoConfi
         let mut txn = take_back(keys, role, promotion, found, &checkpoint);
         let entry = keys.journal_entry(&told.run);
         let run = standby.get(&entry).await.context("the journal cannot be read")?.0;
-        if let Some(mut run) = run.and_then(|kv| Run::decode(&kv.value).ok()) {
+        if let Some(mut run) = run.and_then(|kv| records::run(&kv.value).ok()) {
             run.state = State::Undone;
             txn.success.push(Op::Put { key: entry, value: run.encode(), lease: 0 });
         }
@@ -180,8 +185,8 @@ async fn point_back(pair: &Pair, mut config: DnsConfig, run: &str) -> Back {
 async fn old_primary(pair: &Pair, cluster: &str) -> Result<Role> {
     let asked = async {
         let identity = pair.primary.identity().await?;
-        let (role, _) = pair.primary.get(&pair.keys.role).await?;
-        Ok::<_, Error>((cluster_id_text(identity.cluster_id), Role::of_key(role.as_ref())))
+        let role = role(&pair.primary).await?;
+        Ok::<_, Error>((cluster_id_text(identity.cluster_id), role))
     };
     let (found, role) = match tokio::time::timeout(PRIMARY_PATIENCE, asked).await {
         Ok(Ok(found)) => found,

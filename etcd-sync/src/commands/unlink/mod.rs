@@ -5,6 +5,7 @@ pub mod flags;
 use anyhow::{Context, Result};
 use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
+use etcd_sync_compat::roles::link_role_key;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
@@ -13,6 +14,7 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::links::links;
 use etcd_sync_planner::unlink::{Plan, Refusal, remove};
 use etcd_sync_store::link::record::{Record, saved_keys, waiting_keys};
+use etcd_sync_store::link::role::migrate;
 
 use self::flags::UnlinkConfig;
 use crate::flags::output::TableOutput;
@@ -30,7 +32,10 @@ pub async fn run(config: Config, options: UnlinkConfig) -> Result<Outcome> {
     let record = Record::read(&standby, &keys).await.context("the record of this link cannot be read")?;
     let (scope, _) = standby.get(&keys.scope).await?;
     let all = ReadRange { range: range.clone(), limit: 1, keys_only: true, revision: 0 };
-    let count = standby.read(all).await?.count.unsigned_abs();
+    // This key stays: it keeps replicas of an earlier release from starting the link again.
+    let marker = link_role_key(&keys);
+    let count =
+        standby.read(all).await?.count.unsigned_abs().saturating_sub(standby.get(&marker).await?.0.is_some().into());
     if count == 0 {
         let known: Vec<String> = known.iter().map(|link| link.text()).collect();
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
@@ -68,21 +73,23 @@ pub async fn run(config: Config, options: UnlinkConfig) -> Result<Outcome> {
     if let Answer::No(why) = typed(&question, &plan.link, options.yes, options.output)? {
         return refuse(why);
     }
+    migrate(&standby).await?;
     let txn = remove(&keys, scope.as_ref(), record.checkpoint.as_ref(), plan.ends_role());
     let removed = standby.txn(txn).await.context("whether the record was removed is not known: run this again")?;
     if !removed.succeeded {
         return refuse(Refusal::Changed { link: plan.link });
     }
-    clear(&standby, range).await.context("a part of the record is left: run this again")?;
+    clear(&standby, range, &marker).await.context("a part of the record is left: run this again")?;
     show(true);
     Ok(Outcome::Success)
 }
 
-/// Deletes what is left, a transaction at a time.
-async fn clear(standby: &Etcd, range: KeyRange) -> Result<()> {
+/// Deletes what is left except the key `kept`, a transaction at a time.
+async fn clear(standby: &Etcd, range: KeyRange, kept: &[u8]) -> Result<()> {
     loop {
         let request = ReadRange { range: range.clone(), limit: ENTRIES_AT_ONCE, keys_only: true, revision: 0 };
-        let page = standby.read(request).await?;
+        let mut page = standby.read(request).await?;
+        page.kvs.retain(|kv| kv.key != kept);
         if page.kvs.is_empty() {
             return Ok(());
         }

@@ -238,7 +238,7 @@ pub async fn conduct(
     executor.show(&run.plan_text());
     if procedure.dry_run {
         if json {
-            print_json(&run.json());
+            print_json(&etcd_sync_compat::output::run(run));
         }
         return Ok(output::Outcome::Success);
     }
@@ -260,7 +260,7 @@ pub async fn conduct(
     };
     executor.show_end(&run);
     if json {
-        print_json(&run.json());
+        print_json(&etcd_sync_compat::output::run(run));
     }
     Ok(match run.state {
         State::Completed if run.is_urgent() => output::Outcome::LeftToPeople,

@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail};
 use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
 use common_runtime::retry::{self, Retryable};
+use etcd_sync_compat::records;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, ReadRange, Txn};
 use etcd_sync_core::link::state::StateKeys;
@@ -52,7 +53,7 @@ impl Journal {
                 printable(&keys.open_run)
             );
         };
-        let run = Run::decode(&entry.value)?;
+        let run = records::run(&entry.value)?;
         let (etcd, keys, folder) = (etcd.clone(), keys.clone(), folder.map(Path::to_owned));
         Ok(Some(Journal { etcd, keys, folder, run, mod_revision: entry.mod_revision }))
     }
@@ -77,7 +78,7 @@ impl Journal {
         let range = KeyRange::prefix(&keys.journal_prefix);
         let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
         while let Some(page) = pages.next().await.context("the journal cannot be read")? {
-            let read = |kv: &KeyValue| match Run::decode(&kv.value) {
+            let read = |kv: &KeyValue| match records::run(&kv.value) {
                 Ok(run) => Some(run),
                 Err(error) => {
                     warn!(entry = printable(&kv.key), %error, "an entry of the journal is skipped");

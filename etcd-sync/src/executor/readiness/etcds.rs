@@ -19,6 +19,7 @@ use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::lag::Lag;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::role;
 
 use super::outside::outside;
 use super::{Context, within};
@@ -219,11 +220,11 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
 
 async fn primary(pair: &Pair, purpose: For) -> Result<PrimaryFact, Error> {
     let (identity, role, standby_of) =
-        tokio::try_join!(pair.primary.identity(), pair.primary.get(&pair.keys.role), standby_links(&pair.primary))?;
+        tokio::try_join!(pair.primary.identity(), role(&pair.primary), standby_links(&pair.primary))?;
     Ok(PrimaryFact {
         cluster: cluster_id_text(identity.cluster_id),
         revision: identity.revision,
-        role: Role::of_key(role.0.as_ref()),
+        role,
         standby_of,
         unwatchable: purpose == For::Switchover && is_watch_denied(&pair.primary).await,
     })

@@ -14,9 +14,9 @@ use super::record::Record;
 /// One of them cannot be read.
 pub async fn is_followed(pair: &Pair) -> Result<bool, Error> {
     let Pair { primary: other, standby: this, keys } = pair;
-    let (role, record) = tokio::try_join!(this.get(&keys.role), Record::read(other, keys))?;
+    let (role, record) = tokio::try_join!(super::role::role(this), Record::read(other, keys))?;
     let Ok(Some(checkpoint)) = record.checkpoint() else { return Ok(false) };
-    let turned = Role::of_key(role.0.as_ref()) != Role::Standby && Role::of_key(record.role.as_ref()) == Role::Standby;
+    let turned = role != Role::Standby && Role::of_key(record.role.as_ref()) == Role::Standby;
     if !turned || record.candidates.is_empty() {
         return Ok(false);
     }

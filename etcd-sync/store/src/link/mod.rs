@@ -16,6 +16,7 @@ pub mod pace;
 pub mod pair;
 mod prefixes;
 pub mod record;
+pub mod role;
 mod rules;
 mod sample;
 pub mod skew;

@@ -7,7 +7,7 @@ use etcd_sync_compare::check::{Basis, Changed, ComparedAt};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::provenance::Moments;
-use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_PRIMARY, cluster_id_text};
 use etcd_sync_core::scope::Scope;
@@ -102,7 +102,7 @@ impl Pair {
             if found != checkpoint.primary {
                 return Err(CheckError::OtherPrimary { recorded: checkpoint.primary, found });
             }
-            if checkpoint.scope != scope.fingerprint() {
+            if !scope.matches(&checkpoint.scope) {
                 return Err(CheckError::OtherScope);
             }
             if let Some(witness) = &checkpoint.witness
@@ -118,7 +118,7 @@ impl Pair {
             let stands = checkpoint.phase == Phase::Streaming && checkpoint.offset == 0;
             let readable = stands && self.readable(Side::Primary, scope, checkpoint.revision).await?;
             if let Some(role) = record.role.as_ref().filter(|role| role.value == ROLE_PRIMARY) {
-                let promoted = role.mod_revision;
+                let promoted = record.promotion.as_ref().map_or(role.mod_revision, Promotion::promoted_at);
                 if readable && self.readable(Side::Standby, scope, promoted).await? {
                     return Ok(moment(Basis::Promotion, checkpoint.revision, promoted));
                 }

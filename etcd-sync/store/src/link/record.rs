@@ -5,7 +5,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WriteError};
+use common_runtime::clock::now_ms;
 use common_runtime::retry::{self, Retryable};
+use etcd_sync_compat::records;
+use etcd_sync_compat::roles::{StoredRoles, is_unmigrated, link_role_key};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::band::BandMark;
@@ -21,6 +24,8 @@ use etcd_sync_core::link::role::Promotion;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, PrimaryContact, StateKeys};
 use etcd_sync_core::link::too_large::TooLarge;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+
+use super::role::stored_roles;
 
 /// How long a read of the record starts again after compactions, and the pause before it does.
 const COMPACTIONS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,7 +45,7 @@ const SIGHTINGS_AT_ONCE: usize = 8;
 pub struct Record {
     /// That revision.
     pub revision: Revision,
-    /// The role; its revision of change is the moment it was given.
+    /// The role; its revision of change is the moment it was given. Before the migration its key is a link's ([`super::role`]).
     pub role: Option<KeyValue>,
     /// The checkpoint, undecoded.
     pub checkpoint: Option<KeyValue>,
@@ -118,12 +123,13 @@ impl Record {
         let leaders = ReadRange { range, limit: 0, keys_only: false, revision: reply.revision };
         let mut leaders = standby.read(leaders).await?.kvs;
         leaders.sort_by_key(|kv| kv.create_revision);
+        let link_role_key = link_role_key(keys);
         // Apart from the others: a standby may take few operations in one transaction.
         let single = async |key: &Bytes| {
             let read = ReadRange::single(key.clone(), false, reply.revision);
             Ok::<_, Error>(standby.read(read).await?.kvs.into_iter().next())
         };
-        let (history, question, acceptance, band, repaired, read_back, paused_kinds, verdict) = tokio::try_join!(
+        let (history, question, acceptance, band, repaired, read_back, paused_kinds, verdict, link_role) = tokio::try_join!(
             single(&keys.history),
             single(&keys.question),
             single(&keys.acceptance),
@@ -131,7 +137,8 @@ impl Record {
             single(&keys.repaired),
             single(&keys.read_back),
             single(&keys.paused_kinds),
-            single(&keys.verdict)
+            single(&keys.verdict),
+            single(&link_role_key)
         )?;
         let candidates = leaders.into_iter().map(|kv| Candidate {
             holder: String::from_utf8_lossy(&kv.value).into_owned(),
@@ -141,14 +148,26 @@ impl Record {
         let mut found: HashMap<Bytes, KeyValue> =
             reply.gets.into_iter().flatten().map(|kv| (kv.key.clone(), kv)).collect();
         let mut take = |key: &Bytes| found.remove(key);
+        let roles = match take(&keys.role) {
+            Some(role) if !link_role.as_ref().is_some_and(is_unmigrated) => {
+                StoredRoles { cluster_role: Some(role), cluster_promotion: take(&keys.promotion), links: Vec::new() }
+            }
+            _ => stored_roles(standby, reply.revision).await?,
+        };
+        let conflict = roles.conflict().map(|conflict| Condition {
+            paused: conflict.to_string(),
+            since_ms: now_ms(),
+            holder: "etcd-sync".to_owned(),
+        });
+        let contact = take(&keys.primary_contact).or_else(|| roles.primary_contact(keys).cloned());
         Ok(Record {
             revision: reply.revision,
-            role: take(&keys.role),
+            role: roles.role().cloned(),
             checkpoint: take(&keys.checkpoint),
             copied: take(&keys.copied),
-            condition: take(&keys.condition).and_then(|kv| serde_json::from_slice(&kv.value).ok()),
-            primary_contact: take(&keys.primary_contact).and_then(|kv| serde_json::from_slice(&kv.value).ok()),
-            promotion: take(&keys.promotion),
+            condition: conflict.or_else(|| records::condition(&take(&keys.condition)?.value)),
+            primary_contact: contact.and_then(|kv| serde_json::from_slice(&kv.value).ok()),
+            promotion: roles.promotion().cloned(),
             history,
             question,
             acceptance,

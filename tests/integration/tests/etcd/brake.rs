@@ -77,6 +77,7 @@ async fn accept(link: &Link, question: &Question) -> Result<()> {
     let groups = question.losses.clone().context("what would be lost")?.groups.into_keys().collect();
     let acceptance = Acceptance {
         format: Acceptance::FORMAT,
+        losses_max: None,
         topic: question.topic,
         evidence: question.evidence.clone(),
         primary: question.primary.clone(),

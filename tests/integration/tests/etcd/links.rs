@@ -182,15 +182,3 @@ async fn the_record_of_a_link_is_removed_by_a_command() -> Result<()> {
     let _daemon = link.daemon(&[])?;
     link.await_equal(PATIENCE).await
 }
-
-/// It was made by a version in which each link had a role of its own: nobody guesses what the cluster is.
-#[tokio::test]
-async fn a_role_of_one_link_alone_is_not_taken_for_the_clusters() -> Result<()> {
-    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
-    link.primary.put("/registry/configmaps/apps/one", "one").await?;
-    link.standby.put("/etcd-sync/other/role", "standby").await?;
-    let daemon = link.daemon(&[])?;
-    daemon.wait_line("a synchronizer has run here before (link other)", PATIENCE).await?;
-    ensure!(link.standby.get(&link.keys.role).await?.is_none() && link.checkpoint().await?.is_none());
-    Ok(())
-}

@@ -1,9 +1,7 @@
-//! What operators expect of a release: it replaces the one before it and gives way to it again, and it sends traces.
-//!
-//! `ETCD_SYNC_TEST_PREVIOUS` names the `etcd-sync` of the release before. Without it this one plays that part, held to the older format.
+//! Replicas that replace each other under load, with a record of either format; and traces. The real releases are tested in
+//! `etcd-sync/compat/tests`.
 
 use std::convert::Infallible;
-use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -23,14 +21,11 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 fn previous(link: &Link) -> Result<Daemon> {
-    match std::env::var_os("ETCD_SYNC_TEST_PREVIOUS") {
-        Some(program) => Daemon::start_program(Path::new(&program), &link.flags(&[]), &[]),
-        None => link.daemon(&["--state-format=1"]),
-    }
+    link.daemon(&["--state-format=1"])
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upgrade_and_a_rollback_under_load_lose_nothing() -> Result<()> {
+async fn replicas_of_both_formats_replace_each_other_under_load() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     let keys = config_keys(200);
     put_all(&link.primary, &keys).await?;

@@ -7,6 +7,7 @@ use etcd_sync_core::etcd::request::Txn;
 use etcd_sync_core::link::role::{self, Role};
 use etcd_sync_planner::procedure::Outcome;
 use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::role::stored_roles;
 
 use crate::executor::procedure::journal::Journal;
 
@@ -75,6 +76,14 @@ pub async fn clear_demoted(pair: &Pair, token: &str) -> Result<Role> {
         let found = read(pair).await?;
         match (&found, Role::of_key(found.as_ref())) {
             (Some(found), Role::Demoted { token: other }) if other == token => {
+                if found.key != keys.role {
+                    let was_promoted = stored_roles(primary, 0).await?.promotion().is_some();
+                    let (verb, value) = if was_promoted { ("put", " primary") } else { ("del", "") };
+                    anyhow::bail!(
+                        "an earlier release marked the primary as demoted, and this one does not change that mark: run `etcdctl {verb} {}{value}` on the primary",
+                        printable(&found.key)
+                    );
+                }
                 // It was promoted at some time if there is a record of it: then it had a role before.
                 let promoted = primary.get(&keys.promotion).await.context("the primary cannot be read")?.0.is_some();
                 match write(primary, role::clear_demoted(keys, found, promoted)).await? {
@@ -103,8 +112,7 @@ pub async fn demoted_by(pair: &Pair) -> Result<Option<String>> {
 }
 
 async fn read(pair: &Pair) -> Result<Option<KeyValue>> {
-    let (found, _) = pair.primary.get(&pair.keys.role).await.context("the primary's role cannot be read")?;
-    Ok(found)
+    Ok(stored_roles(&pair.primary, 0).await.context("the primary's role cannot be read")?.role().cloned())
 }
 
 /// What is known of a write.

@@ -15,6 +15,7 @@ use etcd_sync_facts::links::leaders;
 use etcd_sync_planner::procedure::{Accepted, Life, Loss, Outcome, Refusal, Run, Step, decide};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::migrate;
 use tracing::warn;
 
 use super::compare::{Proved, compared};
@@ -150,6 +151,7 @@ pub async fn promotion(
         let Checkpoint { primary, revision, offset, phase, .. } = checkpoint;
         let promotion = Promotion {
             format: Promotion::FORMAT,
+            promoted_revision: None,
             run: run.to_owned(),
             how,
             primary,
@@ -157,6 +159,8 @@ pub async fn promotion(
             offset,
             at_ms: now_ms(),
         };
+        // Not earlier: a replica of an earlier release must be able to drain the primary.
+        migrate(standby).await?;
         let leaders = leaders(standby).await?;
         let found = record.checkpoint.as_ref().context("the checkpoint was read before")?;
         match standby.txn(promote(keys, found, &leaders, &promotion)).await {
@@ -187,7 +191,7 @@ fn promoted(record: &Record, run: &str) -> Result<Outcome> {
         true => {
             // Nobody has moved the record since.
             let phase = record.checkpoint()?.map_or(Phase::Streaming, |checkpoint| checkpoint.phase);
-            done((phase, promotion.revision, promotion.offset), found.mod_revision)
+            done((phase, promotion.revision, promotion.offset), Promotion::promoted_at(found))
         }
         false => Outcome::Failed(format!("the standby is primary already, promoted by run {}", promotion.run)),
     })

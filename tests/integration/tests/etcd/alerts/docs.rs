@@ -34,12 +34,17 @@ async fn the_page_shows_every_metric_and_alert() -> Result<()> {
     } else {
         ensure!(now == page, "{PAGE} is out of date. Write it again with: {UPDATE}=1 scripts/suite alerts::");
     }
-    for (name, metric) in exported.monitor.metrics.iter().chain(&exported.daemon.metrics) {
+    for (name, metric) in exported.monitor.metrics.iter().chain(&exported.daemon.metrics).filter(is_current) {
         let (unit, nan) = kept.get(name).with_context(|| format!("{PAGE} has no row of {name}"))?;
         ensure!(!unit.is_empty() && !nan.is_empty(), "{PAGE}: say the unit of {name}, and when it is NaN (or {NEVER})");
         ensure!(!metric.nan || nan != NEVER, "{PAGE} says that {name} is never NaN, but it was");
     }
     Ok(())
+}
+
+/// The names of earlier releases are listed in etcd-sync/compat/README.md.
+fn is_current((_, metric): &(&String, &Metric)) -> bool {
+    !metric.help.starts_with("Deprecated")
 }
 
 /// The page with another text between the marks of this section.
@@ -61,7 +66,7 @@ fn kept_columns(page: &str) -> BTreeMap<String, (String, String)> {
 }
 
 fn metrics_table(exposition: &Exposition, kept: &BTreeMap<String, (String, String)>) -> String {
-    let rows = exposition.metrics.iter().map(|(name, metric)| {
+    let rows = exposition.metrics.iter().filter(is_current).map(|(name, metric)| {
         let (unit, nan) = kept.get(name).cloned().unwrap_or_default();
         format!("| `{name}` | {} | {} | {unit} | {nan} |\n", labels(metric), metric.help)
     });

@@ -59,6 +59,7 @@ async fn a_promotion_that_was_not_written_down_is_recognized() -> Result<()> {
         let found = Checkpoint::decode(&checkpoint.value)?;
         let promotion = Promotion {
             format: Promotion::FORMAT,
+            promoted_revision: None,
             run: run.id,
             how: How::Switchover,
             primary: found.primary,

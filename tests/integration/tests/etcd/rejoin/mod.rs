@@ -71,6 +71,7 @@ async fn promoted(link: Link) -> Result<Link> {
     let record = Checkpoint::decode(&checkpoint.value)?;
     let promotion = Promotion {
         format: Promotion::FORMAT,
+        promoted_revision: None,
         run: "test".into(),
         how: How::Failover,
         primary: record.primary.clone(),

@@ -1,0 +1,206 @@
+//! The flags `run --accept-…` of release 14450b8.
+//!
+//! There, a flag that stayed in the configuration approved every later incident too. Now each value is consumed when a leader first sees it,
+//! and approves only a question that is pending then.
+
+use std::fmt;
+
+use bytes::Bytes;
+use clap::Args;
+use common_runtime::flags::{Switch, number};
+use etcd_sync_core::link::question::Question;
+use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
+use etcd_sync_planner::accept::is_same;
+use etcd_sync_session::Refusal;
+
+/// Hidden flags that `etcd-sync accept` has replaced.
+#[derive(Clone, Debug, Args)]
+pub struct AcceptArgs {
+    /// Approve the cluster with this ID (hexadecimal) as the new primary
+    #[arg(long, hide = true, value_name = "CLUSTER_ID", value_parser = cluster_id)]
+    accept_new_primary: Option<String>,
+
+    /// Approve a primary that has no key in scope
+    #[arg(long, hide = true, switch = false)]
+    accept_empty_primary: bool,
+
+    /// Approve a resync that deletes up to this many keys
+    #[arg(long, hide = true, value_name = "KEYS", value_parser = number(1, u64::MAX))]
+    accept_deletions: Option<u64>,
+}
+
+impl AcceptArgs {
+    /// The flags that are set.
+    pub fn flags(self) -> Vec<AcceptFlag> {
+        let flags = [
+            self.accept_new_primary.map(AcceptFlag::NewPrimary),
+            self.accept_empty_primary.then_some(AcceptFlag::EmptyPrimary),
+            self.accept_deletions.map(AcceptFlag::Deletions),
+        ];
+        flags.into_iter().flatten().collect()
+    }
+}
+
+/// One flag with its value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AcceptFlag {
+    /// `--accept-new-primary`, with the cluster ID in hexadecimal.
+    NewPrimary(String),
+    /// `--accept-empty-primary`
+    EmptyPrimary,
+    /// `--accept-deletions`
+    Deletions(u64),
+}
+
+impl AcceptFlag {
+    /// The key in the standby that records this value as consumed.
+    pub fn consumed_key(&self, keys: &StateKeys) -> Bytes {
+        [&keys.root[..], format!("consumed-flags/{self}").as_bytes()].concat().into()
+    }
+
+    /// The number of keys that the flag lets a copy take away despite the deletion guard.
+    pub fn losses_max(&self) -> Option<u64> {
+        match self {
+            AcceptFlag::Deletions(count) => Some(*count),
+            AcceptFlag::NewPrimary(_) | AcceptFlag::EmptyPrimary => None,
+        }
+    }
+
+    fn answers(&self, refusal: &Refusal, question: &Question) -> bool {
+        match (self, refusal) {
+            (AcceptFlag::NewPrimary(id), Refusal::OtherPrimary { .. } | Refusal::OtherHistory { .. }) => {
+                *id == question.primary
+            }
+            (AcceptFlag::EmptyPrimary, Refusal::EmptyPrimary) => true,
+            (AcceptFlag::Deletions(count), Refusal::Deletions { losses, .. }) => losses.count() <= *count,
+            _ => false,
+        }
+    }
+}
+
+impl fmt::Display for AcceptFlag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            AcceptFlag::NewPrimary(id) => write!(f, "accept-new-primary={id}"),
+            AcceptFlag::EmptyPrimary => f.write_str("accept-empty-primary=true"),
+            AcceptFlag::Deletions(count) => write!(f, "accept-deletions={count}"),
+        }
+    }
+}
+
+/// Flags that this leader has consumed and may still act on.
+///
+/// A question counts as pending if it was on record when they were consumed, or if the very next session ends with it. The same holds for the
+/// session after an approval, because one incident may raise several questions in a row.
+#[derive(Debug, Default)]
+pub struct Offer {
+    flags: Vec<AcceptFlag>,
+    recorded: Option<Question>,
+    covers_next_session: bool,
+}
+
+impl Offer {
+    /// `flags` were consumed just now, while the question `recorded` was in the standby.
+    pub fn new(flags: Vec<AcceptFlag>, recorded: Option<Question>) -> Offer {
+        Offer { flags, recorded, covers_next_session: true }
+    }
+
+    /// Takes the flag that approves the question with which a session ended. Call it after every session; `streamed` says whether that
+    /// session reached the streaming phase.
+    pub fn take(&mut self, asked: Option<(&Refusal, &Question)>, streamed: bool) -> Option<AcceptFlag> {
+        let is_next_session = std::mem::take(&mut self.covers_next_session);
+        if streamed {
+            self.flags.clear();
+        }
+        let (refusal, question) = asked?;
+        let is_pending = is_next_session || self.recorded.take().is_some_and(|recorded| is_same(&recorded, question));
+        let position = self.flags.iter().position(|flag| is_pending && flag.answers(refusal, question))?;
+        Some(self.flags.remove(position))
+    }
+
+    /// The flag of the last [`Offer::take`] has approved its question.
+    pub fn on_approved(&mut self) {
+        (self.recorded, self.covers_next_session) = (None, true);
+    }
+}
+
+fn cluster_id(text: &str) -> Result<String, String> {
+    let digits = text.strip_prefix("0x").unwrap_or(text);
+    // The standard library would also take a sign.
+    let id = u64::from_str_radix(digits, 16).ok().filter(|&id| id != 0 && !digits.starts_with('+'));
+    id.map(cluster_id_text).ok_or_else(|| "expected a cluster ID of 1 to 16 hexadecimal digits".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_sync_core::link::question::Losses;
+
+    use super::*;
+
+    fn losses(deletions: u64) -> Box<Losses> {
+        Box::new(Losses { deletions, ..Losses::default() })
+    }
+
+    fn deletions(count: u64) -> Refusal {
+        Refusal::Deletions { losses: losses(count), scope: 500 }
+    }
+
+    fn other_primary() -> Refusal {
+        Refusal::OtherPrimary { recorded: "a1".into(), found: "b2".into() }
+    }
+
+    fn question(refusal: &Refusal) -> Question {
+        refusal.question("b2", 0, "leader").unwrap()
+    }
+
+    fn all_flags() -> Vec<AcceptFlag> {
+        vec![AcceptFlag::NewPrimary("b2".into()), AcceptFlag::EmptyPrimary, AcceptFlag::Deletions(120)]
+    }
+
+    fn approves(offer: &mut Offer, refusal: &Refusal) -> bool {
+        offer.take(Some((refusal, &question(refusal))), false).is_some()
+    }
+
+    #[test]
+    fn a_flag_approves_only_its_own_question_within_its_value() {
+        let brake = Refusal::Brake { evidence: String::new(), losses: losses(1) };
+        for (refusal, expected) in [
+            (other_primary(), true),
+            (Refusal::EmptyPrimary, true),
+            (deletions(120), true),
+            (deletions(121), false),
+            (Refusal::Swapped, false),
+            (Refusal::Unproved { losses: losses(1) }, false),
+            (brake, false),
+        ] {
+            assert_eq!(approves(&mut Offer::new(all_flags(), None), &refusal), expected, "{refusal}");
+        }
+        assert!(!approves(&mut Offer::new(vec![AcceptFlag::NewPrimary("c3".into())], None), &other_primary()));
+    }
+
+    #[test]
+    fn one_incident_may_use_each_flag_once() {
+        let mut offer = Offer::new(all_flags(), None);
+        for (refusal, expected) in [(other_primary(), true), (deletions(5), true), (deletions(5), false)] {
+            assert_eq!(approves(&mut offer, &refusal), expected, "{refusal}");
+            offer.on_approved();
+        }
+    }
+
+    #[test]
+    fn after_a_failed_session_only_the_recorded_question_is_pending() {
+        for (refusal, expected) in [(other_primary(), true), (Refusal::EmptyPrimary, false)] {
+            let mut offer = Offer::new(all_flags(), Some(question(&other_primary())));
+            assert_eq!(offer.take(None, false), None);
+            assert_eq!(approves(&mut offer, &refusal), expected, "{refusal}");
+        }
+    }
+
+    #[test]
+    fn nothing_is_pending_once_the_link_has_streamed() {
+        let refusal = other_primary();
+        let mut offer = Offer::new(all_flags(), Some(question(&refusal)));
+        assert_eq!(offer.take(Some((&refusal, &question(&refusal))), true), None);
+        assert!(!approves(&mut offer, &refusal));
+    }
+}

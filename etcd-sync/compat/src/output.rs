@@ -1,0 +1,85 @@
+//! Metrics and JSON fields of release 14450b8. Each repeats the value of its successor.
+
+use etcd_sync_compare::check::Report;
+use etcd_sync_planner::procedure::{Command, Run, Step};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::records::RENAMED_STEPS;
+
+/// Name and help of the daemon's earlier gauge for a pause.
+pub const DAEMON_PAUSED: (&str, &str) = ("etcd_sync_held", "Deprecated: use etcd_sync_paused");
+
+/// Name and help of the monitor's earlier gauge for a pause.
+pub const MONITOR_PAUSED: (&str, &str) = ("etcd_sync_monitor_held", "Deprecated: use etcd_sync_monitor_paused");
+
+/// Adds the earlier fields to the JSON of `status`.
+pub fn status(mut status: Value) -> Value {
+    status["held"] = match &status["paused"] {
+        Value::Null => Value::Null,
+        pause => json!({ "held": pause["paused"], "since_ms": pause["since_ms"], "holder": pause["holder"] }),
+    };
+    status
+}
+
+/// Adds the earlier fields to the JSON of `plan`.
+pub fn plan(mut plan: Value) -> Value {
+    plan["held"] = plan["paused"].clone();
+    plan
+}
+
+/// Adds the earlier fields to the JSON of a rejoin's plan.
+pub fn rejoin_plan(mut plan: Value) -> Value {
+    plan["parting"] = plan["divergence"].clone();
+    plan
+}
+
+/// The JSON of a run, with the durations of its steps also under their earlier names.
+pub fn run(run: &Run) -> Value {
+    let mut report = run.json();
+    let Some(took) = report["tookMilliseconds"].as_object_mut() else { return report };
+    for (old_name, step) in RENAMED_STEPS {
+        if let Some(milliseconds) = took.get(step.name()).cloned() {
+            took.insert(old_name.to_owned(), milliseconds);
+        }
+    }
+    // A failover no longer has this step.
+    if run.command == Command::Failover && run.last(Step::Promote).is_some() {
+        took.entry(Step::RestartFirst.name()).or_insert(0.into());
+    }
+    report
+}
+
+/// The earlier fields of `check` and `/check`.
+#[derive(Debug, Serialize)]
+pub struct CheckFields<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    held: Option<&'a str>,
+    sealed: u64,
+}
+
+impl<'a> CheckFields<'a> {
+    /// Takes their values from a report.
+    pub fn new(report: &'a Report) -> Self {
+        CheckFields { held: report.at.paused.as_deref(), sealed: report.undecryptable }
+    }
+}
+
+/// The earlier fields of the standby in the monitor's state.
+#[derive(Clone, Debug, Serialize)]
+pub struct StandbyFields<P> {
+    held: Option<P>,
+}
+
+impl<P> StandbyFields<P> {
+    /// Takes the value of the field `paused`.
+    pub fn new(paused: Option<P>) -> Self {
+        StandbyFields { held: paused }
+    }
+}
+
+impl<P> Default for StandbyFields<P> {
+    fn default() -> Self {
+        StandbyFields::new(None)
+    }
+}

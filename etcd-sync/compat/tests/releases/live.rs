@@ -1,0 +1,130 @@
+//! The real builds of the releases, from git.
+
+use anyhow::{Result, ensure};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::exact::{Keys, PATIENCE, put_all};
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::load::{Writer, WriterOptions};
+
+use crate::build::Build;
+use crate::recording::{testdata, text};
+use crate::surface::Surface;
+use crate::{FIRST, RELEASES, SECOND, scenario};
+
+async fn loaded_link() -> Result<(Link, Writer)> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let keys = config_keys(200);
+    put_all(&link.primary, &keys).await?;
+    let writer = Writer::start(link.primary.client(), WriterOptions::new(keys));
+    Ok((link, writer))
+}
+
+/// Replaces the leader as a Deployment does: the new pod is ready before the old one stops.
+async fn roll(link: &Link, leader: Daemon, build: &Build) -> Result<Daemon> {
+    let next = build.daemon(link, &[])?;
+    await_ready(&next, 200, "standing by", PATIENCE).await?;
+    leader.terminate(PATIENCE).await?;
+    await_ready(&next, 200, "caught up", PATIENCE).await?;
+    link.await_passed(link.primary.revision().await? + 50, PATIENCE).await?;
+    ensure!(!next.lines().iter().any(|line| line.contains("paused")), "{}", next.tail());
+    Ok(next)
+}
+
+async fn ends_equal(link: &Link, writer: Writer) -> Result<()> {
+    writer.stop().await?;
+    link.await_equal(PATIENCE).await?;
+    link.verify(&Keys::new()).await.map(drop)
+}
+
+/// `UPDATE_RECORDINGS=COMMIT` writes the test data of a release.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn the_recordings_are_what_the_releases_do() -> Result<()> {
+    for release in RELEASES {
+        let (build, directory) = (Build::of_release(release)?, tempfile::tempdir()?);
+        let surface = scenario::record(&build, directory.path()).await?;
+        if std::env::var("UPDATE_RECORDINGS").is_ok_and(|wanted| wanted.contains(release)) {
+            surface.write(directory.path())?;
+            std::fs::write(
+                directory.path().join("values.yaml"),
+                build.source("charts/etcd-sync/ci/everything-values.yaml")?,
+            )?;
+            std::fs::create_dir_all(testdata(release, ""))?;
+            for file in std::fs::read_dir(directory.path())? {
+                let file = file?;
+                std::fs::write(testdata(release, &file.file_name().to_string_lossy()), std::fs::read(file.path())?)?;
+            }
+        }
+        let recorded = Surface::read(release)?;
+        ensure!(
+            surface == recorded,
+            "{release}: {:?} {:?}",
+            surface.missing_in(&recorded),
+            recorded.missing_in(&surface)
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn an_upgrade_from_the_second_release_and_a_rollback_lose_nothing() -> Result<()> {
+    let (earlier, current) = (Build::of_release(SECOND)?, Build::current()?);
+    let (link, writer) = loaded_link().await?;
+    let mut leader = earlier.daemon(&link, &[])?;
+    leader.wait_line("Start Sync update", PATIENCE).await?;
+    for build in [&current, &earlier, &current] {
+        leader = roll(&link, leader, build).await?;
+    }
+    ends_equal(&link, writer).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn after_an_upgrade_the_first_release_writes_only_once_the_marker_is_deleted() -> Result<()> {
+    let (earlier, current) = (Build::of_release(FIRST)?, Build::current()?);
+    let (link, writer) = loaded_link().await?;
+    let leader = earlier.daemon(&link, &[])?;
+    leader.wait_line("Start Sync update", PATIENCE).await?;
+    let leader = roll(&link, leader, &current).await?;
+    ends_equal(&link, writer).await?;
+    leader.terminate(PATIENCE).await?;
+
+    let key = "/registry/configmaps/team-a/later";
+    link.primary.put(key, "later").await?;
+    for is_unlinked in [false, true] {
+        if is_unlinked {
+            current.json(&link, "unlink", &["default", "--yes"]).await?;
+        }
+        let replica = earlier.daemon(&link, &[])?;
+        replica.wait_line("migrated-to-cluster-role", PATIENCE).await?;
+        replica.terminate(PATIENCE).await?;
+        ensure!(link.standby.get(key).await?.is_none());
+    }
+
+    // The rollback of docs/upgrades.md.
+    link.standby.delete("/etcd-sync/default/role").await?;
+    earlier.caught_up(&link, &[]).await?;
+    ensure!(text(&link.standby, key).await?.as_deref() == Some("later"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn todays_commands_work_beside_a_replica_of_the_first_release() -> Result<()> {
+    let (earlier, current) = (Build::of_release(FIRST)?, Build::current()?);
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    put_all(&link.primary, &config_keys(20)).await?;
+    let replica = earlier.caught_up(&link, &[]).await?;
+    link.standby.put(scenario::SURPLUS, "surplus").await?;
+    let folder = tempfile::tempdir()?;
+    current.json(&link, "prune", &["--yes", &format!("--backup={}/pruned.jsonl", folder.path().display())]).await?;
+    link.primary.put(scenario::MIRRORED[0], "after the prune").await?;
+    link.await_equal(PATIENCE).await?;
+    current.json(&link, "switchover", scenario::SWITCHOVER).await?;
+    link.primary.put(scenario::UNREPLICATED, "after the switchover").await?;
+    replica.wait_line("migrated-to-cluster-role", PATIENCE).await?;
+    ensure!(link.standby.get(scenario::UNREPLICATED).await?.is_none());
+    Ok(())
+}

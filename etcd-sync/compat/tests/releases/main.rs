@@ -1,0 +1,19 @@
+//! Checks today's programs against what each release stored and offered (`tests/testdata/`), and in `make soak` against its real build.
+
+mod accept_flags;
+mod build;
+mod flags;
+mod live;
+mod recording;
+mod records;
+mod roles;
+mod scenario;
+mod surface;
+
+/// The release with a role for each link.
+const FIRST: &str = "14450b8";
+
+/// The release with a role for each cluster.
+const SECOND: &str = "c497b89";
+
+const RELEASES: [&str; 2] = [FIRST, SECOND];

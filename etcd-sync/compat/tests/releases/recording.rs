@@ -1,0 +1,110 @@
+//! The complete history of two etcds while a release ran between them. Replaying it gives the same cluster IDs, keys and revisions.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{Event, Revision};
+use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::link::{Link, history};
+use serde::{Deserialize, Serialize};
+
+use crate::build::reversed;
+
+/// Raft entries before a replay. A log that is shorter than the recorded one would look restored from a backup.
+const RAFT_PADDING: usize = 200;
+
+/// The state of the pair at a named point of the scenario.
+#[derive(Serialize, Deserialize)]
+pub struct Stage {
+    pub revisions: [Revision; 2],
+    /// The link runs from the second cluster to the first.
+    pub reversed: bool,
+}
+
+/// The keys of one revision, each with its new value or `None` for a deletion.
+type Changes = Vec<(String, Option<String>)>;
+
+/// The file or directory `name` among a release's test data.
+pub fn testdata(release: &str, name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata").join(release).join(name)
+}
+
+/// Starts two empty clusters whose IDs are always the same.
+pub async fn start_pair() -> Result<Link> {
+    // The ID is a hash of the token and the advertised peer address, which a single member never dials.
+    let options = |token: &str| ClusterOptions {
+        token: Some(token.to_owned()),
+        extra_args: vec![
+            "--initial-advertise-peer-urls=http://127.0.0.1:1".into(),
+            "--initial-cluster=m0=http://127.0.0.1:1".into(),
+        ],
+        ..ClusterOptions::default()
+    };
+    Link::start(options("first"), options("second")).await
+}
+
+/// Writes the stages and both histories into a directory.
+pub async fn save(directory: &Path, clusters: [&Cluster; 2], stages: &BTreeMap<&str, Stage>) -> Result<()> {
+    std::fs::write(directory.join("stages.json"), serde_json::to_string_pretty(stages)? + "\n")?;
+    for (index, cluster) in clusters.into_iter().enumerate() {
+        let events = history(&cluster.client(), 2).await?;
+        let mut lines = String::new();
+        for revision in events.chunk_by(|one, next| one.revision() == next.revision()) {
+            let changes: Changes = revision.iter().map(change).collect::<Result<_>>()?;
+            lines += &(serde_json::to_string(&changes)? + "\n");
+        }
+        // The journal names the saved files.
+        std::fs::write(directory.join(history_file(index)), lines.replace(&*directory.to_string_lossy(), "/backups"))?;
+    }
+    Ok(())
+}
+
+/// Starts both clusters as a release left them at a stage.
+pub async fn replay(release: &str, stage: &str) -> Result<Link> {
+    let stages: BTreeMap<String, Stage> = serde_json::from_slice(&std::fs::read(testdata(release, "stages.json"))?)?;
+    let stage = stages.get(stage).with_context(|| format!("{release} has no stage {stage}"))?;
+    let link = start_pair().await?;
+    let replay =
+        |cluster, index| replay_history(cluster, testdata(release, &history_file(index)), stage.revisions[index]);
+    tokio::try_join!(replay(&link.primary, 0), replay(&link.standby, 1))?;
+    Ok(if stage.reversed { reversed(link) } else { link })
+}
+
+/// The value of a key as text.
+pub async fn text(cluster: &Cluster, key: impl AsRef<[u8]>) -> Result<Option<String>> {
+    Ok(cluster.get(key.as_ref()).await?.map(|kv| String::from_utf8_lossy(&kv.value).into_owned()))
+}
+
+async fn replay_history(cluster: &Cluster, file: PathBuf, until: Revision) -> Result<()> {
+    let client = cluster.client();
+    for _ in 0..RAFT_PADDING {
+        client.txn(Txn { success: vec![Op::Delete { key: StateKeys::new("padding").root }], ..Txn::default() }).await?;
+    }
+    // An empty etcd is at revision 1.
+    for (line, revision) in std::fs::read_to_string(file)?.lines().zip(2..=until) {
+        let op = |(key, value): (String, Option<String>)| match value {
+            Some(value) => Op::Put { key: key.into(), value: value.into(), lease: 0 },
+            None => Op::Delete { key: key.into() },
+        };
+        let success = serde_json::from_str::<Changes>(line)?.into_iter().map(op).collect();
+        ensure!(client.txn(Txn { success, ..Txn::default() }).await?.revision == revision);
+    }
+    ensure!(cluster.revision().await? == until, "the history ends before revision {until}");
+    Ok(())
+}
+
+fn change(event: &Event) -> Result<(String, Option<String>)> {
+    let text = |bytes: &Bytes| String::from_utf8(bytes.to_vec());
+    Ok(match event {
+        Event::Put(kv) => (text(&kv.key)?, Some(text(&kv.value)?)),
+        Event::Delete { key, .. } => (text(key)?, None),
+    })
+}
+
+fn history_file(index: usize) -> String {
+    format!("history-{}.jsonl", ["first", "second"][index])
+}

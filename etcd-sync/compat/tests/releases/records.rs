@@ -1,0 +1,180 @@
+//! Today's programs on the records and files of each release.
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_harness::compare::{await_true, dump};
+use etcd_sync_harness::exact::PATIENCE;
+use serde_json::Value;
+
+use crate::build::{Build, json, reversed};
+use crate::recording::{replay, testdata, text};
+use crate::scenario::{
+    DEFINITION, MIRRORED, PRIMARY_ENDPOINTS, STANDBY_ENDPOINTS, SURPLUS, SWITCHOVER, UNREPLICATED, VOLUME, definition,
+    object,
+};
+use crate::{FIRST, RELEASES, SECOND};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_streaming_link_resumes_and_knows_which_keys_are_mirrored() -> Result<()> {
+    for release in RELEASES {
+        let link = replay(release, "streaming").await?;
+        // The standby's history can no longer tell who wrote a key.
+        link.standby.compact(link.standby.put("/elsewhere", "").await?).await?;
+        link.primary.delete(MIRRORED[4]).await?;
+        link.primary.put(UNREPLICATED, object("ConfigMap", UNREPLICATED, "new")).await?;
+        // The three keys that were edited on the standby must not count as losses.
+        let daemon =
+            Build::current()?.caught_up(&link, &["--deletion-limit-count=1", "--deletion-limit-percent=0"]).await?;
+        let waiting = link.keys.waiting_entry(VOLUME.as_bytes());
+        for key in [
+            UNREPLICATED.as_bytes(),
+            PRIMARY_ENDPOINTS.as_bytes(),
+            SURPLUS.as_bytes(),
+            STANDBY_ENDPOINTS.as_bytes(),
+            &waiting,
+        ] {
+            ensure!(
+                link.standby.get(key).await?.is_some(),
+                "{release}: {} is missing\n{}",
+                key.escape_ascii(),
+                daemon.tail()
+            );
+        }
+        for key in [MIRRORED[4], VOLUME] {
+            ensure!(link.standby.get(key).await?.is_none(), "{release}: {key} is live\n{}", daemon.tail());
+        }
+        let check = json(&link.run("check", &["--deep", "--output=json"]).await?)?;
+        ensure!(check["missed"] == 0 && check["mismatched"] == 0 && check["surplus"] == 2, "{release}: {check}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failover_needs_no_daemon_of_this_release() -> Result<()> {
+    for release in RELEASES {
+        let link = replay(release, "streaming").await?;
+        link.primary.kill_all()?;
+        let run = Build::current()?.json(&link, "failover", &["--yes", "--accept-unchecked"]).await?;
+        ensure!(run["run"]["loss"]["seen"]["revision"].is_i64(), "{release}: the last contact is lost: {run}");
+        ensure!(text(&link.standby, "/etcd-sync/role").await?.as_deref() == Some("primary"), "{release}");
+        ensure!(link.standby.get(VOLUME).await?.is_some(), "{release}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_old_primary_rejoins_and_the_promoted_cluster_is_only_read() -> Result<()> {
+    for release in RELEASES {
+        for stage in ["switched-over", "failed-over"] {
+            let link = reversed(replay(release, stage).await?);
+            let (before, folder) = (link.primary.revision().await?, tempfile::tempdir()?);
+            let backup = format!("--backup={}/saved.jsonl", folder.path().display());
+            let rejoin = Build::current()?.json(&link, "rejoin", &["--yes", &backup]).await?;
+            ensure!(rejoin["plan"]["unreplicated"]["count"] == 1, "{release} {stage}: {rejoin}");
+            ensure!(rejoin["plan"]["parting"] == rejoin["plan"]["divergence"]);
+            ensure!(std::fs::read_to_string(folder.path().join("saved.jsonl"))?.contains(UNREPLICATED));
+            ensure!(text(&link.standby, "/etcd-sync/role").await?.as_deref() == Some("standby"), "{release} {stage}");
+            ensure!(link.standby.get(UNREPLICATED).await?.is_none(), "{release} {stage}");
+            ensure!(link.primary.revision().await? == before, "{release} {stage}: the primary was written");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pair_that_has_switched_once_switches_back() -> Result<()> {
+    let (build, link) = (Build::current()?, replay(FIRST, "rejoined").await?);
+    let daemon = build.caught_up(&link, &[]).await?;
+    build.json(&link, "switchover", SWITCHOVER).await?;
+    daemon.terminate(PATIENCE).await?;
+    ensure!(text(&link.primary, "/etcd-sync/default/role").await?.as_deref() == Some("primary"));
+    let link = reversed(link);
+    let folder = tempfile::tempdir()?;
+    build.json(&link, "rejoin", &["--yes", &format!("--backup={}/saved.jsonl", folder.path().display())]).await?;
+    ensure!(text(&link.standby, "/etcd-sync/role").await?.as_deref() == Some("standby"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn saved_files_restore() -> Result<()> {
+    for release in RELEASES {
+        for (stage, file, key, data) in [
+            ("pruned", "pruned.jsonl", SURPLUS, "saved by prune"),
+            ("rejoined", "rejoined.jsonl", UNREPLICATED, "after the switchover"),
+        ] {
+            let link = replay(release, stage).await?;
+            ensure!(link.standby.get(key).await?.is_none());
+            let restore = link.run("restore", &["--yes", &testdata(release, file).display().to_string()]).await?;
+            ensure!(
+                text(&link.standby, key).await? == Some(object("ConfigMap", key, data)),
+                "{release} {file}: {restore:?}"
+            );
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_journal_entry_reads() -> Result<()> {
+    for release in RELEASES {
+        let (build, link) = (Build::current()?, replay(release, "failed-over").await?);
+        let mut steps = Vec::new();
+        let mut collect = |journal: Value, runs: usize| {
+            let found = journal["runs"]
+                .as_array()
+                .filter(|found| found.len() == runs)
+                .with_context(|| format!("{release}: {journal}"))?;
+            let entries = found.iter().filter_map(|run| run["run"]["steps"].as_array()).flatten();
+            steps.extend(entries.map(|entry| entry["step"].clone()));
+            anyhow::Ok(())
+        };
+        collect(build.json(&link, "journal", &[]).await?, 2)?;
+        collect(build.json(&reversed(link), "journal", &[]).await?, 1)?;
+        ensure!(
+            steps.contains(&"mark-primary-demoted".into()) && steps.contains(&"find-divergence".into()),
+            "{steps:?}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pause_is_shown_under_both_names() -> Result<()> {
+    for release in RELEASES {
+        let link = replay(release, "paused").await?;
+        let status = json(&link.run("status", &["--output=json"]).await?)?;
+        ensure!(
+            status["paused"]["paused"].is_string() && status["held"]["held"] == status["paused"]["paused"],
+            "{status}"
+        );
+        let monitor = link.monitor(&[])?;
+        await_true("both gauges are 1", PATIENCE, || async {
+            let gauges =
+                (monitor.metric("etcd_sync_monitor_held").await, monitor.metric("etcd_sync_monitor_paused").await);
+            Ok(gauges == (Some(1.0), Some(1.0)))
+        })
+        .await?;
+        // With the right primary, the reason is gone.
+        let daemon = Build::current()?.caught_up(&link, &[]).await?;
+        ensure!(daemon.metric("etcd_sync_held").await == Some(0.0));
+        await_true("the pause is cleared", PATIENCE, || async {
+            Ok(link.standby.get(&link.keys.condition).await?.is_none())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_paused_kind_stays_paused_until_the_primary_is_upgraded() -> Result<()> {
+    let link = replay(SECOND, "kind-paused").await?;
+    let _daemon = Build::current()?.caught_up(&link, &[]).await?;
+    ensure!(text(&link.standby, DEFINITION).await? == Some(definition(2, &["v1", "v2"])));
+    ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.format == 2));
+    link.primary.put(DEFINITION, definition(3, &["v1", "v2"])).await?;
+    await_true("the pause has ended", PATIENCE, || async {
+        let paused = dump(&link.standby.client(), &KeyRange::single(link.keys.paused_kinds.clone()), 0).await?;
+        Ok(paused.is_empty() && text(&link.standby, DEFINITION).await? == Some(definition(3, &["v1", "v2"])))
+    })
+    .await
+}

@@ -1,0 +1,136 @@
+//! The migration from a role for each link to a role for each cluster.
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_compat::roles::MARKER;
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::await_ready;
+
+use crate::FIRST;
+use crate::build::{Build, json};
+use crate::recording::{replay, text};
+use crate::scenario::{MIRRORED, UNREPLICATED, object};
+
+const ROLE: &str = "/etcd-sync/role";
+const LINK_ROLE: &str = "/etcd-sync/default/role";
+const OTHER_LINK_ROLE: &str = "/etcd-sync/other/role";
+
+async fn has(cluster: &Cluster, key: &str, value: &str) -> Result<()> {
+    let found = text(cluster, key).await?;
+    ensure!(found.as_deref() == Some(value), "{key} is {found:?}, not {value}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_transaction_migrates_all_links_and_the_highest_role_wins() -> Result<()> {
+    for (others, expected) in [
+        (["standby", "standby"], "standby"),
+        (["primary", "standby"], "primary"),
+        (["fenced:run-1", "primary"], "demoted:run-1"),
+    ] {
+        let link = replay(FIRST, "streaming").await?;
+        let roles = [OTHER_LINK_ROLE, "/etcd-sync/third/role", LINK_ROLE];
+        for (key, role) in roles.into_iter().zip(others) {
+            link.standby.put(key, role).await?;
+        }
+        link.primary.put(UNREPLICATED, "new").await?;
+        let is_standby = expected == "standby";
+        let daemon = link.daemon(&[])?;
+        daemon.wait_line(if is_standby { "Start Sync update" } else { "paused:" }, PATIENCE).await?;
+        has(&link.standby, ROLE, expected).await?;
+        let migrated_at = link.standby.get(ROLE).await?.context("a role")?.mod_revision;
+        for key in roles {
+            let marker = link.standby.get(key).await?.context("a marker")?;
+            ensure!(marker.value == MARKER && marker.mod_revision == migrated_at, "{key}");
+        }
+        ensure!(link.standby.get(UNREPLICATED).await?.is_some() == is_standby, "{expected}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_that_only_read_do_not_migrate() -> Result<()> {
+    let (build, link) = (Build::current()?, replay(FIRST, "streaming").await?);
+    let before = link.standby.revision().await?;
+    let status = json(&build.run(&link, "status", &["--output=json"]).await?)?;
+    ensure!(status["role"] == "standby" && status["phase"] == "streaming", "{status}");
+    let check = json(&build.run(&link, "check", &["--output=json"]).await?)?;
+    ensure!(check["surplus"] == 2, "{check}");
+    let plan = build.json(&link, "plan", &[]).await?;
+    ensure!(plan["paused"].is_null(), "{plan}");
+    for (command, flags) in [("preflight", &[][..]), ("prune", &["--dry-run"]), ("unlink", &["default", "--dry-run"])] {
+        build.run(&link, command, flags).await?;
+    }
+    ensure!(link.standby.revision().await? == before);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn roles_that_disagree_pause_the_link_until_the_operator_chooses() -> Result<()> {
+    let link = replay(FIRST, "streaming").await?;
+    link.standby.put(ROLE, "standby").await?;
+    link.standby.put(LINK_ROLE, "primary").await?;
+    link.primary.put(UNREPLICATED, "new").await?;
+    let remedy = format!("etcdctl put {LINK_ROLE} {MARKER}");
+    for command in ["status", "prune"] {
+        let output = link.run(command, &[]).await?;
+        let words: Vec<&str> = output.stdout.split_whitespace().chain(output.stderr.split_whitespace()).collect();
+        ensure!(output.code != Some(0) && words.join(" ").contains(&remedy), "{output:?}");
+    }
+    let daemon = link.daemon(&[])?;
+    daemon.wait_line("two roles", PATIENCE).await?;
+    await_ready(&daemon, 503, &remedy, PATIENCE).await?;
+    has(&link.standby, LINK_ROLE, "primary").await?;
+    ensure!(link.standby.get(UNREPLICATED).await?.is_none());
+    link.standby.put(LINK_ROLE, MARKER).await?;
+    link.await_caught_up(PATIENCE).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unlink_keeps_the_marker() -> Result<()> {
+    let (build, link) = (Build::current()?, replay(FIRST, "streaming").await?);
+    build.json(&link, "unlink", &["default", "--yes"]).await?;
+    has(&link.standby, LINK_ROLE, MARKER).await?;
+    ensure!(link.checkpoint().await?.is_none() && link.standby.get(ROLE).await?.is_none());
+    let again = build.run(&link, "unlink", &["default", "--yes"]).await?;
+    ensure!(again.code == Some(1) && again.stderr.contains("no record"), "{again:?}");
+    build.caught_up(&link, &[]).await?;
+    has(&link.standby, LINK_ROLE, MARKER).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undo_saves_what_was_written_between_the_promotion_and_the_migration() -> Result<()> {
+    let (build, link) = (Build::current()?, replay(FIRST, "failed-over").await?);
+    let edited = object("ConfigMap", MIRRORED[0], "written after the promotion");
+    link.standby.put(MIRRORED[0], &edited).await?;
+    let daemon = link.daemon(&[])?;
+    daemon.wait_line("paused:", PATIENCE).await?;
+    daemon.terminate(PATIENCE).await?;
+    has(&link.standby, ROLE, "primary").await?;
+    build.json(&link, "undo", &["--yes"]).await?;
+    has(&link.standby, ROLE, "standby").await?;
+    ensure!(text(&link.standby, link.keys.saved_entry(MIRRORED[0].as_bytes())).await? == Some(edited));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_mark_on_the_primary_is_left_to_the_operator() -> Result<()> {
+    let (build, link) = (Build::current()?, replay(FIRST, "switched-over").await?);
+    let before = link.primary.revision().await?;
+    let undo = build.run(&link, "undo", &["--yes"]).await?;
+    ensure!(undo.stderr.contains(&format!("etcdctl del {LINK_ROLE}")), "{undo:?}");
+    ensure!(link.primary.revision().await? == before);
+    link.primary.delete(LINK_ROLE).await?;
+    build.json(&link, "undo", &["--yes"]).await?;
+    has(&link.standby, ROLE, "standby").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_of_the_first_release_is_refused_as_a_primary() -> Result<()> {
+    let link = crate::build::reversed(replay(FIRST, "streaming").await?);
+    let before = link.primary.revision().await?;
+    let plan = json(&link.run("plan", &["--output=json"]).await?)?;
+    ensure!(plan["paused"].as_str().is_some_and(|why| why.contains("standby")), "{plan}");
+    ensure!(link.primary.revision().await? == before);
+    Ok(())
+}

@@ -1,0 +1,170 @@
+//! The names that programs rely on: commands, flags and their values, chart values, routes, metrics and JSON fields.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+use etcd_sync_harness::daemon::{Daemon, run_program};
+use etcd_sync_harness::exact::PATIENCE;
+use serde_json::Value;
+
+use crate::build::Build;
+use crate::recording::testdata;
+use crate::{RELEASES, scenario};
+
+/// The routes of both programs, except the event stream.
+const ROUTES: [&str; 10] = [
+    "/",
+    "/api/check",
+    "/api/differences",
+    "/api/state",
+    "/assets/app.js",
+    "/check?format=json",
+    "/healthz",
+    "/login",
+    "/metrics",
+    "/readyz",
+];
+
+/// One line for each name.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Surface(BTreeSet<String>);
+
+impl Surface {
+    pub async fn of_command_lines(build: &Build) -> Result<Surface> {
+        let mut surface = Surface::default();
+        surface.add_command(&build.synchronizer, "etcd-sync").await?;
+        surface.add_command(&build.monitor, "etcd-sync-monitor").await?;
+        let schema = serde_json::from_str(&build.source("charts/etcd-sync/values.schema.json")?)?;
+        surface.add_chart_values("", &schema);
+        Ok(surface)
+    }
+
+    pub fn read(release: &str) -> Result<Surface> {
+        Ok(Surface(std::fs::read_to_string(testdata(release, "surface.txt"))?.lines().map(str::to_owned).collect()))
+    }
+
+    pub fn write(&self, directory: &Path) -> Result<()> {
+        Ok(std::fs::write(
+            directory.join("surface.txt"),
+            self.0.iter().map(|line| format!("{line}\n")).collect::<String>(),
+        )?)
+    }
+
+    pub fn has(&self, line: &str) -> bool {
+        self.0.contains(line)
+    }
+
+    pub fn missing_in<'a>(&'a self, other: &'a Surface) -> Vec<&'a String> {
+        self.0.difference(&other.0).collect()
+    }
+
+    pub fn add_json(&mut self, source: &str, document: &Value) {
+        self.add_fields(&format!("json {source} "), document);
+    }
+
+    pub async fn add_server(&mut self, program: &str, server: &Daemon) -> Result<()> {
+        for route in ROUTES {
+            let (status, body) = server.http(route).await?;
+            if status == 404 {
+                continue;
+            }
+            self.0.insert(format!("route {program} {route}"));
+            if let Ok(document) = serde_json::from_str(&body) {
+                self.add_json(route, &document);
+            }
+            for metric in body.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
+                self.0.insert(format!("metric {program} {metric}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the help of a command and its subcommands. Flags of the program itself are listed once.
+    async fn add_command(&mut self, program: &Path, name: &str) -> Result<()> {
+        self.0.insert(format!("command {name}"));
+        let args: Vec<String> = name.split(' ').skip(1).chain(["--help"]).map(str::to_owned).collect();
+        let help = run_program(program, &args, &[], PATIENCE).await?.stdout;
+        let root = name.split(' ').next().unwrap_or(name);
+        let (mut in_commands, mut flag) = (false, None);
+        for line in help.lines() {
+            let (text, indent) = (line.trim_start(), line.len() - line.trim_start().len());
+            let mut words = text.split([' ', ',', '[', ':']);
+            if indent == 0 {
+                in_commands = line == "Commands:";
+            } else if in_commands && indent == 2 && !text.starts_with("help ") {
+                Box::pin(self.add_command(program, &format!("{name} {}", words.next().unwrap_or_default()))).await?;
+            } else if indent <= 6 && text.starts_with('-') {
+                for word in words.filter(|word| word.starts_with('-')).take(if indent == 2 { 2 } else { 1 }) {
+                    flag = Some(word);
+                    self.0.insert(format!("flag {name} {word}"));
+                }
+            } else if let (Some(flag), Some(value)) =
+                (flag, text.strip_prefix("- ").and_then(|rest| rest.split(':').next()))
+            {
+                self.0.insert(format!("value {name} {flag} {value}"));
+            }
+        }
+        if name == root {
+            let own: BTreeSet<String> = self.0.iter().filter_map(|line| global_name(line, root, true)).collect();
+            self.0.retain(|line| global_name(line, root, false).is_none_or(|flag| !own.contains(&flag)));
+        }
+        Ok(())
+    }
+
+    fn add_chart_values(&mut self, path: &str, schema: &Value) {
+        for (name, value) in schema["properties"].as_object().into_iter().flatten() {
+            self.0.insert(format!("chart {path}.{name}"));
+            self.add_chart_values(&format!("{path}.{name}"), value);
+        }
+    }
+
+    fn add_fields(&mut self, path: &str, value: &Value) {
+        match value {
+            // Some objects are maps from etcd keys.
+            Value::Object(fields) => {
+                fields.iter().filter(|(name, _)| !name.starts_with('/')).for_each(|(name, value)| {
+                    self.0.insert(format!("{path}.{name}"));
+                    self.add_fields(&format!("{path}.{name}"), value);
+                })
+            }
+            Value::Array(items) => items.iter().for_each(|item| self.add_fields(&format!("{path}[]"), item)),
+            _ => {}
+        }
+    }
+}
+
+/// The flag, and perhaps its value, of a line about the program `root` itself (`of_root`) or about one of its commands.
+fn global_name(line: &str, root: &str, of_root: bool) -> Option<String> {
+    let (command, flag) = line.split_once(' ')?.1.split_once(" -")?;
+    (command.split(' ').next() == Some(root) && (command == root) == of_root).then(|| flag.to_owned())
+}
+
+/// Whether a flag that the help does not list is accepted all the same.
+async fn is_hidden_flag(build: &Build, line: &str) -> Result<bool> {
+    let mut words = line.split(' ');
+    let program = match (words.next(), words.next()) {
+        (Some("flag"), Some("etcd-sync")) => &build.synchronizer,
+        (Some("flag"), _) => &build.monitor,
+        _ => return Ok(false),
+    };
+    let args: Vec<String> = words.map(str::to_owned).collect();
+    let stderr = run_program(program, &args, &[], PATIENCE).await?.stderr;
+    Ok(!stderr.contains("unexpected argument") && !stderr.contains("unrecognized subcommand"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_name_of_every_release_still_exists() -> Result<()> {
+    let build = Build::current()?;
+    let current = scenario::record(&build, tempfile::tempdir()?.path()).await?;
+    let mut missing = Vec::new();
+    for release in RELEASES {
+        for line in Surface::read(release)?.missing_in(&current) {
+            if !is_hidden_flag(&build, line).await? {
+                missing.push(format!("{release}: {line}"));
+            }
+        }
+    }
+    ensure!(missing.is_empty(), "these names are gone:\n{}", missing.join("\n"));
+    Ok(())
+}

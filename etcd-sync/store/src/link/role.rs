@@ -1,0 +1,119 @@
+//! Reads the role of a cluster, also where an earlier release stored it, and migrates it.
+
+use common_etcd::{Error, Etcd};
+use etcd_sync_compat::roles::{RoleConflict, StoredRoles, UnmigratedLink, link_role_key};
+use etcd_sync_core::etcd::kv::{KeyRange, Revision, prefix_end, printable, successor};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::{PROMOTION, ROLE, StateKeys};
+use etcd_sync_core::scope::STATE_ROOT;
+use tracing::warn;
+
+/// Attempts of a migration that races with other writers or gets no answer.
+const ATTEMPTS: usize = 5;
+
+/// Why the role cannot be used for a write.
+#[derive(Debug, thiserror::Error)]
+pub enum RoleError {
+    /// The operator must decide which role is right.
+    #[error(transparent)]
+    Conflict(#[from] RoleConflict),
+    /// Every attempt to migrate it failed.
+    #[error(
+        "the role of this cluster could not be migrated, because another client keeps changing it or etcd does not answer: try again"
+    )]
+    Unsettled,
+    /// The cluster cannot be read or written.
+    #[error(transparent)]
+    Etcd(#[from] Error),
+}
+
+/// Reads the role in effect.
+///
+/// # Errors
+/// The cluster cannot be read.
+pub async fn role(etcd: &Etcd) -> Result<Role, Error> {
+    Ok(Role::of_key(stored_roles(etcd, 0).await?.role()))
+}
+
+/// Reads all keys that may hold the role, at a revision (0: the newest).
+///
+/// # Errors
+/// The cluster cannot be read.
+pub async fn stored_roles(etcd: &Etcd, revision: Revision) -> Result<StoredRoles, Error> {
+    let get = async |key: &'static [u8]| {
+        Ok::<_, Error>(etcd.read(ReadRange::single(key.into(), false, revision)).await?.kvs.pop())
+    };
+    let (names, mut cluster_role, mut cluster_promotion) =
+        tokio::try_join!(link_names(etcd, revision), get(ROLE), get(PROMOTION))?;
+    let mut links = Vec::new();
+    for name in &names {
+        links.extend(UnmigratedLink::read(etcd, StateKeys::new(name), revision).await?);
+    }
+    // A migration may have moved the role from the links to the cluster between the two reads.
+    if cluster_role.is_none() && revision == 0 && !names.is_empty() {
+        (cluster_role, cluster_promotion) = tokio::try_join!(get(ROLE), get(PROMOTION))?;
+    }
+    Ok(StoredRoles { cluster_role, cluster_promotion, links })
+}
+
+/// Moves the roles of all links to the cluster, in one transaction. Returns whether there were any.
+///
+/// From then on no replica of the earlier release can write. Call it only on the cluster that is written, never on the primary.
+///
+/// # Errors
+/// See [`RoleError`].
+pub async fn migrate(etcd: &Etcd) -> Result<bool, RoleError> {
+    for attempt in 0..ATTEMPTS {
+        let Some(txn) = stored_roles(etcd, 0).await?.migration()? else { return Ok(attempt > 0) };
+        match etcd.txn(txn).await {
+            Ok(reply) if reply.succeeded => {
+                warn!(
+                    "migrated the role of this cluster: replicas of the earlier release can no longer write to it (docs/upgrades.md)"
+                );
+                return Ok(true);
+            }
+            Err(failure) if !failure.error().is_transient() => return Err(failure.error().clone().into()),
+            // The next read shows the outcome.
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Err(RoleError::Unsettled)
+}
+
+/// The keys for a command that writes to a standby without changing its role. Before the migration its writes compare the link's own role,
+/// so that a running replica of the earlier release is not stopped.
+///
+/// # Errors
+/// The roles contradict each other, or the cluster cannot be read.
+pub async fn keys_for_writes(etcd: &Etcd, keys: &StateKeys) -> Result<StateKeys, RoleError> {
+    let stored = stored_roles(etcd, 0).await?;
+    if let Some(conflict) = stored.conflict() {
+        return Err(conflict.into());
+    }
+    let is_unmigrated = stored.cluster_role.is_none() && Role::of_key(stored.role()) == Role::Standby;
+    Ok(if is_unmigrated { StateKeys { role: link_role_key(keys), ..keys.clone() } } else { keys.clone() })
+}
+
+/// The names of all links that have keys in a cluster, at a revision (0: the newest). Takes one read for each, whatever its size.
+///
+/// # Errors
+/// The cluster cannot be read.
+pub async fn link_names(etcd: &Etcd, revision: Revision) -> Result<Vec<String>, Error> {
+    let mut names = Vec::new();
+    let mut range = KeyRange::prefix(STATE_ROOT);
+    while let Some(first) =
+        etcd.read(ReadRange { range: range.clone(), limit: 1, keys_only: true, revision }).await?.kvs.pop()
+    {
+        let below = &first.key[STATE_ROOT.len()..];
+        range = match below.iter().position(|&byte| byte == b'/') {
+            Some(slash) => {
+                names.push(printable(&below[..slash]));
+                range.from(prefix_end(&first.key[..=STATE_ROOT.len() + slash]))
+            }
+            // A key without a second slash belongs to the cluster.
+            None => range.from(successor(&first.key)),
+        };
+    }
+    Ok(names)
+}
