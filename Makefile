@@ -9,24 +9,37 @@ export PATH := $(PATH):$(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 # The path of a pinned program, which tools/build.sh builds once, outside the tree.
 tool = "$$(tools/build.sh $(1) | cut -d' ' -f2-)/$(1)"
 
+# The programs that are shipped. Each is the name of a Cargo package and of its binary.
+PROGRAMS := $(shell cat packaging/programs.txt)
+MACHINE := $(shell uname -m)
+MUSL := $(MACHINE)-unknown-linux-musl
+DIST_ARCH := $(subst x86_64,amd64,$(subst aarch64,arm64,$(MACHINE)))
+STATIC := target/static/$(DIST_ARCH)
+
 .PHONY: help
 help: ## Show this list
-	@awk -F ': .*## ' '/^[a-z-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' Makefile
+	@awk -F ': .*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
 
 .PHONY: build
 build: require-rust ## Build the release programs into target/release
-	cargo build --locked --release -p etcd-sync -p etcd-sync-monitor
+	cargo build --locked --release $(PROGRAMS:%=-p %)
 
 .PHONY: static
-static: MACHINE := $(shell uname -m)
-static: MUSL = $(MACHINE)-unknown-linux-musl
-static: INTO = target/static/$(subst x86_64,amd64,$(subst aarch64,arm64,$(MACHINE)))
 static: require-rust ## Build the files of the image into target/static, for scripts/publish
 	@scripts/require musl-gcc
 	rustup target add $(MUSL)
-	cargo build --locked --release --target $(MUSL) -p etcd-sync -p etcd-sync-monitor
-	install -D -t $(INTO) "$${CARGO_TARGET_DIR:-target}"/$(MUSL)/release/{etcd-sync,etcd-sync-monitor}
-	install -m 0644 /etc/ssl/certs/ca-certificates.crt $(INTO)
+	cargo build --locked --release --target $(MUSL) $(PROGRAMS:%=-p %)
+	install -D -t $(STATIC) $(PROGRAMS:%="$${CARGO_TARGET_DIR:-target}"/$(MUSL)/release/%)
+	install -m 0644 /etc/ssl/certs/ca-certificates.crt $(STATIC)
+
+# The generator of completions and man pages uses the profile and the target of `static`, to reuse its compiled crates.
+.PHONY: dist
+dist: require-dist static ## Build the archive, the .deb, the chart and the krew manifest into target/dist
+	rm -rf target/dist target/packaging
+	cargo run --locked --release --target $(MUSL) -p etcd-sync-packaging -- target/packaging
+	scripts/dist/archive $(DIST_ARCH) $(STATIC) target/packaging target/dist
+	scripts/dist/deb $(DIST_ARCH) $(STATIC) target/packaging target/dist
+	scripts/dist/finish target/dist
 
 # The profile and the features of the tests, so that `make test` reuses this build. Naming a small test turns on the features of
 # the dev-dependencies.
@@ -41,19 +54,28 @@ clusters: etcd-3.6 kubernetes-1.36 kwok helm net require-rust require-protoc ## 
 	"$${CARGO_TARGET_DIR:-target}/debug/clusters" "$${CLUSTERS:-/tmp/clusters}"
 
 .PHONY: test
-test: require-tests crane ## All tests, also those against real etcds, control planes and a browser (as root)
+test: require-tests require-dist crane ## All tests, also those against real etcds, control planes and a browser (as root)
 	scripts/suite
 	scripts/isolate cargo test --locked --offline --workspace --doc
 	scripts/isolate node --test tests/e2e-web/words.test.mjs
 	scripts/isolate tests/publish "$${CARGO_TARGET_DIR:-target}/debug"
+	scripts/isolate tests/packages/layout "$${CARGO_TARGET_DIR:-target}/debug"
 
 .PHONY: soak
 soak: export ETCD_SYNC_SOAK = 1
 soak: export ETCD_SYNC_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
-soak: require-tests ## The Rust tests in their long forms, with a random seed and the real Kubernetes 1.34 (hours, as root)
+soak: require-tests soak-packages ## The packages, and the Rust tests in their long forms, with a random seed and the real Kubernetes 1.34 (hours, as root)
 	scripts/suite --soak
 	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-session --test simulation -- --nocapture
 	PROPTEST_RNG_SEED=$(ETCD_SYNC_SEED) PROPTEST_CASES=20000 cargo test --locked --release -p common-etcd-core -p etcd-sync-core -p etcd-sync-session -p etcd-sync-planner --lib
+
+.PHONY: soak-packages
+soak-packages: etcd-3.6 dist ## Install from the archive, the .deb and git, and synchronize two etcds with each (as root)
+	@scripts/require ip curl git openssl man adduser systemd-analyze
+	tests/packages/install-archive target/dist
+	tests/packages/install-deb target/dist
+	cargo fetch --locked
+	tests/packages/install-git $(MUSL) "$${CARGO_TARGET_DIR:-target}"
 
 .PHONY: bench
 bench: etcd-3.6 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks.md
@@ -102,6 +124,10 @@ $(TOOLS):
 .PHONY: require-tests
 require-tests: net web require-rust require-protoc
 	@scripts/require go
+
+.PHONY: require-dist
+require-dist:
+	@scripts/require go dpkg-deb
 
 .PHONY: net
 net: ## BIND and HAProxy, whose servers the tests run, and network tools
