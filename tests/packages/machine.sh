@@ -81,7 +81,7 @@ assert_programs_in() {
 # Checks what both packages install beside the programs. The argument is the directory of the units.
 assert_support_files() {
   local program unit page
-  for program in "${programs[@]}"; do
+  for program in "${programs[@]}" kubectl-etcd_sync; do
     assert_contains "man page of $program" "$(on_machine man "$program" 2>/dev/null)" SYNOPSIS
   done
   for unit in "$repository"/packaging/systemd/*.service; do
