@@ -23,6 +23,15 @@ pub fn is_unmigrated(link_role: &KeyValue) -> bool {
     link_role.value != MARKER
 }
 
+/// Operations for the transaction that promotes a cluster. The marker keeps an old replica from writing to it under any link name, and the
+/// link's own promotion keeps one from overwriting the old primary.
+pub fn promotion_ops(keys: &StateKeys, promotion: &Promotion) -> [Op; 2] {
+    [
+        Op::Put { key: link_role_key(keys), value: MARKER.into(), lease: 0 },
+        Op::Put { key: link_key(keys, "promotion"), value: promotion.encode(), lease: 0 },
+    ]
+}
+
 /// The part of a link's record that the migration changes.
 #[derive(Clone, Debug)]
 pub struct UnmigratedLink {

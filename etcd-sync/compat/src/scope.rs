@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use common_runtime::flags::some_text;
+use etcd_sync_core::scope::rules::OWN_NAMESPACES;
 use etcd_sync_core::scope::{EXCLUDED_NAMESPACES, Fingerprint, ScopeConfig, with_slashes};
 
 /// The patterns of that release's cluster-local policy, one per line.
@@ -47,7 +48,10 @@ impl ScopeFlags {
             config.policy_removals.iter().cloned().partition(|pattern| directories().any(|(old, _)| old == *pattern));
         let added = directories().filter(|(pattern, _)| !lifted.contains(pattern));
         let added_directories = added.map(|(_, directory)| directory.to_owned()).collect();
-        ScopeConfig { earlier_fingerprints, added_directories, policy_removals, ..config }
+        // These stay excluded, which is no reason not to start.
+        let is_own = |key: &String| OWN_NAMESPACES.iter().any(|name| key.ends_with(&format!("/namespaces/{name}")));
+        let included_keys = config.included_keys.iter().filter(|key| !is_own(key)).cloned().collect();
+        ScopeConfig { included_keys, earlier_fingerprints, added_directories, policy_removals, ..config }
     }
 }
 

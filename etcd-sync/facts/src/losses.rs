@@ -34,7 +34,7 @@ impl<'a> Look<'a> {
         let moments = Moments {
             base: checkpoint.base,
             // As the copy itself will see it: of a wider scope nothing was looked at before.
-            seen: if checkpoint.scope == scope.fingerprint() { checkpoint.seen } else { 0 },
+            seen: if scope.matches(&checkpoint.scope) { checkpoint.seen } else { 0 },
             last_write: record.last_write(),
             began: record.revision,
         };

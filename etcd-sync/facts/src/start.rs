@@ -13,7 +13,7 @@ use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
@@ -212,8 +212,11 @@ async fn count(etcd: &Etcd, scope: &Scope) -> Result<u64, Error> {
 pub async fn diverged(primary: &Etcd, keys: &StateKeys) -> Result<Diverged, Error> {
     let roles = stored_roles(primary, 0).await?;
     // One that this version cannot read names nobody.
-    let over = roles.promotion().and_then(|kv| Promotion::decode(&kv.value).ok()).map(|promotion| promotion.primary);
-    let unrecorded = over.is_none() && Role::of_key(roles.role()) == Role::Primary;
-    let on_this_link = over.is_some() && primary.get(&keys.checkpoint).await?.0.is_some();
-    Ok(Diverged { over, unrecorded, on_this_link })
+    let Some(promotion) = roles.promotion().and_then(|kv| Promotion::decode(&kv.value).ok()) else {
+        return Ok(Diverged { unrecorded: Role::of_key(roles.role()) == Role::Primary, ..Diverged::default() });
+    };
+    // Each link may have had another primary.
+    let found = primary.get(&keys.checkpoint).await?.0;
+    let of_link = found.as_ref().and_then(|kv| Checkpoint::decode(&kv.value).ok()).map(|checkpoint| checkpoint.primary);
+    Ok(Diverged { over: Some(of_link.unwrap_or(promotion.primary)), unrecorded: false, on_this_link: found.is_some() })
 }

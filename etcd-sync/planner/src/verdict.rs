@@ -8,7 +8,7 @@ use common_text::{age, count, moment};
 use etcd_sync_compare::check::{Basis, ComparedAt, Difference, Finding, Kept, Report, SurplusReason};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, ROLE_STANDBY, StateKeys};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -176,8 +176,7 @@ impl Verdict {
             return None;
         }
         let compares = vec![
-            is_standby(keys),
-            Compare::ModRevision { key: keys.role.clone(), revision: role.mod_revision },
+            role_unchanged(keys, Some(role)),
             Compare::ModRevision { key: keys.copied.clone(), revision: copied },
             Compare::CreateRevision { key: keys.checkpoint.clone(), revision: checkpoint.create_revision },
         ];

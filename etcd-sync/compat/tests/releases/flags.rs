@@ -66,6 +66,7 @@ async fn scope_flags_work_in_every_layer() -> Result<()> {
             ensure!(creates(&output, plain)?, "{flag} affects another key");
         }
     }
+    ensure!(link.run("plan", &["--include-key=/registry/namespaces/kube-system"]).await?.code == Some(0));
     for (flag, expected) in
         [("--cluster-local-add=**", "every key"), ("--cluster-local-remove=typo/**", "not in the cluster-local policy")]
     {

@@ -57,12 +57,8 @@ async fn the_recordings_are_what_the_releases_do() -> Result<()> {
             }
         }
         let recorded = Surface::read(release)?;
-        ensure!(
-            surface == recorded,
-            "{release}: {:?} {:?}",
-            surface.missing_in(&recorded),
-            recorded.missing_in(&surface)
-        );
+        let differences = [surface.missing_in(&recorded), recorded.missing_in(&surface)].concat();
+        ensure!(differences.is_empty(), "{release}: {differences:?}");
     }
     Ok(())
 }
@@ -126,5 +122,22 @@ async fn todays_commands_work_beside_a_replica_of_the_first_release() -> Result<
     link.primary.put(scenario::UNREPLICATED, "after the switchover").await?;
     replica.wait_line("migrated-to-cluster-role", PATIENCE).await?;
     ensure!(link.standby.get(scenario::UNREPLICATED).await?.is_none());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn after_todays_promotion_the_first_release_writes_to_neither_cluster() -> Result<()> {
+    let (earlier, current) = (Build::of_release(FIRST)?, Build::current()?);
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    put_all(&link.primary, &config_keys(20)).await?;
+    let daemon = current.caught_up(&link, &[]).await?;
+    current.json(&link, "switchover", scenario::SWITCHOVER).await?;
+    daemon.terminate(PATIENCE).await?;
+    link.primary.put(&config_keys(1)[0], "unreplicated").await?;
+    earlier.daemon(&link, &["--link=another"])?.wait_line("promoted_elsewhere", PATIENCE).await?;
+    let link = crate::build::reversed(link);
+    earlier.daemon(&link, &[])?.wait_line("old_primary", PATIENCE).await?;
+    ensure!(text(&link.standby, &config_keys(1)[0]).await?.as_deref() == Some("unreplicated"));
     Ok(())
 }

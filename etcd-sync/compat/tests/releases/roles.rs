@@ -134,3 +134,22 @@ async fn a_standby_of_the_first_release_is_refused_as_a_primary() -> Result<()> 
     ensure!(link.primary.revision().await? == before);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failover_ends_the_links_that_an_earlier_promotion_left_running() -> Result<()> {
+    let link = replay(FIRST, "streaming").await?;
+    link.standby.put(OTHER_LINK_ROLE, "primary").await?;
+    link.run("failover", &["--dry-run"]).await?;
+    has(&link.standby, LINK_ROLE, "standby").await?;
+    Build::current()?.run(&link, "failover", &["--yes"]).await?;
+    has(&link.standby, LINK_ROLE, MARKER).await?;
+    has(&link.standby, ROLE, "primary").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn saved_values_are_restored_to_a_cluster_that_the_first_release_promoted() -> Result<()> {
+    let link = replay(FIRST, "switched-over").await?;
+    link.standby.put(link.keys.saved_entry(UNREPLICATED.as_bytes()), "saved").await?;
+    Build::current()?.json(&link, "restore", &["--saved", "--yes"]).await?;
+    has(&link.standby, UNREPLICATED, "saved").await
+}

@@ -26,8 +26,11 @@ const ROUTES: [&str; 10] = [
     "/readyz",
 ];
 
+/// Fields that every build omits or not, depending on what was in flight.
+const OPTIONAL_FIELDS: [&str; 2] = [".checkpoint.own", ".followedSinceMs"];
+
 /// One line for each name.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct Surface(BTreeSet<String>);
 
 impl Surface {
@@ -55,8 +58,14 @@ impl Surface {
         self.0.contains(line)
     }
 
+    /// The names that `other` lacks. The fields of an object do not count where `other` had null or an empty list in its place.
     pub fn missing_in<'a>(&'a self, other: &'a Surface) -> Vec<&'a String> {
-        self.0.difference(&other.0).collect()
+        let has_parent = |line: &&String| {
+            let Some((parent, _)) = line.rsplit_once('.').filter(|_| line.starts_with("json ")) else { return true };
+            parent.ends_with(' ') || other.0.iter().any(|known| known.starts_with(&format!("{parent}.")))
+        };
+        let is_stable = |line: &&String| !OPTIONAL_FIELDS.iter().any(|field| line.ends_with(field));
+        self.0.difference(&other.0).filter(has_parent).filter(is_stable).collect()
     }
 
     pub fn add_json(&mut self, source: &str, document: &Value) {

@@ -19,7 +19,7 @@ use self::flags::JournalConfig;
 use crate::executor::procedure::PRIMARY_PATIENCE;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::runner::Runner;
-use crate::executor::procedure::steps::{clear_demoted, demoted_by};
+use crate::executor::procedure::steps::{EarlierMark, clear_demoted, demoted_by};
 use crate::flags::output::TableOutput;
 use crate::output::{Outcome, print, print_json, refuse};
 
@@ -148,6 +148,7 @@ async fn cleared(pair: &Pair, run: &str) -> String {
             return format!("The primary has the mark of another run, {token}: that one stays.");
         }
         Ok(Ok(_)) => return "The primary is not marked as demoted any more.".to_owned(),
+        Ok(Err(error)) if error.is::<EarlierMark>() => return format!("The mark stays: {error}."),
         Ok(Err(error)) => format!("{error:#}"),
         Err(_) => "it does not answer".to_owned(),
     };

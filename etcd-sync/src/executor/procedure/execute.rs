@@ -260,7 +260,7 @@ pub async fn conduct(
     };
     executor.show_end(&run);
     if json {
-        print_json(&etcd_sync_compat::output::run(run));
+        print_json(&etcd_sync_compat::output::run(&run));
     }
     Ok(match run.state {
         State::Completed if run.is_urgent() => output::Outcome::LeftToPeople,

@@ -17,6 +17,7 @@ use etcd_sync_core::scope::content::{self, Decoded, NAMESPACES, decode};
 use etcd_sync_planner::procedure::{Loss, Orphans, Refusal, decide};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::migrate;
 use serde_json::Value;
 
 use super::Context;
@@ -51,7 +52,12 @@ pub async fn record(pair: &Pair) -> Result<Record> {
 pub async fn may_promote(context: &Context<'_>) -> Result<()> {
     let record = context.record().await?;
     let promoted_by = record.promotion().ok().flatten().map(|promotion| promotion.run);
-    decide::may_promote(&Role::of_key(record.role.as_ref()), promoted_by.as_deref()).or_else(refuse)
+    let role = Role::of_key(record.role.as_ref());
+    if role == Role::Primary && !context.procedure.dry_run {
+        // An earlier release promoted one link at a time, and its replicas may still write on the others.
+        migrate(&context.pair.standby).await?;
+    }
+    decide::may_promote(&role, promoted_by.as_deref()).or_else(refuse)
 }
 
 /// Refuses a switch that would end itself: in the pod of the cluster that hands over, with its endpoints as the other one's.

@@ -81,7 +81,7 @@ pub async fn migrate(etcd: &Etcd) -> Result<bool, RoleError> {
     Err(RoleError::Unsettled)
 }
 
-/// The keys for a command that writes to a standby without changing its role. Before the migration its writes compare the link's own role,
+/// The keys for a command that writes to a cluster without changing its role. Before the migration its writes compare the link's own role,
 /// so that a running replica of the earlier release is not stopped.
 ///
 /// # Errors
@@ -91,8 +91,12 @@ pub async fn keys_for_writes(etcd: &Etcd, keys: &StateKeys) -> Result<StateKeys,
     if let Some(conflict) = stored.conflict() {
         return Err(conflict.into());
     }
-    let is_unmigrated = stored.cluster_role.is_none() && Role::of_key(stored.role()) == Role::Standby;
-    Ok(if is_unmigrated { StateKeys { role: link_role_key(keys), ..keys.clone() } } else { keys.clone() })
+    let role = match (&stored.cluster_role, stored.role()) {
+        (None, Some(role)) if Role::of_key(Some(role)) == Role::Standby => link_role_key(keys),
+        (None, Some(role)) => role.key.clone(),
+        (Some(_), _) | (None, None) => keys.role.clone(),
+    };
+    Ok(StateKeys { role, ..keys.clone() })
 }
 
 /// The names of all links that have keys in a cluster, at a revision (0: the newest). Takes one read for each, whatever its size.

@@ -13,6 +13,13 @@ use crate::executor::procedure::journal::Journal;
 
 const TRIES: usize = 5;
 
+/// A mark that an earlier release put on the primary, with the command that removes it.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "an earlier release marked the primary as demoted, and this one does not change that mark: run `{0}` on the primary"
+)]
+pub struct EarlierMark(String);
+
 /// Marks the primary with the token of this run. Another run's mark is not taken away.
 pub async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome> {
     let token = journal.run().id.clone();
@@ -79,10 +86,7 @@ pub async fn clear_demoted(pair: &Pair, token: &str) -> Result<Role> {
                 if found.key != keys.role {
                     let was_promoted = stored_roles(primary, 0).await?.promotion().is_some();
                     let (verb, value) = if was_promoted { ("put", " primary") } else { ("del", "") };
-                    anyhow::bail!(
-                        "an earlier release marked the primary as demoted, and this one does not change that mark: run `etcdctl {verb} {}{value}` on the primary",
-                        printable(&found.key)
-                    );
+                    return Err(EarlierMark(format!("etcdctl {verb} {}{value}", printable(&found.key))).into());
                 }
                 // It was promoted at some time if there is a record of it: then it had a role before.
                 let promoted = primary.get(&keys.promotion).await.context("the primary cannot be read")?.0.is_some();

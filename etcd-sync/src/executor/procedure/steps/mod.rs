@@ -20,7 +20,7 @@ use super::{Context, Steps};
 
 use activate::activate;
 pub use compare::compare;
-pub use demote::{clear_demoted, demoted_by, mark_primary_demoted};
+pub use demote::{EarlierMark, clear_demoted, demoted_by, mark_primary_demoted};
 pub use dns::inside;
 use dns::{dns_inside, dns_switch, dns_verify};
 pub use drain::drain;

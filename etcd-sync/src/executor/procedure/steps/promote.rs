@@ -7,6 +7,7 @@ use common_etcd::WriteError;
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
 use common_text::count;
+use etcd_sync_compat::roles::promotion_ops;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::fence::other_role;
 use etcd_sync_core::link::role::{How, Promotion, Role, promote};
@@ -163,7 +164,9 @@ pub async fn promotion(
         migrate(standby).await?;
         let leaders = leaders(standby).await?;
         let found = record.checkpoint.as_ref().context("the checkpoint was read before")?;
-        match standby.txn(promote(keys, found, &leaders, &promotion)).await {
+        let mut txn = promote(keys, found, &leaders, &promotion);
+        txn.success.extend(promotion_ops(keys, &promotion));
+        match standby.txn(txn).await {
             Ok(reply) if reply.succeeded => return Ok(done((phase, revision, offset), reply.revision)),
             // The checkpoint has moved: it is judged again.
             Ok(_) => {}
