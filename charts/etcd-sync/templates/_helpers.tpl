@@ -151,7 +151,7 @@ true{{ end }}
 {{- $config := include "etcd-sync.config" . | fromYaml -}}
 {{- range $flag, $value := .Values.console.flags }}
 {{- if not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" $flag) }}{{ fail (printf "console.flags.%s: expected the name of a flag without the dashes in front of it" $flag) }}{{ end }}
-{{- if or (has $flag (list "yes" "discard" "abandon" "already-switched" "switched-back" "despite-live-primary")) (hasPrefix "accept" $flag) }}{{ fail (printf "console.flags.%s: what confirms a plan is given on the command line" $flag) }}{{ end }}
+{{- if or (has $flag (list "yes" "discard" "abandon" "already-switched" "switch-back" "switched-back" "despite-live-primary")) (hasPrefix "accept" $flag) }}{{ fail (printf "console.flags.%s: what confirms a plan is given on the command line" $flag) }}{{ end }}
 {{- if has $flag (list "dns-command" "stop-writers-command" "before-elasticsearch-command") }}{{ fail (printf "console.flags.%s: the image has no shell" $flag) }}{{ end }}
 {{- if or (hasKey $config $flag) (has $flag (list "config" "listen" "holder" "standby-endpoints" "exclude-namespace")) }}{{ fail (printf "console.flags.%s: the chart sets this flag from another value" $flag) }}{{ end }}
 {{- $_ := set $config $flag $value }}
@@ -214,7 +214,7 @@ pod that never starts.
       {{- /* People make it and edit it: no upgrade takes their rules away. */}}
       - configMap:
           name: etcd-sync-rules
-          items: [{key: rules, path: rules}]
+          items: [{key: rules, path: rules}, {key: profiles, path: profiles}]
           optional: true
       {{- with $values.primary.caSecret }}
       {{- include "etcd-sync.source" (dict "secret" . "key" "ca.crt" "path" "primary/ca.crt" "optional" $job) | nindent 6 }}

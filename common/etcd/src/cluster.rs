@@ -1,6 +1,7 @@
 //! One cluster through all its endpoints: which member a request goes to, and what happens when it fails.
 
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::attempts::Attempts;
 use crate::auth::Authenticator;
+use crate::batch::TxnLimits;
 use crate::compression::Wire;
 use crate::connection::{Connection, Dialer, Method, Token};
 use crate::endpoint::{self, Address};
@@ -17,7 +19,7 @@ use crate::fault::{At, Fault};
 use crate::labels::Labels;
 use crate::options::Options;
 use crate::pool::{Member, Pool};
-use crate::proto::{Answer, ResponseHeader, StatusRequest, StatusResponse};
+use crate::proto::{Answer, ResponseHeader};
 use crate::timeouts::{self, Timeouts};
 use crate::tls;
 use crate::watch_health::Heads;
@@ -52,19 +54,21 @@ pub(crate) struct Inner {
     /// When the member list was last asked for.
     listed_at: Mutex<Option<Instant>>,
     pub(crate) request_timeout: Duration,
-    connect_timeout: Duration,
+    pub(crate) connect_timeout: Duration,
     pub(crate) watch_silence: Duration,
     heads: Mutex<Heads>,
     auth: Option<Authenticator>,
     cluster: OnceLock<u64>,
+    pub(crate) txn_limits: TxnLimits,
+    /// Some member may answer key-only reads without leases.
+    pub(crate) omits_leases: AtomicBool,
+    /// Some member denies its status to this user.
+    pub(crate) denies_status: AtomicBool,
 }
 
 /// Works without a leader, and on learners.
 pub(crate) const STATUS: Method =
     Method { needs_leader: false, ..Method::new("/etcdserverpb.Maintenance/Status", "the status") };
-
-/// Time for a member to report its cluster; it needs no disk and no peer for that.
-const VERIFY_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Etcd {
     /// Checks the options and reads the TLS files once, so that an error in them shows at once. Connects to
@@ -109,6 +113,9 @@ impl Etcd {
                 heads: Mutex::default(),
                 auth,
                 cluster: OnceLock::new(),
+                txn_limits: TxnLimits::default(),
+                omits_leases: AtomicBool::new(false),
+                denies_status: AtomicBool::new(false),
             }),
         })
     }
@@ -277,40 +284,6 @@ impl Inner {
             }
             Err(fault) => Err(fault),
         }
-    }
-
-    /// Queries which cluster the member behind a connection belongs to, once per connection. A failure means that
-    /// nothing else was sent over it.
-    pub(crate) async fn verify(
-        &self,
-        member: &Arc<Member>,
-        connection: &Arc<Connection>,
-        call: &'static str,
-    ) -> Result<(), Fault> {
-        let ask = || async {
-            let timeout = self.request_timeout.min(self.connect_timeout + VERIFY_TIMEOUT);
-            // Failures are reported in terms of the call that needs the connection.
-            let method = Method { call, ..STATUS };
-            let status = self.send::<_, StatusResponse>(member, connection, method, StatusRequest {}, timeout);
-            // The first makes the connection, and so it is the one that learns why that fails.
-            let (mut answer, no_proxy) = tokio::join!(biased; status, self.check_no_proxy(member, connection, timeout));
-            if matches!(&answer, Err(fault) if fault.stale_token) {
-                answer = self.send(member, connection, method, StatusRequest {}, timeout).await;
-            }
-            let status = answer.map_err(|fault| Fault { no_effect: true, ..fault })?;
-            if status.is_learner {
-                let endpoint = member.url().to_owned();
-                return Err(Fault::unsent(Error::Learner { labels: self.labels, endpoint }));
-            }
-            no_proxy
-        };
-        // A failure is kept, so that requests waiting for the same connection fail with it instead of querying again one
-        // by one; the next request makes a new connection.
-        let verified = connection.verified.get_or_init(ask).await.clone();
-        if verified.is_err() {
-            member.discard(connection);
-        }
-        verified
     }
 
     /// Sends one request over one connection, with the token in use, and checks which cluster answers.

@@ -24,6 +24,7 @@
 mod alert;
 mod attempts;
 mod auth;
+mod batch;
 mod cluster;
 mod compression;
 mod connection;
@@ -45,6 +46,7 @@ mod status;
 mod tcp;
 mod timeouts;
 mod tls;
+mod verify;
 mod version;
 mod watch;
 mod watch_health;

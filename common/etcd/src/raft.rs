@@ -14,7 +14,7 @@ use crate::read::RANGE;
 use crate::timeouts::Timeouts;
 
 impl Etcd {
-    /// A reading of the raft log from the member in use. `None`: what answers is no single member (a proxy).
+    /// A reading of the raft log from the member in use. `None`: what answers is no single member (a proxy), or the user may not read its status.
     ///
     /// # Errors
     /// Why no member answered.
@@ -27,6 +27,7 @@ impl Etcd {
                     inner.pool.worked(&member);
                     return Ok(reading);
                 }
+                Err(Fault { error: Error::PermissionDenied { .. }, .. }) if self.denies_status() => return Ok(None),
                 Err(fault) => attempts.failed(&member, fault)?,
             }
         }

@@ -1,7 +1,9 @@
 //! Reads. All are linearizable, and move on to another member when one fails.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
-use common_etcd_core::kv::{KeyRange, KeyValue, Revision};
+use common_etcd_core::kv::{KeyRange, KeyValue, Revision, successor};
 use common_etcd_core::request::{Page, ReadRange};
 
 use crate::cluster::{Etcd, Identity, Inner};
@@ -12,6 +14,9 @@ use crate::proto::{RangeRequest, RangeResponse};
 use crate::timeouts::Timeouts;
 
 pub(crate) const RANGE: Method = Method { is_bulky: true, ..Method::new("/etcdserverpb.KV/Range", "a read") };
+
+/// `RangeRequest.SortTarget.VALUE`.
+const SORT_BY_VALUE: i32 = 4;
 
 /// A range that is read page by page: [`Etcd::pages`].
 pub struct Pages<'a> {
@@ -64,8 +69,18 @@ impl Etcd {
         let ReadRange { range, limit, keys_only, revision } = request;
         let (key, range_end) = bounds(&range);
         let method = Method { is_bulky: !(keys_only && limit == 1), answer_bytes_max, ..RANGE };
-        let answer =
-            self.range(method, RangeRequest { key, range_end, limit, revision, keys_only, count_only: false }).await?;
+        let request = RangeRequest { key, range_end, limit, revision, keys_only, ..Default::default() };
+        let answer = loop {
+            let answer = self.range(method, request.clone()).await?;
+            if !keys_only || !self.inner.omits_leases.load(Ordering::Relaxed) {
+                break answer;
+            }
+            match self.with_leases(method, answer, revision).await {
+                // The newest revision was compacted between the two requests.
+                Err(Error::Compacted { .. }) if revision == 0 => {}
+                answer => break answer?,
+            }
+        };
         Ok(Page {
             revision: answer.header.unwrap_or_default().revision,
             kvs: answer.kvs.into_iter().map(key_value).collect(),
@@ -97,6 +112,28 @@ impl Etcd {
         let request = RangeRequest { key: Bytes::copy_from_slice(key), ..Default::default() };
         let answer = self.range(RANGE, request).await?;
         Ok((answer.kvs.into_iter().next().map(key_value), answer.header.unwrap_or_default().revision))
+    }
+
+    /// Reads the keys of a key-only page again, with their leases. Since 3.7 etcd answers such a request from its index, which has no
+    /// leases, unless it must sort by value. A sorted request must not have a limit, so it covers exactly the keys of the page.
+    async fn with_leases(
+        &self,
+        method: Method,
+        page: RangeResponse,
+        revision: Revision,
+    ) -> Result<RangeResponse, Error> {
+        let (Some(first), Some(last)) = (page.kvs.first(), page.kvs.last()) else { return Ok(page) };
+        let request = RangeRequest {
+            key: first.key.clone(),
+            range_end: successor(&last.key),
+            revision: if revision == 0 { page.header.unwrap_or_default().revision } else { revision },
+            keys_only: true,
+            sort_target: SORT_BY_VALUE,
+            ..Default::default()
+        };
+        let mut kvs = self.range(method, request).await?.kvs;
+        kvs.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        Ok(RangeResponse { kvs, ..page })
     }
 
     async fn range(&self, method: Method, request: RangeRequest) -> Result<RangeResponse, Error> {

@@ -14,6 +14,12 @@ pub fn version_warning(version: &str) -> Option<String> {
              revisions; upgrade to {FLOOR} or later"
         ));
     }
+    if (have.0, have.1) > NEWEST_TESTED {
+        let (major, minor) = NEWEST_TESTED;
+        return Some(format!(
+            "etcd {version} is newer than {major}.{minor}, the newest tested version: upgrade this program, or test a switch first"
+        ));
+    }
     let reasons: Vec<&str> =
         KNOWN_BUGS.iter().filter(|(_, fixed)| lacks(have, fixed)).map(|&(reason, _)| reason).collect();
     if reasons.is_empty() {
@@ -21,6 +27,13 @@ pub fn version_warning(version: &str) -> Option<String> {
     }
     Some(format!("etcd {version} has known bugs that matter here: {}; upgrade to {FLOOR} or later", reasons.join(", ")))
 }
+
+/// Whether a server of this version may answer key-only reads without leases.
+pub(crate) fn omits_leases(version: &str) -> bool {
+    parse(version).is_none_or(|version| version >= (3, 7, 0))
+}
+
+const NEWEST_TESTED: (u64, u64) = (3, 7);
 
 type Version = (u64, u64, u64);
 
@@ -56,8 +69,15 @@ mod tests {
 
     #[test]
     fn fixed_versions_pass() {
-        for version in ["3.5.28", "3.5.35", "3.6.9", "3.6.16", "3.7.0", "v3.6.10+vendor", "4.0.0"] {
+        for version in ["3.5.28", "3.5.35", "3.6.9", "3.6.16", "3.7.0", "v3.6.10+vendor"] {
             assert_eq!(version_warning(version), None, "{version}");
+        }
+    }
+
+    #[test]
+    fn an_untested_newer_version_gets_a_warning() {
+        for version in ["3.8.0", "4.0.0"] {
+            assert!(version_warning(version).unwrap().contains("newest tested"), "{version}");
         }
     }
 

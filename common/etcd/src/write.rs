@@ -1,11 +1,12 @@
 //! Writes: sent once, to one member.
 
-use common_etcd_core::request::{Txn, TxnReply};
+use bytes::Bytes;
+use common_etcd_core::request::{Op, Txn, TxnReply};
 
 use crate::cluster::Etcd;
 use crate::connection::Method;
 use crate::convert;
-use crate::error::WriteError;
+use crate::error::{Error, WriteError};
 use crate::proto::TxnResponse;
 
 const TXN: Method = Method::new("/etcdserverpb.KV/Txn", "a transaction");
@@ -23,12 +24,26 @@ impl Etcd {
             true => WriteError::NotApplied(fault.error),
             false => WriteError::Unknown(fault.error),
         })?;
+        Ok(self.reply(answer))
+    }
+
+    /// Reads several keys at one revision. Like every read, it moves on to the next member when one fails.
+    ///
+    /// # Errors
+    /// Why no member answered.
+    pub async fn get_all(&self, keys: impl IntoIterator<Item = Bytes>) -> Result<TxnReply, Error> {
+        let txn = Txn { success: keys.into_iter().map(|key| Op::Get { key }).collect(), ..Txn::default() };
+        let method = Method { call: "a read", ..TXN };
+        Ok(self.reply(self.inner.call(method, convert::txn(txn), self.inner.request_timeout).await?))
+    }
+
+    fn reply(&self, answer: TxnResponse) -> TxnReply {
         self.inner.note_head(answer.header.as_ref());
         let ranges = answer.responses.into_iter().filter_map(|op| op.range);
-        Ok(TxnReply {
+        TxnReply {
             succeeded: answer.succeeded,
             revision: answer.header.unwrap_or_default().revision,
             gets: ranges.map(|range| range.kvs.into_iter().next().map(convert::key_value)).collect(),
-        })
+        }
     }
 }

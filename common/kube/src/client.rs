@@ -22,7 +22,7 @@ const ROOTS: &str = "kube-root-ca.crt";
 /// # Errors
 /// A file that cannot be read or used.
 pub fn client(server: &ApiServer) -> Result<Client, ClientError> {
-    Ok(Client::try_from(config(server)?).map_err(Box::new)?)
+    Ok(crate::retry::client(config(server)?).map_err(Box::new)?)
 }
 
 fn config(server: &ApiServer) -> Result<Config, ClientError> {
@@ -43,7 +43,6 @@ fn config(server: &ApiServer) -> Result<Config, ClientError> {
         }
     }
     config.connect_timeout = Some(TIMEOUT);
-    config.default_retry = false;
     Ok(config)
 }
 
@@ -66,7 +65,7 @@ pub async fn fetch_ca_certificates(name: &str, server: &ApiServer, namespace: &s
     let mut config = config(server).map_err(bad)?;
     config.accept_invalid_certs = true;
     let api: Api<ConfigMap> =
-        Api::namespaced(Client::try_from(config).map_err(|error| bad(Box::new(error).into()))?, namespace);
+        Api::namespaced(crate::retry::client(config).map_err(|error| bad(Box::new(error).into()))?, namespace);
     let found = request(name, &format!("read the ConfigMap {namespace}/{ROOTS}"), api.get(ROOTS)).await?;
     Ok(found.data.and_then(|mut data| data.remove("ca.crt")).map(String::into_bytes))
 }

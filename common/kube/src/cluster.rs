@@ -50,11 +50,15 @@ impl Cluster {
         let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
         let mut config = config.map_err(|error| bad(error.into()))?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
-        config.default_retry = false;
+        config.cluster_url = with_scheme(&config).map_err(|problem| bad(problem.into()))?;
         // kube holds NO_PROXY against the address of the proxy, not of the server.
         config.proxy_url = named_proxy.or_else(|| shell_proxy(&config.cluster_url)).and_then(|url| url.parse().ok());
         let access = Access::Kubeconfig(KubeconfigFile::new(file, &config));
-        Ok(Cluster { name: name.into(), client: Client::try_from(config).map_err(|error| bad(error.into()))?, access })
+        Ok(Cluster {
+            name: name.into(),
+            client: crate::retry::client(config).map_err(|error| bad(error.into()))?,
+            access,
+        })
     }
 
     /// As [`Cluster::from_kubeconfig`], but one that hangs is given up: kube waits for the program that a kubeconfig may name for its
@@ -91,6 +95,20 @@ impl Cluster {
     ) -> Result<T, Error> {
         request(&self.name, what, response).await
     }
+}
+
+/// The server's URL. Like kubectl, it completes `host:port` with https if the kubeconfig has any TLS setting, and else with http.
+fn with_scheme(config: &Config) -> Result<Uri, &'static str> {
+    let (url, user) = (&config.cluster_url, &config.auth_info);
+    let has_certificate = user.client_certificate.is_some() || user.client_certificate_data.is_some();
+    let has_tls =
+        config.root_cert.is_some() || config.root_cert_file.is_some() || config.accept_invalid_certs || has_certificate;
+    match (url.scheme_str(), url.authority()) {
+        (Some("http" | "https"), Some(_)) => Some(url.clone()),
+        (None, Some(authority)) => format!("{}://{authority}", if has_tls { "https" } else { "http" }).parse().ok(),
+        _ => None,
+    }
+    .ok_or("its `server` is not a URL like https://10.0.0.1:6443")
 }
 
 /// Of a file that cannot be parsed the place only: the parser quotes its lines, and they may hold a token.

@@ -18,6 +18,7 @@ pub mod discovery;
 mod error;
 pub mod lease;
 pub mod paging;
+mod retry;
 
 pub use access::{Access, ApiServer, KubeconfigFile};
 pub use client::{ca_file, client, fetch_ca_certificates};

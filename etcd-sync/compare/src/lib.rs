@@ -3,3 +3,4 @@
 pub mod check;
 pub mod conflicts;
 pub mod plan;
+pub mod profiled;

@@ -16,6 +16,7 @@ use etcd_sync_core::walk::{Chunk, Joined, join};
 use serde::Serialize;
 
 use crate::conflicts::{Conflicts, Fate, Kind, Limits, Names, Report, ServedVersions, View};
+use crate::profiled::{Collector, Profiled};
 
 /// What becomes of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -50,6 +51,16 @@ pub struct Group {
     pub keys: Vec<String>,
 }
 
+impl Group {
+    /// Counts a key, and keeps it if it is among the first `keys_max`.
+    pub(crate) fn add(&mut self, keys_max: usize, key: impl FnOnce() -> String) {
+        self.count += 1;
+        if self.keys.len() < keys_max {
+            self.keys.push(key());
+        }
+    }
+}
+
 /// The plan so far.
 #[derive(Debug)]
 pub struct Plan {
@@ -60,6 +71,7 @@ pub struct Plan {
     kinds: Kinds,
     paused: Paused,
     conflicts: Conflicts,
+    profiled: Collector,
 }
 
 /// A decrypted value and its header.
@@ -80,6 +92,7 @@ impl Plan {
             kinds: Kinds::default(),
             paused: Paused::default(),
             conflicts: Conflicts::new(limits),
+            profiled: Collector::new(keys_max),
         }
     }
 
@@ -130,6 +143,13 @@ impl Plan {
             };
             let Some(KeyValue { key, .. }) = primary.as_ref().or(standby.as_ref()) else { continue };
             let theirs = if equal { ours.as_ref() } else { own.as_ref() };
+            if fate == Fate::Written {
+                self.profiled.written(scope, key);
+            }
+            if let Some(theirs) = theirs {
+                let primary_uid = || Some(object::header(&decrypt(primary.as_ref()?)?).ok()?.uid);
+                self.profiled.live(scope, &self.kinds, key, &theirs.header, primary_uid);
+            }
             self.conflicts.see(scope, key, fate, ours.as_ref().map(Decoded::view), theirs.map(Decoded::view));
         }
     }
@@ -138,6 +158,11 @@ impl Plan {
     /// it serves, if it was queried.
     pub fn take_conflicts(&mut self, scope: &Scope, served: Option<&ServedVersions>) -> Report {
         std::mem::replace(&mut self.conflicts, Conflicts::new(Limits::default())).finish(scope, served)
+    }
+
+    /// What the resource profiles mean for what was taken.
+    pub fn profiled(&self) -> Profiled {
+        self.profiled.report()
     }
 
     /// All groups, by outcome and reason.
@@ -235,11 +260,7 @@ impl Plan {
     }
 
     fn add(&mut self, outcome: Outcome, reason: &str, kv: &KeyValue) {
-        let group = self.groups.entry((outcome, reason.to_owned())).or_default();
-        group.count += 1;
-        if group.keys.len() < self.keys_max {
-            group.keys.push(printable(&kv.key));
-        }
+        self.groups.entry((outcome, reason.to_owned())).or_default().add(self.keys_max, || printable(&kv.key));
     }
 }
 

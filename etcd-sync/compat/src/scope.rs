@@ -1,4 +1,4 @@
-//! The scope flags of release 14450b8, and the scopes that it recorded.
+//! The scope flags of release 14450b8, and the scopes that earlier releases recorded.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,10 @@ use etcd_sync_core::scope::{EXCLUDED_NAMESPACES, Fingerprint, ScopeConfig, with_
 /// The patterns of that release's cluster-local policy, one per line.
 const POLICY: &str = include_str!("policy-14450b8.txt");
 
-/// Directories that its policy excluded as a whole. Today the content of each object decides.
+/// The same of release c497b89.
+const LATER_POLICY: &str = include_str!("policy-c497b89.txt");
+
+/// Directories that the policy of 14450b8 excluded as a whole. Today the content of each object decides.
 const NEWLY_IN_SCOPE: [&str; 2] = ["services/endpoints/", "endpointslices/"];
 
 /// Hidden flags that `--rule` has replaced.
@@ -51,7 +54,15 @@ impl ScopeFlags {
         // These stay excluded, which is no reason not to start.
         let is_own = |key: &String| OWN_NAMESPACES.iter().any(|name| key.ends_with(&format!("/namespaces/{name}")));
         let included_keys = config.included_keys.iter().filter(|key| !is_own(key)).cloned().collect();
-        ScopeConfig { included_keys, earlier_fingerprints, added_directories, policy_removals, ..config }
+        let earlier_policies = vec![LATER_POLICY.lines().map(String::from).collect()];
+        ScopeConfig {
+            included_keys,
+            earlier_fingerprints,
+            earlier_policies,
+            added_directories,
+            policy_removals,
+            ..config
+        }
     }
 }
 

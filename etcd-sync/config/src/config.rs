@@ -16,6 +16,7 @@ use etcd_sync_store::link::pair::Pair;
 use crate::api_servers;
 use crate::args::GlobalArgs;
 use crate::connection::Connection;
+use crate::profiles_file;
 use crate::rules_file::RulesFile;
 
 /// The settings that all programs of a link have.
@@ -58,7 +59,8 @@ impl NeedsEtcd {
 impl Config {
     /// Validates the flags. `environment` describes the cluster that the program runs in.
     pub fn new(global: GlobalArgs, needs: NeedsEtcd, environment: &Environment) -> Result<Self, ConfigError> {
-        let (path, flags) = (global.scope.rules_file.clone(), ScopeConfig::from(global.scope));
+        let profiles = global.scope.profiles_file.as_deref().map(profiles_file::read).transpose()?.unwrap_or_default();
+        let (path, flags) = (global.scope.rules_file.clone(), ScopeConfig { profiles, ..global.scope.into() });
         let scope = Scope::new(&flags).map_err(|source| ConfigError::Value {
             origin: scope_flags(&source).to_owned(),
             problem: source.to_string(),

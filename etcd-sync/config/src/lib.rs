@@ -8,6 +8,7 @@ mod config;
 mod connection;
 pub mod environment;
 mod file_keys;
+mod profiles_file;
 pub mod reload;
 mod rules_file;
 mod sources;

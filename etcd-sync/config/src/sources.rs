@@ -23,6 +23,7 @@ const CONFIRMATIONS: &[&str] = &[
     "accept-other-history",
     "accept-unchecked",
     "already-switched",
+    "switch-back",
     "switched-back",
     "despite-live-primary",
     "discard",

@@ -1,5 +1,6 @@
 //! Drives one session: does what it wants done, hands it what happened, until it ends.
 
+use std::path::Path;
 use std::time::Duration;
 
 use common_etcd::election::Leadership;
@@ -12,13 +13,11 @@ use etcd_sync_cluster::ApiServers;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Page, TxnReply};
 use etcd_sync_core::link::history::RaftReading;
-use etcd_sync_core::link::paused::{Paused, Skew};
+use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Phase, PrimaryContact};
 use etcd_sync_core::scope::content::crd_name;
-use etcd_sync_facts::apiserver::built_in;
-use etcd_sync_facts::links::standby_links;
-use etcd_sync_session::{Carried, Effect, Ended, Input, ReadFailure, Refusal, RequestId, Session};
+use etcd_sync_session::{Carried, Effect, Ended, Input, ReadFailure, RequestId, Session};
 use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::skew::SkewReader;
 use tokio::task::JoinSet;
@@ -29,6 +28,7 @@ use super::condition::ConditionKey;
 use super::contact::Contact;
 use super::health::Health;
 use super::notes::NoteLimit;
+use super::probes::{prepare, ring, upgraded};
 use super::retry::{Asked, Commits, open, read};
 use super::room::Room;
 use super::time::clocks;
@@ -66,6 +66,7 @@ pub struct Driver<'a> {
     pub health: &'a Health,
     pub skew: &'a SkewReader,
     pub api_servers: &'a ApiServers,
+    pub encryption_config: Option<&'a Path>,
     pub condition: ConditionKey<'a>,
     pub(super) notes: &'a NoteLimit,
     pub(super) room: &'a Room,
@@ -131,6 +132,11 @@ impl Driver<'_> {
                 if let (Effect::Commit { txn, .. }, Phase::Streaming) = (&mut effect, session.checkpoint().phase) {
                     watches.contact.add_to(txn, self.condition.fence);
                 }
+                if let Effect::Commit { txn, .. } = &effect
+                    && let Some((label, why)) = self.room.admit(self.standby, txn).await
+                {
+                    return Outcome::Paused(label, why);
+                }
                 self.perform(effect, session.checkpoint().phase, &mut answers, &mut watches);
             }
             self.health.update_session(session);
@@ -188,6 +194,9 @@ impl Driver<'_> {
                         let primary = self.primary.clone();
                         answers.spawn(async move { Answer::Outside(ring(&primary).await) });
                         if session.checkpoint().phase == Phase::Streaming {
+                            if matches!(self.skew.encryption.renewed(self.encryption_config), Ok(Some(_))) {
+                                return Outcome::Ended(Ended::Again { force_copy: false, why: "the encryption configuration has changed" });
+                            }
                             let upgraded = upgraded(self.skew.clone(), self.api_servers.clone(), session.skew().clone());
                             answers.spawn(async move { Answer::Outside(upgraded.await) });
                         }
@@ -345,8 +354,9 @@ impl Driver<'_> {
             Answer::Head(Ok(identity)) => {
                 let newest = &mut watches.newest.primary;
                 *newest = identity.revision.max(*newest);
-                watches.contact.new = Some(PrimaryContact { revision: identity.revision, at_ms: now_ms() });
                 self.health.update_head(identity.revision);
+                let stalled = self.health.is_stalled();
+                watches.contact.new = Some(PrimaryContact { revision: identity.revision, at_ms: now_ms(), stalled });
                 return Ok(());
             }
             Answer::Head(Err(error)) => {
@@ -379,34 +389,6 @@ impl Watches {
     }
 }
 
-/// Finds out what the session must know before it gets values: their data keys from a KMS, and which definitions must not be written.
-async fn prepare(skew: &SkewReader, side: Side, values: &[KeyValue]) -> Result<Paused, Error> {
-    skew.encryption.unwrap_keys(values).await;
-    skew.definitions(if side == Side::Primary { values } else { &[] }).await
-}
-
-/// Whether a pause has ended or changed, or the standby's API server tells at last what it serves.
-async fn upgraded(reader: SkewReader, servers: ApiServers, known: Skew) -> Option<Outcome> {
-    if known.paused.is_empty() && known.served.is_some() {
-        return None;
-    }
-    let now = reader.renewed(&known, built_in(&servers).await).await.ok()?;
-    let again = Ended::Again { force_copy: false, why: "the versions that the standby takes have changed" };
-    (now != known).then_some(Outcome::Ended(again))
-}
-
-/// Whether the primary has become a standby itself since the session began.
-async fn ring(primary: &Etcd) -> Option<Outcome> {
-    match standby_links(primary).await {
-        Ok(links) if links.is_empty() => None,
-        Ok(links) => Some(Outcome::Ended(Ended::Refused(Refusal::PrimaryIsStandby { links: links.join(", ") }))),
-        Err(error) => {
-            debug!(%error, "the primary's links cannot be read just now");
-            None
-        }
-    }
-}
-
 async fn next(watch: &mut Option<Watch>) -> Result<WatchMessage, WatchError> {
     match watch {
         Some(watch) => watch.next().await,
@@ -428,6 +410,13 @@ fn on_message(
             *watch = None;
             match error {
                 WatchError::Compacted { .. } => Input::WatchCompacted { side },
+                // etcd cuts a backlog at its own --max-request-bytes, so the same watch would fail again.
+                WatchError::Client(Error::MessageTooLarge { .. }) => {
+                    return Err(Outcome::Ended(Ended::Again {
+                        force_copy: true,
+                        why: "a message of a watch is too large",
+                    }));
+                }
                 error => {
                     warn!(%error, "a watch ended; it is opened again");
                     Input::WatchClosed { side }

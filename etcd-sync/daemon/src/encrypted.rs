@@ -12,6 +12,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::{Fence, other_role};
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::scope::readable::check_readable;
 use etcd_sync_session::{Encrypted, Refusal};
 use tokio::time::sleep;
 use tracing::info;
@@ -73,7 +74,7 @@ impl Daemon {
         }
         let Ok(page) = read else { return Ok(Tried::GoOn) };
         self.encryption.unwrap_keys(&page.kvs).await;
-        let undecryptable = |kv: &KeyValue| self.encryption.keyring.decrypt(&kv.key, &kv.value).is_err();
+        let undecryptable = |kv: &KeyValue| check_readable(&self.scope, &self.encryption.keyring, kv).is_err();
         Ok(if page.kvs.iter().any(undecryptable) { Tried::Undecryptable } else { Tried::GoOn })
     }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::paused::Paused;
-use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::link::state::{Phase, STALLED_MS};
 use etcd_sync_session::{Session, Stats};
 use etcd_sync_store::link::lag::Lag;
 
@@ -26,6 +26,8 @@ struct State {
     serving: bool,
     phase: Option<Phase>,
     checkpoint: Revision,
+    /// When the checkpoint last moved, counted from the start of the process.
+    moved_at: Duration,
     lag: Lag,
     compacted: Revision,
     headroom_known: bool,
@@ -128,7 +130,9 @@ impl Health {
         let mut state = self.lock();
         let (checkpoint, stats) = (session.checkpoint(), session.stats());
         state.phase = Some(checkpoint.phase);
-        state.checkpoint = checkpoint.revision;
+        if std::mem::replace(&mut state.checkpoint, checkpoint.revision) != checkpoint.revision {
+            state.moved_at = self.began.elapsed();
+        }
         state.lag.applied(match checkpoint.phase {
             Phase::Streaming if session.is_idle() => stats.received_revision.max(checkpoint.revision),
             Phase::Streaming => checkpoint.revision,
@@ -143,6 +147,12 @@ impl Health {
     /// The primary has this revision now.
     pub fn update_head(&self, revision: Revision) {
         self.lock().lag.head(self.began.elapsed(), revision);
+    }
+
+    /// Whether a backlog has made no progress for [`STALLED_MS`].
+    pub fn is_stalled(&self) -> bool {
+        let (state, now, limit) = (self.lock(), self.began.elapsed(), Duration::from_millis(STALLED_MS));
+        now.saturating_sub(state.moved_at) > limit && state.lag.time(now).is_some_and(|lag| lag > limit)
     }
 
     /// The primary's compact revision, as far as it is known.

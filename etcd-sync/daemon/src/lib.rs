@@ -1,7 +1,9 @@
 //! `etcd-sync run`: campaign, read the record, drive a session, and begin again whenever something is unclear.
 
 mod accept_flags;
+mod approval;
 mod beside;
+mod brake;
 mod condition;
 mod contact;
 mod drive;
@@ -14,6 +16,7 @@ mod metrics;
 mod notes;
 mod pause;
 mod preflight;
+mod probes;
 mod progress;
 mod read_back;
 mod repair;
@@ -47,6 +50,7 @@ use etcd_sync_config::{Config, reload};
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
+use etcd_sync_core::link::question::Topic;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_facts::probe::Prober;
@@ -112,6 +116,8 @@ struct Daemon {
     prober: Prober,
     /// Deprecated approval flags that this term may act on.
     offer: Offer,
+    /// When the clusters may next be compared to release the brake.
+    brake_check_due: Instant,
 }
 
 /// Why a term of leadership is over.
@@ -203,6 +209,7 @@ fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -
         room,
         prober: Prober::default(),
         offer: Offer::default(),
+        brake_check_due: Instant::now(),
     })
 }
 
@@ -328,10 +335,14 @@ impl Daemon {
                 }
                 Outcome::Ended(Ended::Refused(refusal)) => {
                     self.pause(&fence, refusal.label(), &refusal.to_string(), question.as_ref()).await;
-                    match flag.zip(question) {
-                        Some((flag, question)) if self.approve_with(&flag, &fence, &question).await => RETRY_FIRST,
-                        _ => paused,
-                    }
+                    let is_approved = match (flag, question) {
+                        (Some(flag), Some(question)) => self.approve_with(&flag, &fence, &question).await,
+                        (None, Some(question)) if question.topic == Topic::Brake => {
+                            self.release_brake(&fence, &question).await
+                        }
+                        _ => false,
+                    };
+                    if is_approved { RETRY_FIRST } else { paused }
                 }
                 Outcome::Paused(label, why) => {
                     self.pause(&fence, label, &why, None).await;

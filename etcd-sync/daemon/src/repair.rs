@@ -225,9 +225,13 @@ pub async fn put_back(etcd: &Etcd, keys: &StateKeys, encryption: &Encryption, da
         }
         for members in together {
             let some: Vec<&Damaged> = members.iter().map(|&i| &damaged[i]).collect();
-            match etcd.txn(putting_back(keys, &some)).await {
-                Ok(_) | Err(WriteError::Unknown(_)) => {}
-                Err(WriteError::NotApplied(error)) => return Err(error).context("not everything was put back"),
+            let mut rest = &some[..];
+            while !rest.is_empty() {
+                if let (_, Err(WriteError::NotApplied(error))) =
+                    etcd.txn_batch(&mut rest, |some| putting_back(keys, some)).await
+                {
+                    return Err(error).context("not everything was put back");
+                }
             }
         }
     }

@@ -2,12 +2,15 @@
 //! replication stops before that.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use common_etcd::{Etcd, MemberStatus};
+use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::Phase;
 use tracing::{info, warn};
+
+const LABEL: &str = "quota_reserve";
 
 /// How often the members are asked.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -15,6 +18,12 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const INTERVAL_NEAR: Duration = Duration::from_secs(1);
 /// How long a member may take to tell its state.
 const PATIENCE: Duration = Duration::from_secs(1);
+
+/// etcd's size includes a write only after its next backend commit, which comes every 100 ms.
+const SETTLE: Duration = Duration::from_millis(200);
+
+/// The database grows by up to this factor of the bytes written, because its pages are not full.
+const GROWTH_FACTOR: i64 = 2;
 
 /// Watches it, for all sessions of a process. Clones share what they know.
 #[derive(Clone, Debug)]
@@ -31,6 +40,13 @@ struct Seen {
     full: AtomicBool,
     /// That a member does not tell its quota was logged.
     told: AtomicBool,
+    /// Bytes between the size and the reserve, of the fullest member.
+    room: AtomicI64,
+    /// The reserve of that member in bytes; 0: no member has told its quota.
+    reserve_bytes: AtomicI64,
+    /// Expected growth by the writes since the last look, and by those of the interval before it, which that look may have missed.
+    growth: AtomicI64,
+    earlier_growth: AtomicI64,
 }
 
 /// How much room there is.
@@ -54,15 +70,38 @@ impl Room {
         if near { INTERVAL_NEAR } else { INTERVAL }
     }
 
+    /// Counts a transaction before it is sent, and looks again if the writes since the last look may have used up the room. Returns why it
+    /// must not be sent, if so.
+    pub(super) async fn admit(&self, standby: &Etcd, txn: &Txn) -> Option<(&'static str, String)> {
+        let Seen { room, reserve_bytes, growth, earlier_growth, full, .. } = &*self.seen;
+        let bytes = txn.success.iter().map(Op::size_bytes).sum::<usize>() as i64;
+        let load = |value: &AtomicI64| value.load(Ordering::Relaxed);
+        if load(reserve_bytes) > 0 && load(earlier_growth) + load(growth) + GROWTH_FACTOR * bytes > load(room) {
+            tokio::time::sleep(SETTLE).await;
+            if let Some(refusal) = self.look(standby).await {
+                return Some(refusal);
+            }
+            earlier_growth.store(0, Ordering::Relaxed);
+            if bytes > load(room) + load(reserve_bytes) / 2 {
+                full.store(true, Ordering::Relaxed);
+                return Some((LABEL, self.text()));
+            }
+        }
+        growth.fetch_add(GROWTH_FACTOR * bytes, Ordering::Relaxed);
+        None
+    }
+
     /// Looks at the members that answer: why nothing may be written (a short name, and what to do), if so.
     pub(super) async fn look(&self, standby: &Etcd) -> Option<(&'static str, String)> {
         if self.reserve == 0 {
             return None;
         }
-        let mut most = Left::Enough;
+        let (mut most, mut tightest) = (Left::Enough, None);
+        self.seen.earlier_growth.store(self.seen.growth.swap(0, Ordering::Relaxed), Ordering::Relaxed);
         for (endpoint, member) in standby.answering_members(PATIENCE).await {
             // Too late: the first write says so, with what else is to be done then.
             if member.errors.iter().any(|error| error.contains("NOSPACE")) {
+                self.seen.reserve_bytes.store(0, Ordering::Relaxed);
                 return None;
             }
             let Some(quota) = member.db_quota_bytes else {
@@ -82,10 +121,16 @@ impl Room {
                 warn!(endpoint, size, in_use, quota, "this member of the standby is near its quota");
             }
             most = most.max(left);
+            let reserve = quota / 100 * self.reserve as i64;
+            tightest = tightest.into_iter().chain([(quota - reserve - member.db_size_bytes, reserve)]).min();
+        }
+        if let Some((room, reserve)) = tightest {
+            self.seen.room.store(room, Ordering::Relaxed);
+            self.seen.reserve_bytes.store(reserve, Ordering::Relaxed);
         }
         self.seen.near.store(most >= Left::Near, Ordering::Relaxed);
         self.seen.full.store(most == Left::TooLittle, Ordering::Relaxed);
-        (most == Left::TooLittle).then(|| ("quota_reserve", self.text()))
+        (most == Left::TooLittle).then(|| (LABEL, self.text()))
     }
 
     fn is_full(&self) -> bool {

@@ -44,6 +44,7 @@ impl Daemon {
             health: &self.health,
             skew: &self.skew_reader(),
             api_servers: &self.api_servers,
+            encryption_config: self.encryption_config.as_deref(),
             condition: ConditionKey { standby: &self.standby, fence, holder: &self.run.holder },
             notes: &self.notes,
             room: &self.room,
@@ -77,7 +78,7 @@ impl Daemon {
         self.primary = primary.clone();
         self.renew_encryption().map_err(|error| Outcome::Paused("encryption_config", error.to_string()))?;
         self.consume_accept_flags().await.map_err(Outcome::Failed)?;
-        upgrade_record(&self.standby, fence, &self.scope, self.session.limits.ops).await?;
+        upgrade_record(&self.standby, fence, &self.scope).await?;
         // Whoever was promoted over a primary that is gone must not wait for its answer to know it.
         let (role, served) = tokio::join!(self.standby.get(&self.keys.role), self.standby.get(&self.keys.served));
         match (role, served) {

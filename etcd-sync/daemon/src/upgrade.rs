@@ -1,6 +1,7 @@
 //! Brings the record of an earlier release up to date before a session begins.
 
 use common_etcd::{Error, Etcd};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::state::Checkpoint;
@@ -9,36 +10,42 @@ use etcd_sync_store::link::role::{RoleError, migrate};
 
 use crate::drive::Outcome;
 
-/// Migrates the role, and prepares the ledger for a scope that the upgrade has widened. `ops_max` limits each transaction.
-pub(super) async fn upgrade_record(
-    standby: &Etcd,
-    fence: &Fence,
-    scope: &Scope,
-    ops_max: usize,
-) -> Result<(), Outcome> {
+/// Keys read at once.
+const PAGE: i64 = 1_000;
+
+/// Migrates the role, and prepares the ledger for a scope that the upgrade has widened.
+pub(super) async fn upgrade_record(standby: &Etcd, fence: &Fence, scope: &Scope) -> Result<(), Outcome> {
     match migrate(standby).await {
-        Ok(_) => record_added_keys(standby, fence, scope, ops_max).await.map_err(Outcome::Failed),
+        Ok(_) => record_added_keys(standby, fence, scope).await.map_err(Outcome::Failed),
         Err(RoleError::Etcd(error)) => Err(Outcome::Failed(error)),
         Err(error) => Err(Outcome::Paused("role_conflict", error.to_string())),
     }
 }
 
 /// Records the standby's keys that come into scope as local. No synchronizer wrote them, but by their age they would look mirrored.
-async fn record_added_keys(standby: &Etcd, fence: &Fence, scope: &Scope, ops_max: usize) -> Result<(), Error> {
+async fn record_added_keys(standby: &Etcd, fence: &Fence, scope: &Scope) -> Result<(), Error> {
     let checkpoint = standby.get(&fence.keys.checkpoint).await?.0.and_then(|kv| Checkpoint::decode(&kv.value).ok());
     if !checkpoint.is_some_and(|checkpoint| scope.is_upgrade_of(&checkpoint.scope)) {
         return Ok(());
     }
     for range in scope.added_ranges() {
-        let mut pages = standby.pages(ReadRange { range, limit: ops_max as i64, keys_only: true, revision: 0 });
+        let mut pages = standby.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
         while let Some(page) = pages.next().await? {
-            let added = page.kvs.iter().filter(|kv| scope.in_scope(&kv.key) && !scope.includes_by_name(&kv.key));
-            let success =
-                added.map(|kv| Op::Put { key: fence.keys.local_entry(&kv.key), value: Default::default(), lease: 0 });
+            let added: Vec<_> =
+                page.kvs.into_iter().filter(|kv| scope.in_scope(&kv.key) && !scope.includes_by_name(&kv.key)).collect();
+            let put =
+                |kv: &KeyValue| Op::Put { key: fence.keys.local_entry(&kv.key), value: Default::default(), lease: 0 };
             // If these compares fail, so does the first transaction of the session.
-            let compares = vec![is_standby(&fence.keys), fence.is_leader()];
-            let txn = Txn { compares, success: success.collect(), failure: vec![] };
-            standby.txn(txn).await.map_err(|failure| failure.error().clone())?;
+            let compares = || vec![is_standby(&fence.keys), fence.is_leader()];
+            let txn = |some: &[KeyValue]| Txn {
+                compares: compares(),
+                success: some.iter().map(put).collect(),
+                failure: vec![],
+            };
+            let mut rest = &added[..];
+            while !rest.is_empty() {
+                standby.txn_batch(&mut rest, txn).await.1.map_err(|failure| failure.error().clone())?;
+            }
         }
     }
     Ok(())

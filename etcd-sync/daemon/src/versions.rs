@@ -1,6 +1,6 @@
 //! Members that are not used, or whose version has known bugs: named once, when the process starts.
 
-use common_etcd::{Etcd, version_warning};
+use common_etcd::{Error, Etcd, version_warning};
 use tracing::warn;
 
 /// Logs what is wrong with the members of both sides.
@@ -19,6 +19,10 @@ pub(super) async fn warn_of(primary: Etcd, standby: Etcd) {
                     if let Some(warning) = version_warning(&status.version) {
                         warn!(side, endpoint, "{warning}");
                     }
+                }
+                // The preflight says which checks are unavailable.
+                Err(Error::PermissionDenied { .. }) => {
+                    warn!(side, endpoint, "this member denies its status to this user")
                 }
                 Err(error) => warn!(side, endpoint, %error, "this member does not answer"),
             }

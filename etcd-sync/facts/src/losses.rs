@@ -76,6 +76,11 @@ impl<'a> Look<'a> {
         Ok(look)
     }
 
+    /// Changes which differing values count as lost.
+    pub fn set_replaced(&mut self, replaced: Replaced) {
+        self.judge.replaced = replaced;
+    }
+
     /// Gives every value of the standby that would be lost, in key order.
     ///
     /// # Errors

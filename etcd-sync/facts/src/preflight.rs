@@ -10,6 +10,7 @@ use etcd_sync_compare::conflicts::cluster_ips;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::overlap::Overlap;
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::object::encryption::{EncryptedBy, EncryptionConfig, Keyring, Undecryptable};
 use etcd_sync_core::object::header;
@@ -92,6 +93,11 @@ pub async fn facts(pair: Pair<'_>, allow_unproved_encryption: bool) -> Result<Fa
         standby_api,
         primary_members,
         standby_members,
+        status_denied: [(Side::Primary, primary), (Side::Standby, standby)]
+            .into_iter()
+            .filter(|(_, etcd)| etcd.denies_status())
+            .map(|(side, _)| side)
+            .collect(),
         waiting_bytes: 0,
     })
 }
@@ -215,6 +221,9 @@ fn closed(locked: &Undecryptable) -> Decrypts {
         }
         Undecryptable::UnknownKey(_) | Undecryptable::NoConfig(_) => Decrypts::No("it has no such key".to_owned()),
         Undecryptable::WrongKey(_) => Decrypts::No("its key of this name is another one".to_owned()),
+        Undecryptable::NotListed(_) | Undecryptable::NotEncrypted => {
+            Decrypts::No("it does not list that provider for this resource".to_owned())
+        }
         Undecryptable::Malformed(_) => Decrypts::No("the value is broken".to_owned()),
     }
 }

@@ -9,10 +9,6 @@ use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::saved_values;
 
-/// Values saved in one transaction: etcd takes 128 operations and 1.5 MiB.
-const KEPT_AT_ONCE: usize = 20;
-const KEPT_BYTES_AT_ONCE: usize = 1 << 20;
-
 /// What became of values that were to be kept on a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kept {
@@ -42,18 +38,15 @@ pub async fn keep(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> Result<K
     }
     let mut rest = &values[..];
     while !rest.is_empty() {
-        let mut bytes = 0;
-        let fits = rest.iter().take(KEPT_AT_ONCE).take_while(|kv| {
-            bytes += kv.value.len();
-            bytes <= KEPT_BYTES_AT_ONCE
-        });
-        let (some, others) = rest.split_at(fits.count().max(1));
         let put = |kv: &&KeyValue| Op::Put { key: pair.keys.saved_entry(&kv.key), value: kv.value.clone(), lease: 0 };
-        let txn = Txn { compares: vec![role.clone()], success: some.iter().map(put).collect(), failure: vec![] };
-        if !pair.standby.txn(txn).await.context("what is lost here cannot be saved")?.succeeded {
+        let txn = |some: &[&KeyValue]| Txn {
+            compares: vec![role.clone()],
+            success: some.iter().map(put).collect(),
+            failure: vec![],
+        };
+        if !pair.standby.txn_batch(&mut rest, txn).await.1.context("what is lost here cannot be saved")?.succeeded {
             return Ok(Kept::Changed);
         }
-        rest = others;
     }
     Ok(Kept::Done)
 }

@@ -19,6 +19,7 @@ use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_session::{BACKLOG_LEAST, Carried, CatchUp, Diverged, Now, Refusal, Start, open};
 use etcd_sync_store::Wanted;
+use etcd_sync_store::link::live_kinds::live_kinds;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, ask_witness, damaged_keys, edited_keys, finished_keys, local_keys};
 use etcd_sync_store::link::role::stored_roles;
@@ -59,6 +60,7 @@ pub async fn gather(
     let is_local = |kv: &KeyValue| local_keys.contains(&kv.key);
     // A copy lets them wait.
     let has_volumes = has_mirrored_volumes(standby, scope, checkpoint.as_ref(), is_local).await?;
+    let live_kinds = live_kinds(Sides { primary, standby }, &keys, scope, |key| local_keys.contains(key)).await?;
     let witness = async {
         match checkpoint.as_ref().and_then(|checkpoint| checkpoint.witness.as_ref()) {
             Some(witness) => ask_witness(primary, witness).await,
@@ -117,6 +119,8 @@ pub async fn gather(
         ran,
         carried,
         force_copy: force_copy || has_volumes,
+        live_kinds,
+        is_narrowed: checkpoint.as_ref().is_some_and(|checkpoint| scope.narrows(&checkpoint.scope)),
         is_upgrade: checkpoint.is_some_and(|checkpoint| scope.is_upgrade_of(&checkpoint.scope)),
         now,
     })

@@ -33,6 +33,8 @@ pub enum Why {
     Own,
     /// The claim that it is bound to is not here, or is being deleted.
     ClaimAbsent,
+    /// Its owners were withheld because this cluster could not decrypt them.
+    OwnerWithheld,
     /// It cannot be decrypted.
     Unreadable,
 }
@@ -45,6 +47,7 @@ impl fmt::Display for Why {
             Why::ClaimAbsent => {
                 "the claim it is bound to is not here or is being deleted, so the storage driver would destroy the real volume"
             }
+            Why::OwnerWithheld => "its owner never arrived, so the garbage collector would delete it",
             Why::Unreadable => "its value cannot be decrypted: give --encryption-config",
         })
     }

@@ -142,7 +142,7 @@ mod tests {
 
     fn link(role: Role, phase: Phase, contact_ms: Option<u64>) -> Link {
         let checkpoint = Checkpoint { phase, ..checkpoint() };
-        let contact = contact_ms.map(|at_ms| PrimaryContact { revision: 1, at_ms });
+        let contact = contact_ms.map(|at_ms| PrimaryContact { revision: 1, at_ms, stalled: false });
         Link { role, checkpoint: Some(checkpoint), contact, runs: true }
     }
 

@@ -131,7 +131,7 @@ pub struct Damaged {
 impl Damaged {
     /// Judges a key that was touched; `None`: nothing that matters was done.
     pub fn judge(scope: &Scope, keyring: &Keyring, before: KeyValue, now: Option<&KeyValue>) -> Option<Damaged> {
-        let touch = foreign::judge(keyring, &before.key, &before.value, now.map(|kv| &kv.value))?;
+        let touch = foreign::judge(scope.profiles(), keyring, &before.key, &before.value, now.map(|kv| &kv.value))?;
         // The primary was deleting it, too.
         if now.is_none() && foreign::header(keyring, &before.key, &before.value).is_some_and(|header| header.deleting) {
             return None;

@@ -5,6 +5,7 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::foreign::{Touch, judge, manager};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::scope::profiles::Profiles;
 
 /// Field managers that only carry out what others have asked for.
 const CONTROLLERS: [&str; 6] = [
@@ -92,11 +93,16 @@ pub fn may_serve(role: &Role) -> bool {
 }
 
 /// Judges a key by what it held at the promotion, live or waiting, and holds now.
-pub fn judge_key(keyring: &Keyring, before: Option<&KeyValue>, now: Option<&KeyValue>) -> Option<Written> {
+pub fn judge_key(
+    profiles: &Profiles,
+    keyring: &Keyring,
+    before: Option<&KeyValue>,
+    now: Option<&KeyValue>,
+) -> Option<Written> {
     let by = now.and_then(|now| manager(keyring, &now.key, &now.value));
     let (what, kv) = match (before, now) {
         (None, now) => (What::Made, now?),
-        (Some(before), now) => match judge(keyring, &before.key, &before.value, now.map(|now| &now.value))? {
+        (Some(before), now) => match judge(profiles, keyring, &before.key, &before.value, now.map(|now| &now.value))? {
             Touch::Deleted => (What::Deleted, before),
             _ => (What::Changed, now?),
         },
@@ -150,7 +156,8 @@ mod tests {
     #[test]
     fn what_controllers_did_goes_without_a_word() {
         let what = |before: Option<&KeyValue>, now: Option<&KeyValue>| {
-            judge_key(&Keyring::none(), before, now).map(|written| (written.what, written.is_silent()))
+            judge_key(&Profiles::new(&[], false), &Keyring::none(), before, now)
+                .map(|written| (written.what, written.is_silent()))
         };
         let (old, person) = (map("1", "a", "kubectl"), map("2", "a", "kubectl"));
         let (status, controller) = (map("1", "b", "kubectl"), map("2", "a", "kube-controller-manager"));
@@ -162,8 +169,8 @@ mod tests {
         for (before, now) in [(None, Some(&controller)), (Some(&old), Some(&status)), (None, None)] {
             assert_eq!(what(before, now), None);
         }
-        let written = judge_key(&Keyring::none(), Some(&old), Some(&person)).unwrap();
-        let gone = judge_key(&Keyring::none(), Some(&old), None).unwrap();
+        let written = judge_key(&Profiles::new(&[], false), &Keyring::none(), Some(&old), Some(&person)).unwrap();
+        let gone = judge_key(&Profiles::new(&[], false), &Keyring::none(), Some(&old), None).unwrap();
         let text = text(&[written.clone(), written, gone], 1);
         assert!(
             text.contains("by kubectl") && text.contains("and 1 more") && text.contains("coming back: 1 key"),

@@ -1,23 +1,24 @@
 //! The session itself: hands every input to the stage it is in, and moves from stage to stage. Nothing else knows which stage
 //! that is.
 
+mod opening;
 mod outcome;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Event;
-use etcd_sync_core::etcd::request::{Compare, Op, Page};
-use etcd_sync_core::link::paused::Skew;
+use etcd_sync_core::etcd::request::Page;
+use etcd_sync_core::link::paused::{Pause, Skew};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::tally::Tally;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Ask;
 
+use self::opening::Opening;
 use super::brake::Counted;
 use super::clock::Now;
-use super::commit::Changes;
 use super::copy::Copying;
 use super::output::ReadFor;
 use super::planning::Planning;
@@ -36,6 +37,8 @@ const HARMED_COUNTED: usize = 10_000;
 pub struct Session {
     shared: Shared,
     stage: Stage,
+    /// The first record of a copy, while it waits for the plan.
+    opening: Option<Box<Opening>>,
 }
 
 /// What a session that follows the primary has still to do.
@@ -50,7 +53,7 @@ struct Unfinished {
 enum Stage {
     /// The first record of a copy is being written.
     Opening {
-        never_synchronized: bool,
+        needs_plan: bool,
         /// For the next session: if the record cannot be written, the link goes on as it was.
         unfinished: Box<Unfinished>,
     },
@@ -64,6 +67,7 @@ impl Session {
     /// Begins, or gives the reason why not.
     pub fn begin(config: SessionConfig, scope: Arc<Scope>, mut start: Start) -> Result<Session, Refusal> {
         let beginning = open(&start, &scope.fingerprint())?;
+        let scope = if start.live_kinds.is_empty() { scope } else { Arc::new(scope.keeping_live(&start.live_kinds)) };
         Streaming::must_be_answered(&config.brake, &start)?;
         let checkpoint = match &beginning {
             Beginning::Resume(checkpoint) | Beginning::Copy { begin: checkpoint, .. } => checkpoint.clone(),
@@ -83,6 +87,7 @@ impl Session {
         for (key, damage) in damaged.into_iter().filter(|(key, _)| scope.in_scope(key)) {
             shared.standby.healing.remember(&key, damage, audit, shared.ctx.now.ms);
         }
+        let mut deferred = None;
         let stage = match beginning {
             Beginning::Resume(_) => {
                 let mut streaming = Streaming::resume(&mut shared, witness_recognized, counted, keys.is_some());
@@ -96,22 +101,24 @@ impl Session {
                 }
                 Stage::Streaming(Box::new(streaming))
             }
-            Beginning::Copy { begin, never_synchronized, backlog, .. } => {
+            Beginning::Copy { begin, never_synchronized, backlog, is_consistent, .. } => {
                 if let Some(revisions) = backlog {
                     shared.out.note(Note::LongBacklog { changes: catch_up.changes(revisions), keys });
                 }
                 shared.out.note(Note::CopyBegan { first: begin.phase == Phase::FirstSync });
-                // From now on this is the primary's history, of which nothing was compared; the lists stay as they are until the copy is complete.
-                let mut ops = shared.history.record_ops(&shared.ctx, &begin);
-                ops.push(Op::Delete { key: shared.ctx.fence.keys.verdict.clone() });
-                // What an abandoned copy wrote after the record was read would be taken for somebody else's.
-                let copied = shared.ctx.fence.keys.copied.clone();
-                let compares = vec![Compare::ModRevision { key: copied, revision: copied_revision }];
-                shared.committer().commit_checkpoint(begin, Changes { ops, compares, ..Changes::default() });
-                Stage::Opening { never_synchronized, unfinished: Box::new(Unfinished { lost, audit, brake: counted }) }
+                // A copy reads every value again, and stops the whole link at one that the standby cannot read.
+                shared.schema.skew.paused.0.retain(|_, pause| !matches!(pause, Pause::Unreadable { .. }));
+                let opening =
+                    Opening { begin, copied_revision, unfinished: Unfinished { lost, audit, brake: counted } };
+                if is_consistent {
+                    deferred = Some(Box::new(opening));
+                    Stage::Planning(Box::new(Planning::new(&scope, &shared.standby, shared.history.trust)))
+                } else {
+                    opening.commit(&mut shared, !never_synchronized)
+                }
             }
         };
-        let mut session = Session { shared, stage };
+        let mut session = Session { shared, stage, opening: deferred };
         session.update_stats();
         Ok(session)
     }
@@ -206,7 +213,9 @@ impl Session {
             },
             Stage::Sweeping(sweeping) => Unfinished { audit: sweeping.is_audit_due(), ..Unfinished::default() },
             Stage::Opening { unfinished, .. } => (**unfinished).clone(),
-            Stage::Planning(_) | Stage::Copying(_) => Unfinished::default(),
+            Stage::Planning(_) | Stage::Copying(_) => {
+                self.opening.as_ref().map(|opening| opening.unfinished.clone()).unwrap_or_default()
+            }
         };
         let page_budget = match &self.stage {
             Stage::Copying(copying) => copying.page_budget(),
@@ -375,7 +384,10 @@ impl Session {
         self.stage = match next {
             Next::Stay => return,
             Next::Plan => Stage::Planning(Box::new(Planning::new(scope, standby, shared.history.trust))),
-            Next::Copy => Stage::Copying(Box::new(Copying::begin(shared))),
+            Next::Copy => match self.opening.take() {
+                Some(opening) => opening.commit(shared, false),
+                None => Stage::Copying(Box::new(Copying::begin(shared))),
+            },
             Next::Sweep(trail) => Stage::Sweeping(Box::new(Sweeping::new(&standby.ranges(scope), trail))),
             Next::Stream { audit_due, watching } => {
                 Stage::Streaming(Box::new(Streaming::after_copy(shared, audit_due, watching)))

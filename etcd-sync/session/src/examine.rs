@@ -4,10 +4,14 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyValue, printable};
 use etcd_sync_core::etcd::request::Page;
+use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Pause;
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::link::waiting::{belongs_to_deferred, waits};
+use etcd_sync_core::object::encryption::Undecryptable;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header, Owner};
+use etcd_sync_core::scope::readable::check_entry;
 use etcd_sync_core::scope::{Decision, Reason, Scope, content};
 use etcd_sync_core::walk::{Ask, Chunk, Walk};
 
@@ -70,6 +74,10 @@ impl Classifier<'_> {
     pub(super) fn classify_change(&mut self, event: Event, decision: Decision<'_>) -> Result<Change, Ended> {
         let kv = match (event, decision) {
             (Event::Put(kv), _) => kv,
+            (Event::Delete { key, .. }, Decision::InScope) if self.is_withheld(&key) => {
+                self.skip_paused(&key);
+                return Ok(Change::Filtered);
+            }
             (Event::Delete { key, .. }, Decision::InScope) => return Ok(Change::Delete(key)),
             (Event::Delete { .. }, Decision::Out(reason)) => {
                 self.filter(reason);
@@ -101,18 +109,17 @@ impl Classifier<'_> {
         let scope = &self.ctx.scope;
         let Some((_, relative)) = scope.split(&kv.key) else { return Ok(Verdict::Write(None)) };
         let Some(name) = ObjectKey::parse(relative) else { return Ok(Verdict::Write(None)) };
+        if self.is_withheld(&kv.key) {
+            self.skip_paused(&kv.key);
+            return Ok(Verdict::Paused);
+        }
         let plain = match self.ctx.config.keyring.decrypt(&kv.key, &kv.value) {
             Ok(plain) => plain,
             Err(why) if self.ctx.config.accept_undecryptable => {
                 self.note_undecodable(kv, why.to_string());
                 return Ok(self.write_or_wait(kv, None));
             }
-            // One value that its API server cannot decrypt makes the standby's whole resource unreadable.
-            Err(why) => {
-                let (key, why) = (printable(&kv.key), why.to_string());
-                let encrypted = Encrypted { key: Bytes::copy_from_slice(&kv.key), revision: kv.mod_revision };
-                return Err(Ended::Refused(Refusal::Undecryptable { key, why, encrypted }));
-            }
+            Err(why) => return self.withhold(kv, &name, &why),
         };
         if relative.starts_with(content::CRDS.as_bytes()) {
             self.schema.kinds.learn(&plain);
@@ -126,9 +133,58 @@ impl Classifier<'_> {
         };
         match content::decide(scope, &self.schema.kinds, &kv.key, &header) {
             Decision::InScope if self.is_paused(&kv.key, &name, &header)? => Ok(Verdict::Paused),
-            Decision::InScope => Ok(self.write_or_wait(kv, Some(header))),
+            Decision::InScope => match check_entry(&self.ctx.config.keyring, &name, &header, kv) {
+                Err(why) if !self.ctx.config.accept_undecryptable => self.withhold(kv, &name, &why),
+                _ => Ok(self.write_or_wait(kv, Some(header))),
+            },
             Decision::Out(reason) => Ok(self.filter(reason)),
         }
+    }
+
+    fn is_withheld(&self, key: &[u8]) -> bool {
+        self.schema.skew.paused.withholds_key(&self.ctx.scope, key)
+    }
+
+    /// Pauses the resource of a value that the standby cannot read, or the whole link where that is not enough. One such value would make
+    /// the whole resource unreadable there.
+    fn withhold(&mut self, kv: &KeyValue, name: &ObjectKey<'_>, why: &Undecryptable) -> Result<Verdict, Ended> {
+        // Everything else depends on these.
+        let is_container =
+            matches!((name.group, name.resource), (None, "namespaces") | (Some("apiextensions.k8s.io"), _));
+        // A KMS plugin is usually back before a resync would end.
+        let is_transient = matches!(why, Undecryptable::NeedsKms(_));
+        let can_record =
+            self.standby.checkpoint.phase == Phase::Streaming && self.schema.skew.format >= format::UNREADABLE_KINDS;
+        let (key, why) = (printable(&kv.key), why.to_string());
+        if is_container || is_transient || !can_record {
+            let encrypted = Encrypted { key: Bytes::copy_from_slice(&kv.key), revision: kv.mod_revision };
+            return Err(Ended::Refused(Refusal::Undecryptable { key, why, encrypted }));
+        }
+        self.schema.pause_kind(self.out, &name.resource_name(), Pause::Unreadable { key, problem: why })?;
+        self.skip_paused(&kv.key);
+        Ok(Verdict::Paused)
+    }
+
+    /// Whether a new object has only owners that were withheld, so that the standby's garbage collector would delete it. A live one stays live.
+    fn has_withheld_owners(&self, kv: &KeyValue, header: &Header) -> bool {
+        let is_withheld = |owner: &Owner| {
+            let keys = self.schema.kinds.keys_of(&self.ctx.scope, owner, &kv.key);
+            keys.iter().any(|key| self.is_withheld(key) && !self.standby.edited.is_untouched(key))
+        };
+        if !self.schema.skew.paused.withholds() {
+            return false;
+        }
+        let (is_new, owners) = (
+            kv.create_revision > self.standby.checkpoint.applied() || self.standby.waiting.holds(&kv.key),
+            content::owners(header),
+        );
+        is_new && !owners.is_empty() && owners.iter().all(is_withheld)
+    }
+
+    fn skip_paused(&mut self, key: &[u8]) {
+        // Its copy, if there is one, proves nothing about the primary from now on.
+        self.standby.edited.add_edited(Bytes::copy_from_slice(key), 0);
+        *self.out.stats.skipped.entry("paused_kind").or_default() += 1;
     }
 
     fn write_or_wait(&self, kv: &KeyValue, header: Option<Header>) -> Verdict {
@@ -137,6 +193,7 @@ impl Classifier<'_> {
             self.standby.is_finished(&kv.key, &header.uid)
                 || belongs_to_deferred(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
                 || self.standby.waits_with_owners(&self.ctx.scope, &self.schema.kinds, &kv.key, header)
+                || self.has_withheld_owners(kv, header)
                 || self.standby.is_volume_taken(&self.ctx.scope, &kv.key, header)
         };
         let waits = waits(&self.ctx.scope, &kv.key, header.as_ref()) || header.as_ref().is_some_and(waits_here);
@@ -171,9 +228,7 @@ impl Classifier<'_> {
         if let Some(kept) = self.schema.skew.paused.0.get_mut(&object.resource_name()).and_then(Pause::kept_mut) {
             kept.lacks_objects = true;
         }
-        // Its copy, if there is one, proves nothing about the primary from now on.
-        self.standby.edited.add_edited(Bytes::copy_from_slice(key), 0);
-        *self.out.stats.skipped.entry("paused_kind").or_default() += 1;
+        self.skip_paused(key);
         Ok(true)
     }
 }

@@ -89,7 +89,7 @@ impl HistoryState {
 
     /// The operation that deletes the approval of a completed copy. An approval for the brake stays for the stream.
     pub(super) fn drop_answer_after_copy(&self, ctx: &Context) -> Option<Op> {
-        let used = self.acceptance.as_ref().is_some_and(|answer| answer.topic != Topic::Brake);
+        let used = self.acceptance.as_ref().is_some_and(|answer| answer.topic != Topic::Brake || answer.resync);
         used.then(|| drop_answer_op(ctx))
     }
 }

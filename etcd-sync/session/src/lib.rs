@@ -21,6 +21,7 @@ mod commit;
 mod context;
 mod copy;
 mod damage;
+mod deletion_guard;
 mod dispatch;
 mod effect;
 mod examine;
@@ -53,13 +54,14 @@ pub use brake::{BrakeLimits, container_of_crd, directory_of};
 pub use catch_up::{BACKLOG_LEAST, CatchUp};
 pub use clock::Now;
 pub use copy::{BUFFERED_BYTES_MAX, PART_KEYS_MAX};
+pub use deletion_guard::DeletionGuard;
 pub use dispatch::Session;
 pub use effect::{Effect, Ended, Input, Note, ReadFailure, RequestId, Stats};
 pub use facts::{HistoryFacts, RaftFacts, Trust};
 pub use losses::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 pub use pipeline::PIPELINE_FROM_MS;
 pub use refusal::{Encrypted, Refusal};
-pub use start::{Beginning, Carried, DeletionGuard, Diverged, SessionConfig, Start, init_role, open, role_allows};
+pub use start::{Beginning, Carried, Diverged, SessionConfig, Start, init_role, open, role_allows};
 
 /// Changes of the primary held in memory at most: by bytes, and by number.
 const QUEUED_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -95,12 +95,13 @@ impl LossPolicy<'_> {
         !is_proved && !self.is_covered(key)
     }
 
-    /// Refuses if `losses` exceed the deletion guard for `scope` mirrored keys.
-    pub(super) fn check_limit(&self, losses: &Losses, scope: u64) -> Result<(), Ended> {
+    /// Refuses if `losses` exceed the deletion guard for `scope` mirrored keys. `is_final`: all keys are counted in both.
+    pub(super) fn check_limit(&self, losses: &Losses, scope: u64, is_final: bool) -> Result<(), Ended> {
         // What rejoin accepted for this copy is known; the limit is for what comes on top.
         let unknown = losses.count().saturating_sub(self.standby.checkpoint.accepted_deletions.unwrap_or(0));
         let approved = self.history.acceptance.as_ref().and_then(|answer| answer.losses_max).unwrap_or(0);
-        if unknown <= approved || self.ctx.config.deletion_guard.allows(unknown, scope) {
+        let guard = &self.ctx.config.deletion_guard;
+        if unknown <= approved || guard.allows(unknown, scope) && !(is_final && guard.is_nearly_all(unknown, scope)) {
             return Ok(());
         }
         Err(Ended::Refused(Refusal::Deletions { losses: Box::new(losses.clone()), scope }))
@@ -147,7 +148,7 @@ impl LossGuard<'_> {
     fn guard_losses(&self) -> Result<(), Ended> {
         // The keys of the sweep come after those of the copy: both know the scope's size.
         let scope = self.stats.copied.0.max(self.tally.mirrored);
-        self.policy.check_limit(&self.tally.unapproved, scope)
+        self.policy.check_limit(&self.tally.unapproved, scope, false)
     }
 
     /// Notes a value to be saved in the transaction that overwrites it.

@@ -122,7 +122,7 @@ impl Planning {
             shared.feed.primary_revision = shared.feed.primary_revision.max(self.newest_page);
             let overwrites = self.deep.then_some(self.losses.overwrites);
             shared.out.note(Note::Planned { deletions: self.losses.deletions, overwrites, scope: self.mirrored });
-            shared.loss_policy().check_limit(&self.losses, self.mirrored)?;
+            shared.loss_policy().check_limit(&self.losses, self.mirrored, true)?;
             let (keys, bytes) = self.to_save;
             shared.losses.guard_saving(keys.min(SAVED_KEYS_MAX + 1), bytes, &self.losses)?;
             return Ok(Next::Copy);

@@ -3,7 +3,6 @@
 
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
-use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::{Pause, Skew};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::content::{self, Kinds};
@@ -72,10 +71,11 @@ impl Schema {
     /// Pauses a resource for the rest of the session.
     pub(super) fn pause_kind(&mut self, out: &mut Output, resource: &str, pause: Pause) -> Result<(), Ended> {
         let why = pause.line(resource);
-        if self.skew.format < format::PAUSED_KINDS {
+        if self.skew.format < pause.format() {
             return Err(Ended::Refused(Refusal::OlderReplica { why }));
         }
         let pause = match self.skew.paused.0.get(resource) {
+            Some(before @ Pause::Unreadable { .. }) => before.clone(),
             Some(before) => pause.with(before),
             None => pause,
         };

@@ -23,6 +23,7 @@ use etcd_sync_core::walk::PageBudget;
 use super::brake::{BrakeLimits, Counted};
 use super::catch_up::CatchUp;
 use super::clock::Now;
+use super::deletion_guard::DeletionGuard;
 use super::facts::{HistoryFacts, Trust};
 use super::refusal::Refusal;
 use crate::batch::BatchLimits;
@@ -58,22 +59,6 @@ pub struct SessionConfig {
     pub accept_undecryptable: bool,
     /// Report every key written.
     pub detail: bool,
-}
-
-/// The limit on deletions of one resync.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DeletionGuard {
-    /// So many deletions are always allowed.
-    pub count: u64,
-    /// And so many percent of the mirrored keys.
-    pub percent: u64,
-}
-
-impl DeletionGuard {
-    /// Whether `deletions` out of `scope` keys may be done without a further confirmation.
-    pub fn allows(&self, deletions: u64, scope: u64) -> bool {
-        deletions <= self.count.max(scope * self.percent / 100)
-    }
 }
 
 /// What one session leaves to the next one of the same process; the default for a process that knows nothing yet but
@@ -163,6 +148,10 @@ pub struct Start {
     pub force_copy: bool,
     /// An earlier release wrote the checkpoint, with the same scope flags. The standby's keys that came into scope are in the ledger.
     pub is_upgrade: bool,
+    /// An earlier release wrote the checkpoint, and keys have only left the scope since.
+    pub is_narrowed: bool,
+    /// Resources that stay live although their profile makes them wait, because the standby has live copies.
+    pub live_kinds: Vec<String>,
     /// When.
     pub now: Now,
 }
@@ -208,6 +197,8 @@ pub enum Beginning {
         trust: Trust,
         /// So many revisions could have been followed instead.
         backlog: Option<Revision>,
+        /// The standby is still consistent with the recorded checkpoint, which therefore stays until the first write.
+        is_consistent: bool,
     },
 }
 
@@ -266,7 +257,10 @@ pub fn open(start: &Start, scope_fingerprint: &str) -> Result<Beginning, Refusal
     if !start.primary_standby_links.is_empty() {
         return Err(Refusal::PrimaryIsStandby { links: start.primary_standby_links.join(", ") });
     }
-    let recorded = start.checkpoint.as_deref().map(Checkpoint::decode).transpose()?;
+    let mut recorded = start.checkpoint.as_deref().map(Checkpoint::decode).transpose()?;
+    if let Some(recorded) = recorded.as_mut().filter(|_| start.is_narrowed) {
+        scope_fingerprint.clone_into(&mut recorded.scope);
+    }
     let accepted = |topic| start.history.accepted(topic, &cluster, start.now.unix_ms);
     let known = match &recorded {
         Some(recorded) => judge_history(start, recorded, &cluster)?,
@@ -280,6 +274,7 @@ pub fn open(start: &Start, scope_fingerprint: &str) -> Result<Beginning, Refusal
         && known_history
         && start.witness_recognized == Some(true)
         && !start.force_copy
+        && !accepted(Topic::Brake).is_some_and(|answer| answer.resync)
         && !start.skew.has_lifted()
     {
         let revisions = start.primary_revision - recorded.revision;
@@ -332,7 +327,8 @@ pub fn open(start: &Start, scope_fingerprint: &str) -> Result<Beginning, Refusal
             .filter(|recorded| known_history && recorded.phase != Phase::Streaming)
             .and_then(|recorded| recorded.accepted_deletions),
     };
-    Ok(Beginning::Copy { begin, never_synchronized: recorded.is_none(), trust, backlog })
+    let is_consistent = streamed && known_history && start.history.standby.contradiction.is_none();
+    Ok(Beginning::Copy { begin, never_synchronized: recorded.is_none(), trust, backlog, is_consistent })
 }
 
 struct Known {

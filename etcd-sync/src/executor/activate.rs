@@ -9,19 +9,20 @@ use common_etcd::{Error, Etcd, WriteError};
 use common_kms::Encryption;
 use common_text::count;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable, successor};
-use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::etcd::request::{ReadRange, TxnReply};
+use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
 use etcd_sync_core::link::waiting::{Until, kind_of, volume_of};
+use etcd_sync_core::object::Header;
+use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_planner::activate::{Fate, Why, claim_of, decide, is_anothers, place};
 use etcd_sync_planner::restore::{GENERATION, Item, order};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tokio::time::sleep;
 
-/// Values read at once, and moved in one transaction: each takes two operations, and etcd 128.
+/// Values read at once.
 const PAGE: i64 = 50;
-/// Bytes in one transaction.
-const BYTES_MAX: usize = 1_200 * 1024;
 const READS_AT_ONCE: usize = 16;
 /// What changes under a transaction is read again, so often.
 const TRIES: usize = 5;
@@ -121,12 +122,42 @@ impl Activation<'_> {
         let header = |kv: &KeyValue| content::header(&self.encryption.keyring, kv);
         let items: Vec<Item> = waiting.iter().map(|kv| Item::new(kv, header(kv).as_ref(), false)).collect();
         let all: Vec<usize> = (0..waiting.len()).collect();
+        let paused = self.live(&self.keys.paused_kinds).await?.and_then(|kv| serde_json::from_slice(&kv.value).ok());
+        let paused: Paused = paused.unwrap_or_default();
         for generation in order(&items, &all).into_iter().filter(|generation| !generation.is_empty()) {
             sleep(GENERATION).await;
-            let now = generation.into_iter().flatten().map(|index| waiting[index].clone()).collect();
+            let mut now = Vec::new();
+            for kv in generation.into_iter().flatten().map(|index| &waiting[index]) {
+                match header(kv) {
+                    Some(header) if paused.withholds() && self.lacks_owners(&paused, kv, &header).await? => {
+                        done.count(kv, Fate::Kept(Why::OwnerWithheld));
+                    }
+                    _ => now.push(kv.clone()),
+                }
+            }
             self.move_all(now, done).await?;
         }
         Ok(())
+    }
+
+    /// Whether an object has owners, and each was withheld or is still waiting.
+    async fn lacks_owners(&self, paused: &Paused, kv: &KeyValue, header: &Header) -> Result<bool> {
+        let owners = content::owners(header);
+        for owner in &owners {
+            let mut is_lacking = false;
+            for key in Kinds::default().keys_of(self.scope, owner, &kv.key) {
+                let live = self.live(&key).await?.and_then(|live| content::header(&self.encryption.keyring, &live));
+                if live.is_some_and(|live| live.uid == owner.uid) {
+                    return Ok(false);
+                }
+                is_lacking |= paused.withholds_key(self.scope, &key)
+                    || self.live(&self.keys.waiting_entry(&key)).await?.is_some();
+            }
+            if !is_lacking {
+                return Ok(false);
+            }
+        }
+        Ok(!owners.is_empty())
     }
 
     fn is_volume(&self, kv: &KeyValue) -> bool {
@@ -160,8 +191,10 @@ impl Activation<'_> {
                 decided.into_iter().partition(|(_, fate)| matches!(fate, Fate::Kept(_)));
             kept.iter().for_each(|(kv, fate)| done.count(kv, *fate));
             waiting = Vec::new();
-            for some in in_parts(moved) {
-                if self.commit(&some).await? {
+            let mut rest = &moved[..];
+            while !rest.is_empty() {
+                let (some, outcome) = self.etcd.txn_batch(&mut rest, |some| place(self.keys, some)).await;
+                if is_placed(outcome)? {
                     some.iter().for_each(|(kv, fate)| done.count(kv, *fate));
                 } else {
                     waiting.extend(self.still_waiting(some).await?);
@@ -205,50 +238,33 @@ impl Activation<'_> {
         Ok(found)
     }
 
-    /// False when something has changed since it was read, or when that is not known.
-    async fn commit(&self, some: &[(KeyValue, Fate)]) -> Result<bool> {
-        let reply = match self.etcd.txn(place(self.keys, some)).await {
-            Ok(reply) => reply,
-            // Trying again makes no room.
-            Err(WriteError::Unknown(error)) if error.is_transient() && !matches!(error, Error::NoSpace { .. }) => {
-                return Ok(false);
-            }
-            Err(failure) => {
-                return Err(anyhow::Error::new(failure))
-                    .context("what waits cannot be put in place (nothing of it is lost: give the same command again)");
-            }
-        };
-        let role = reply.gets.first().and_then(Option::as_ref).map(|kv| &kv.value[..]);
-        if !reply.succeeded && role != Some(ROLE_PRIMARY) {
-            bail!("this cluster is not primary: nothing is put in place on a standby");
-        }
-        Ok(reply.succeeded)
-    }
-
     /// Those that a transaction has not moved after all, as they are now.
-    async fn still_waiting(&self, some: Vec<(KeyValue, Fate)>) -> Result<Vec<KeyValue>> {
+    async fn still_waiting(&self, some: &[(KeyValue, Fate)]) -> Result<Vec<KeyValue>> {
         let mut left = Vec::new();
         for (kv, _) in some {
             let found = self.live(&self.keys.waiting_entry(&kv.key)).await?;
-            left.extend(found.map(|found| KeyValue { key: kv.key, ..found }));
+            left.extend(found.map(|found| KeyValue { key: kv.key.clone(), ..found }));
         }
         Ok(left)
     }
 }
 
-/// Cuts what is moved into transactions.
-fn in_parts(moved: Vec<(KeyValue, Fate)>) -> Vec<Vec<(KeyValue, Fate)>> {
-    let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for (kv, fate) in moved {
-        let size = 3 * kv.key.len() + kv.value.len();
-        if part.len() >= PAGE as usize || (!part.is_empty() && bytes + size > BYTES_MAX) {
-            parts.push(std::mem::take(&mut part));
-            bytes = 0;
+/// False when something has changed since it was read, or when that is not known.
+fn is_placed(outcome: Result<TxnReply, WriteError>) -> Result<bool> {
+    let reply = match outcome {
+        Ok(reply) => reply,
+        // Trying again makes no room.
+        Err(WriteError::Unknown(error)) if error.is_transient() && !matches!(error, Error::NoSpace { .. }) => {
+            return Ok(false);
         }
-        bytes += size;
-        part.push((kv, fate));
+        Err(failure) => {
+            return Err(anyhow::Error::new(failure))
+                .context("what waits cannot be put in place (nothing of it is lost: give the same command again)");
+        }
+    };
+    let role = reply.gets.first().and_then(Option::as_ref).map(|kv| &kv.value[..]);
+    if !reply.succeeded && role != Some(ROLE_PRIMARY) {
+        bail!("this cluster is not primary: nothing is put in place on a standby");
     }
-    parts.push(part);
-    parts.retain(|part| !part.is_empty());
-    parts
+    Ok(reply.succeeded)
 }

@@ -11,6 +11,9 @@ use etcd_sync_planner::restart::{SERVICES, WORKLOAD_SERVICES};
 
 use crate::flags::values::pod;
 
+/// The platform's pod that has nslookup.
+const LOOKUP_POD: &str = "cpaas-system/deployments/sentry";
+
 /// What is restarted, and where a name is looked up: of every command that does either.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Restarts")]
@@ -37,7 +40,7 @@ pub struct RestartArgs {
 
     /// The pod on the standby in which nslookup runs; of a deployment, a statefulset or a daemonset one that is ready
     #[arg(
-        long, value_name = "NAMESPACE/KIND/NAME", default_value = "cpaas-system/deployments/sentry", value_parser = pod
+        long, value_name = "NAMESPACE/KIND/NAME", default_value = LOOKUP_POD, value_parser = pod
     )]
     pub lookup_pod: PodRef,
 }
@@ -57,6 +60,18 @@ pub struct RestartConfig {
     pub timeout: Duration,
     /// The pod in which nslookup runs.
     pub lookup_pod: PodRef,
+}
+
+impl RestartConfig {
+    /// Whether the operator has named other pods to restart than the platform's.
+    pub fn has_own_labels(&self) -> bool {
+        self.labels != SERVICES
+    }
+
+    /// Whether the operator has named another pod for the lookup than the platform's.
+    pub fn has_own_lookup_pod(&self) -> bool {
+        self.lookup_pod.to_string() != LOOKUP_POD
+    }
 }
 
 impl From<RestartArgs> for RestartConfig {

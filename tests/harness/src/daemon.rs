@@ -251,6 +251,16 @@ pub struct Output {
 }
 
 impl Output {
+    /// Whether either stream has this text, wherever its lines are wrapped.
+    pub fn says(&self, text: &str) -> bool {
+        self.stdout
+            .split_whitespace()
+            .chain(self.stderr.split_whitespace())
+            .collect::<Vec<_>>()
+            .join(" ")
+            .contains(text)
+    }
+
     /// Whether a command has done all it can, also if it leaves something to people.
     pub fn is_complete(&self) -> bool {
         matches!(self.code, Some(0 | 3))

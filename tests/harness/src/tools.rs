@@ -15,6 +15,10 @@ pub enum EtcdVersion {
     V3_6,
     /// The line before it, which most clusters still run.
     V3_5,
+    /// The newest line.
+    V3_7,
+    /// A patch release whose Status call needs the root role; only in `make soak`.
+    V3_6_11,
 }
 
 impl EtcdVersion {
@@ -23,6 +27,8 @@ impl EtcdVersion {
         match self {
             EtcdVersion::V3_6 => "3.6",
             EtcdVersion::V3_5 => "3.5",
+            EtcdVersion::V3_7 => "3.7",
+            EtcdVersion::V3_6_11 => "3.6.11",
         }
     }
 

@@ -115,6 +115,16 @@ pub enum Op {
     },
 }
 
+impl Op {
+    /// The bytes of its key and value.
+    pub fn size_bytes(&self) -> usize {
+        match self {
+            Op::Put { key, value, .. } => key.len() + value.len(),
+            Op::Delete { key } | Op::Get { key } => key.len(),
+        }
+    }
+}
+
 /// Values hold secrets: even a debug print shows only their length.
 impl std::fmt::Debug for Op {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -1,8 +1,7 @@
 //! The API server's encryption configuration: what `--encryption-provider-config` of kube-apiserver names.
 //!
 //! It is read as strictly as the API server does (apiserver's `options/encryptionconfig` and
-//! `apis/apiserver/validation`): a file that it refuses is refused here too. Which resources an entry is for is kept only
-//! for values that are not encrypted: the others name their provider and key themselves.
+//! `apis/apiserver/validation`): a file that it refuses is refused here too.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,8 +21,20 @@ pub struct EncryptionConfig {
     plugins: Vec<KmsPlugin>,
     /// What each entry of the file lists, in its order.
     pub(super) entries: Vec<Vec<Member>>,
-    /// Whether the providers for a resource, as the file names it, include identity.
-    identity: BTreeMap<String, bool>,
+    /// The entries for each resource.
+    pub(super) resources: Resources,
+}
+
+/// The places of the entries that list a resource, by its name in the file.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Resources(BTreeMap<String, Vec<usize>>);
+
+impl Resources {
+    /// The entries that name the resource, else those of its whole group, else those of all. `group` is empty for the core.
+    pub(super) fn entries(&self, resource: &str, group: &str) -> Option<&[usize]> {
+        let named = if group.is_empty() { resource.to_owned() } else { format!("{resource}.{group}") };
+        [named, format!("*.{group}"), "*.*".to_owned()].iter().find_map(|name| self.0.get(name)).map(Vec::as_slice)
+    }
 }
 
 /// What an entry of the file lists.
@@ -143,8 +154,12 @@ impl EncryptionConfig {
         if !matches!(kind, ("apiserver.config.k8s.io/v1", "EncryptionConfiguration") | ("v1", "EncryptionConfig")) {
             return Err(EncryptionConfigError::Kind);
         }
-        let mut config =
-            EncryptionConfig { keys: Vec::new(), plugins: Vec::new(), entries: Vec::new(), identity: BTreeMap::new() };
+        let mut config = EncryptionConfig {
+            keys: Vec::new(),
+            plugins: Vec::new(),
+            entries: Vec::new(),
+            resources: Resources::default(),
+        };
         let entries = file.resources.unwrap_or_default();
         check(!entries.is_empty(), "resources", "has no entry")?;
         for (index, entry) in entries.into_iter().enumerate() {
@@ -153,10 +168,9 @@ impl EncryptionConfig {
             check(!resources.is_empty(), &format!("{at}.resources"), "is empty")?;
             let providers = entry.providers.unwrap_or_default();
             check(!providers.is_empty(), &format!("{at}.providers"), "is empty")?;
-            let identity = providers.iter().any(|provider| provider.identity.is_some());
             for resource in resources {
                 // A resource of two entries has the providers of both.
-                *config.identity.entry(resource).or_default() |= identity;
+                config.resources.0.entry(resource).or_default().push(index);
             }
             config.entries.push(Vec::new());
             for (index, provider) in providers.into_iter().enumerate() {
@@ -174,9 +188,8 @@ impl EncryptionConfig {
     /// Whether an API server with this file reads values of a resource that are not encrypted. The entry that names it counts,
     /// else the one of its whole group, else the one of all; without any it is not encrypted. `group` is empty for the core.
     pub fn reads_plain(&self, resource: &str, group: &str) -> bool {
-        let named = if group.is_empty() { resource.to_owned() } else { format!("{resource}.{group}") };
-        let entries = [named, format!("*.{group}"), "*.*".to_owned()];
-        entries.iter().find_map(|entry| self.identity.get(entry).copied()).unwrap_or(true)
+        let has_identity = |&entry: &usize| self.entries[entry].contains(&Member::Plain);
+        self.resources.entries(resource, group).is_none_or(|entries| entries.iter().any(has_identity))
     }
 
     fn add(&mut self, provider: Provider, at: &str) -> Result<(), EncryptionConfigError> {

@@ -37,6 +37,7 @@ pub struct Keyring {
     data_keys: DataKeys,
     /// The numbers of what each entry of the configuration lists; `None`: identity.
     entries: Vec<Vec<Option<usize>>>,
+    resources: config::Resources,
 }
 
 /// A key of the configuration, or a KMS plugin, by its number: two keys may have the same name.
@@ -85,6 +86,16 @@ pub enum Undecryptable {
              compare the file with the one kube-apiserver reads"
     )]
     WrongKey(EncryptedBy),
+    /// The configuration has the key, but not for this resource.
+    #[error(
+        "it is encrypted with {0}, which the encryption configuration does not list for this resource: give both clusters the same file"
+    )]
+    NotListed(EncryptedBy),
+    /// The value is plain, and the providers of its resource do not include identity.
+    #[error(
+        "it is not encrypted, and the encryption configuration has no identity provider for this resource: give both clusters the same file"
+    )]
+    NotEncrypted,
     /// A KMS plugin must be asked first; its answer goes to [`Keyring::learn`].
     #[error("it is encrypted with a key that KMS plugin {} must unwrap first", .0.provider)]
     NeedsKms(KmsRequest),
@@ -114,7 +125,14 @@ impl Keyring {
             Member::Plain => None,
         };
         let entries = config.entries.iter().map(|entry| entry.iter().map(number).collect()).collect();
-        Ok(Keyring { has_config: true, keys, plugins: plugins.collect(), data_keys: DataKeys::default(), entries })
+        Ok(Keyring {
+            has_config: true,
+            keys,
+            plugins: plugins.collect(),
+            data_keys: DataKeys::default(),
+            entries,
+            resources: config.resources.clone(),
+        })
     }
 
     /// Which key decrypts a value; `None`: it is not encrypted, or none does.
@@ -159,6 +177,32 @@ impl Keyring {
             Some(by) => Undecryptable::UnknownKey(by),
             None => Undecryptable::Malformed(encrypted_by_or_unknown(value)),
         }))
+    }
+
+    /// Checks that an API server can read a value that [`Keyring::decrypt`] has accepted. It uses only the providers of the resource's own
+    /// entry, or identity if there is none. `group` is empty for the core.
+    ///
+    /// # Errors
+    /// [`Undecryptable::NotListed`] or [`Undecryptable::NotEncrypted`].
+    pub fn check_entry(&self, resource: &str, group: &str, key: &[u8], value: &Bytes) -> Result<(), Undecryptable> {
+        let entries = if self.has_config { self.resources.entries(resource, group) } else { None };
+        let lists = |provider| entries.unwrap_or_default().iter().any(|&entry| self.entries[entry].contains(&provider));
+        if !is_encrypted(value) {
+            return if entries.is_none() || lists(None) { Ok(()) } else { Err(Undecryptable::NotEncrypted) };
+        }
+        let prefixes =
+            self.keys.iter().map(|cipher| &cipher.prefix).chain(self.plugins.iter().map(|plugin| &plugin.prefix));
+        let mut named = prefixes.enumerate().filter(|(_, prefix)| value.starts_with(prefix.as_bytes()));
+        let number = match (named.next(), named.next()) {
+            (Some((only, _)), None) => Some(only),
+            // Several keys have this name.
+            _ => self.key_use(key, value).map(|used| used.number),
+        };
+        if number.is_some() && lists(number) {
+            Ok(())
+        } else {
+            Err(Undecryptable::NotListed(encrypted_by_or_unknown(value)))
+        }
     }
 
     /// With what the values were encrypted that it has decrypted so far. Plugins are not counted: they change keys by themselves.

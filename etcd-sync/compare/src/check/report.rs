@@ -166,7 +166,7 @@ impl Report {
 
     /// Nothing missed and nothing mismatched: the standby holds all that the primary held at the revision compared.
     pub fn complete(&self) -> bool {
-        self.missed.count + self.mismatched.count + self.unproved == 0
+        self.missed.count + self.mismatched.count + self.unproved == 0 && !self.at.paused_kinds.withholds()
     }
 
     /// Who could repair what differs.

@@ -233,7 +233,7 @@ impl Conflicts {
         // What waits for the promotion does nothing before.
         let goes_with_owner = name.resource == "jobs" && !header.owners.is_empty();
         if !scope.is_deferred(key) && !goes_with_owner {
-            self.outside.live(key, name, plain);
+            self.outside.live(scope.profiles(), key, name, plain);
         }
         self.versions.written(key, name, &header.api_version);
         if self.names.are_in(plain) {

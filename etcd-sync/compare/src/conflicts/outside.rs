@@ -4,15 +4,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use etcd_sync_core::object::object_key::ObjectKey;
+use etcd_sync_core::scope::directory::directory;
+use etcd_sync_core::scope::profile::Class;
+use etcd_sync_core::scope::profiles::Profiles;
 
 use super::report::Collected;
 use super::{Kind, spec};
-
-/// Built-in resources that do, as `--defer` takes them.
-const BUILT_IN: [(&str, &str); 2] = [("cronjobs", "cronjobs.batch"), ("jobs", "jobs.batch")];
-
-/// API groups of which every resource does; also those that end so behind a dot.
-const GROUPS: [&str; 3] = ["cluster.x-k8s.io", "cert-manager.io", "platform.tkestack.io"];
 
 /// Services for which a controller makes a load balancer.
 const LOAD_BALANCERS: &str = "services of type LoadBalancer";
@@ -26,8 +23,8 @@ pub struct Outside {
 impl Outside {
     /// Takes an object that the standby has from the primary. `plain` is only looked at where the key alone does not tell
     /// ([`needs_value`]).
-    pub fn live(&mut self, key: &Bytes, name: &ObjectKey<'_>, plain: &[u8]) {
-        let Some(resource) = resource(name).or_else(|| load_balancer(name, plain)) else { return };
+    pub fn live(&mut self, profiles: &Profiles, key: &Bytes, name: &ObjectKey<'_>, plain: &[u8]) {
+        let Some(resource) = resource(profiles, name).or_else(|| load_balancer(name, plain)) else { return };
         self.found.entry(resource).or_insert_with(|| (key.clone(), 0)).1 += 1;
     }
 
@@ -44,8 +41,8 @@ impl Outside {
 }
 
 /// Whether objects of this resource may act outside, by a key of one.
-pub fn may_act_outside(name: &ObjectKey<'_>) -> bool {
-    needs_value(name) || resource(name).is_some()
+pub fn may_act_outside(profiles: &Profiles, name: &ObjectKey<'_>) -> bool {
+    needs_value(name) || resource(profiles, name).is_some()
 }
 
 /// Whether only its value tells that an object acts outside.
@@ -59,12 +56,10 @@ fn load_balancer(name: &ObjectKey<'_>, plain: &[u8]) -> Option<String> {
 }
 
 /// The resource of an object that acts outside, as `--defer` takes it.
-fn resource(name: &ObjectKey<'_>) -> Option<String> {
-    let Some(group) = name.group else {
-        return BUILT_IN.iter().find(|(resource, _)| *resource == name.resource).map(|(_, full)| (*full).to_owned());
-    };
-    let is_of = |known: &&str| group.strip_suffix(*known).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
-    GROUPS.iter().any(is_of).then(|| name.resource_name())
+fn resource(profiles: &Profiles, name: &ObjectKey<'_>) -> Option<String> {
+    let directory = directory(name.group.unwrap_or_default(), name.resource);
+    let acts = profiles.class(directory.as_bytes()) == Some(Class::ActsOutside);
+    acts.then(|| profiles.name(directory.as_bytes()).map_or_else(|| name.resource_name(), str::to_owned))
 }
 
 #[cfg(test)]
@@ -72,15 +67,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_acts_outside_is_named_as_defer_takes_it() {
-        let of = |key: &str| resource(&ObjectKey::parse(key.as_bytes()).unwrap());
-        assert_eq!(of("cronjobs/apps/a").as_deref(), Some("cronjobs.batch"));
-        assert_eq!(
-            of("infrastructure.cluster.x-k8s.io/awsmachines/apps/a").as_deref(),
-            Some("awsmachines.infrastructure.cluster.x-k8s.io")
-        );
-        for inside in ["configmaps/apps/a", "deployments/apps/a", "notcluster.x-k8s.io/widgets/apps/a"] {
-            assert_eq!(of(inside), None, "{inside}");
+    fn resources_are_counted_under_the_name_that_defer_takes() {
+        let (profiles, mut outside) = (Profiles::new(&[], false), Outside::default());
+        for key in ["cronjobs/a/b", "cronjobs/a/c", "bootstrap.cluster.x-k8s.io/kubeadmconfigs/a/b", "secrets/a/b"] {
+            outside.live(&profiles, &key.into(), &ObjectKey::parse(key.as_bytes()).unwrap(), b"");
         }
+        let expected = [("cronjobs.batch", 2), ("kubeadmconfigs.bootstrap.cluster.x-k8s.io", 1)];
+        assert_eq!(outside.counts(), expected.map(|(name, count)| (name.to_owned(), count)));
     }
 }

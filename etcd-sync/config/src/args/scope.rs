@@ -37,6 +37,10 @@ pub struct ScopeArgs {
     #[arg(long, global = true, value_name = "FILE")]
     pub rules_file: Option<PathBuf>,
 
+    /// YAML file with your own resource profiles, which come before the built-in ones (docs/profiles.md). It is read at the start
+    #[arg(long, global = true, value_name = "FILE")]
+    pub profiles_file: Option<PathBuf>,
+
     /// Namespaces that are not synchronized, beside those that are excluded by default: `default`, `cpaas-system` and others
     /// (docs/scope.md). Comma separated or repeated. `none` lifts the defaults, except the three kube-* namespaces
     #[arg(long, global = true, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = some_text)]

@@ -7,28 +7,7 @@ use bytes::Bytes;
 use crate::object::encryption::Keyring;
 use crate::object::wire::{Field, fields};
 use crate::object::{Encoding, Header, Owner};
-
-/// Built-in kinds with the usual three fields, `metadata = 1, spec = 2, status = 3`, in k8s.io/api's generated.proto.
-const WITH_STATUS: [&str; 18] = [
-    "CronJob",
-    "DaemonSet",
-    "Deployment",
-    "FlowSchema",
-    "HorizontalPodAutoscaler",
-    "Ingress",
-    "Job",
-    "Namespace",
-    "PersistentVolume",
-    "PersistentVolumeClaim",
-    "PodDisruptionBudget",
-    "PriorityLevelConfiguration",
-    "ReplicaSet",
-    "ReplicationController",
-    "ResourceClaim",
-    "ResourceQuota",
-    "Service",
-    "StatefulSet",
-];
+use crate::scope::profiles::Profiles;
 
 /// In ObjectMeta: what every write changes. Source: k8s.io/apimachinery/pkg/apis/meta/v1/generated.proto.
 const GENERATION: u32 = 7;
@@ -42,20 +21,6 @@ const BOOKKEEPING: [&str; 4] = [
     "deployment.kubernetes.io/max-replicas",
     "deployment.kubernetes.io/revision",
     "deprecated.daemonset.template.generation",
-];
-
-/// What each cluster's own controllers fill in (the injector of cert-manager, the controller of token Secrets), as fields of messages:
-/// k8s.io/api's generated.proto.
-const INJECTED_PROTOBUF: [(&str, &[u32]); 2] = [
-    // webhooks[].clientConfig.caBundle
-    ("MutatingWebhookConfiguration", &[2, 2, 2]),
-    ("ValidatingWebhookConfiguration", &[2, 2, 2]),
-];
-
-/// The same in JSON.
-const INJECTED_JSON: [(&str, &str, &str); 2] = [
-    ("APIService", "/spec", "caBundle"),
-    ("CustomResourceDefinition", "/spec/conversion/webhook/clientConfig", "caBundle"),
 ];
 
 /// In a Secret: its data, and its type; in a token's data the cluster's own authority.
@@ -79,7 +44,7 @@ pub enum Drift {
 
 impl Drift {
     /// How the values of `key` differ.
-    pub fn between(keyring: &Keyring, key: &[u8], primary: &Bytes, standby: &Bytes) -> Drift {
+    pub fn between(profiles: &Profiles, keyring: &Keyring, key: &[u8], primary: &Bytes, standby: &Bytes) -> Drift {
         let (Ok(primary), Ok(standby)) = (keyring.decrypt(key, primary), keyring.decrypt(key, standby)) else {
             return Drift::Unknown;
         };
@@ -94,7 +59,7 @@ impl Drift {
         let is_left = |owner: &Owner| other.owners.is_empty() || other.owners.iter().any(|left| left.uid == owner.uid);
         let taken: Vec<&str> =
             header.owners.iter().filter(|owner| !is_left(owner)).map(|owner| &owner.uid[..]).collect();
-        match (wanted(&header, &primary, &taken), wanted(&other, &standby, &[])) {
+        match (wanted(profiles, &header, &primary, &taken), wanted(profiles, &other, &standby, &[])) {
             (Some(primary), Some(standby)) if primary == standby => Drift::Status,
             (Some(_), Some(_)) => Drift::Content,
             _ => Drift::Unknown,
@@ -131,28 +96,29 @@ enum Wanted {
 }
 
 /// `taken`: the UIDs of owners that do not count.
-fn wanted(header: &Header, plain: &[u8], taken: &[&str]) -> Option<Wanted> {
+fn wanted(profiles: &Profiles, header: &Header, plain: &[u8], taken: &[&str]) -> Option<Wanted> {
     match Encoding::of(plain)? {
-        Encoding::Protobuf => protobuf(header, plain, taken),
-        Encoding::Json => json(header, plain, taken),
+        Encoding::Protobuf => protobuf(profiles, header, plain, taken),
+        Encoding::Json => json(profiles, header, plain, taken),
         // Seldom, and not worth another reader.
         Encoding::Cbor => None,
     }
 }
 
-fn protobuf(header: &Header, plain: &[u8], taken: &[&str]) -> Option<Wanted> {
+fn protobuf(profiles: &Profiles, header: &Header, plain: &[u8], taken: &[&str]) -> Option<Wanted> {
     const ENVELOPE: usize = 4;
     const RAW: u32 = 2;
     let raw = fields(plain.get(ENVELOPE..)?).filter_map(Result::ok).find(|(tag, _)| *tag == RAW)?.1.bytes().ok()?;
-    let status = WITH_STATUS.contains(&&header.kind[..]).then_some(3);
-    let injected = INJECTED_PROTOBUF.iter().find(|(kind, _)| *kind == header.kind).map(|(_, path)| *path);
+    let own = profiles.own_fields(header).flat_map(|profile| &profile.own_protobuf_fields);
+    let own: Vec<&[u32]> = own.map(Vec::as_slice).collect();
     let is_token = header.kind == "Secret"
         && fields(raw).filter_map(Result::ok).any(|(tag, field)| tag == SECRET_TYPE && field.bytes() == Ok(TOKEN));
     let mut left = Vec::new();
     for field in fields(raw) {
         match field.ok()? {
-            (tag, Field::Bytes(message)) if injected.is_some_and(|path| path.first() == Some(&tag)) => {
-                left.push((100 + tag, without(message, injected.unwrap_or_default().get(1..)?)?));
+            (tag, _) if own.contains(&&[tag][..]) => {}
+            (tag, Field::Bytes(message)) if tag != 1 && !below(&own, tag).is_empty() => {
+                left.push((100 + tag, without(message, &below(&own, tag))?));
             }
             (SECRET_DATA, Field::Bytes(entry)) if is_token && first_of(entry) == Some(TOKEN_AUTHORITY) => {}
             (1, Field::Bytes(metadata)) => {
@@ -170,7 +136,6 @@ fn protobuf(header: &Header, plain: &[u8], taken: &[&str]) -> Option<Wanted> {
                     left.push((tag, bytes(field)));
                 }
             }
-            (tag, _) if Some(tag) == status => {}
             // Its Deployment's controller sets the size (field 1 of the spec).
             (2, Field::Bytes(spec)) if header.kind == "ReplicaSet" && header.owners.iter().any(is_deployment) => {
                 for field in fields(spec) {
@@ -196,14 +161,20 @@ fn is_taken(owner: Field<'_>, taken: &[&str]) -> bool {
     uid.is_some_and(|uid| taken.iter().any(|taken| taken.as_bytes() == uid))
 }
 
-/// A message without the field at `path`, in bytes that are only good for comparing.
-fn without(message: &[u8], path: &[u32]) -> Option<Vec<u8>> {
+/// The rest of the paths that begin with a field.
+fn below<'a>(paths: &[&'a [u32]], tag: u32) -> Vec<&'a [u32]> {
+    paths.iter().filter_map(|path| path.strip_prefix(&[tag])).collect()
+}
+
+/// A message without the fields at `paths`, in bytes that are only good for comparing.
+fn without(message: &[u8], paths: &[&[u32]]) -> Option<Vec<u8>> {
     let mut left = Vec::new();
     for field in fields(message) {
         let (tag, field) = field.ok()?;
-        let content = match (field, path) {
-            (_, [last]) if *last == tag => continue,
-            (Field::Bytes(message), [first, rest @ ..]) if *first == tag => without(message, rest)?,
+        let inside = below(paths, tag);
+        let content = match field {
+            _ if inside.iter().any(|rest| rest.is_empty()) => continue,
+            Field::Bytes(message) if !inside.is_empty() => without(message, &inside)?,
             _ => bytes(field),
         };
         left.extend(tag.to_le_bytes());
@@ -235,7 +206,7 @@ fn bytes(field: Field<'_>) -> Vec<u8> {
     }
 }
 
-fn json(header: &Header, plain: &[u8], taken: &[&str]) -> Option<Wanted> {
+fn json(profiles: &Profiles, header: &Header, plain: &[u8], taken: &[&str]) -> Option<Wanted> {
     let mut object: serde_json::Value = serde_json::from_slice(plain).ok()?;
     object.as_object_mut()?.remove("status");
     if let Some(metadata) = object.get_mut("metadata").and_then(serde_json::Value::as_object_mut) {
@@ -245,13 +216,30 @@ fn json(header: &Header, plain: &[u8], taken: &[&str]) -> Option<Wanted> {
             owners.retain(|owner| !owner["uid"].as_str().is_some_and(|uid| taken.contains(&uid)));
         }
     }
-    for (kind, parent, field) in INJECTED_JSON {
-        let parent = if kind == header.kind { object.pointer_mut(parent) } else { None };
-        if let Some(parent) = parent.and_then(serde_json::Value::as_object_mut) {
-            parent.remove(field);
-        }
+    for pointer in profiles.own_fields(header).flat_map(|profile| &profile.own_fields) {
+        let path: Vec<String> =
+            pointer.split('/').skip(1).map(|name| name.replace("~1", "/").replace("~0", "~")).collect();
+        remove(&mut object, &path);
     }
     Some(Wanted::Json(object))
+}
+
+/// Removes the field at `path`, and an object on the way that is then empty: one cluster may not have written it yet.
+fn remove(value: &mut serde_json::Value, path: &[String]) {
+    match (value, path) {
+        (serde_json::Value::Array(items), [first, rest @ ..]) => {
+            let is_named = |index: usize| first == "*" || *first == index.to_string();
+            items.iter_mut().enumerate().filter(|(index, _)| is_named(*index)).for_each(|(_, item)| remove(item, rest));
+        }
+        (serde_json::Value::Object(fields), [first, rest @ ..]) => {
+            let Some(field) = fields.get_mut(first) else { return };
+            remove(field, rest);
+            if rest.is_empty() || field.as_object().is_some_and(serde_json::Map::is_empty) {
+                fields.remove(first);
+            }
+        }
+        _ => {}
+    }
 }
 
 #[cfg(test)]
@@ -260,7 +248,13 @@ mod tests {
 
     fn drift(primary: &str, standby: &str) -> Drift {
         let value = |text: &str| Bytes::copy_from_slice(text.as_bytes());
-        Drift::between(&Keyring::none(), b"/registry/acme.io/widgets/apps/a", &value(primary), &value(standby))
+        Drift::between(
+            &Profiles::new(&[], false),
+            &Keyring::none(),
+            b"/registry/acme.io/widgets/apps/a",
+            &value(primary),
+            &value(standby),
+        )
     }
 
     fn widget(uid: &str, size: u32, status: &str) -> String {
@@ -306,7 +300,13 @@ mod tests {
     #[test]
     fn protobuf_is_told_apart_by_kind() {
         let between = |primary: &Bytes, standby: &Bytes| {
-            Drift::between(&Keyring::none(), b"/registry/deployments/apps/a", primary, standby)
+            Drift::between(
+                &Profiles::new(&[], false),
+                &Keyring::none(),
+                b"/registry/deployments/apps/a",
+                primary,
+                standby,
+            )
         };
         let one = protobuf(b"Deployment", b"spec", b"ready", b"deployment.kubernetes.io/revision");
         assert_eq!(
@@ -325,7 +325,9 @@ mod tests {
 
     #[test]
     fn what_each_cluster_fills_in_is_no_content() {
-        let between = |one: &Bytes, other: &Bytes| Drift::between(&Keyring::none(), b"/registry/x/a", one, other);
+        let between = |one: &Bytes, other: &Bytes| {
+            Drift::between(&Profiles::new(&[], false), &Keyring::none(), b"/registry/x/a", one, other)
+        };
         let webhook = |ca: &[u8], service: &[u8]| {
             let client = message(&[(1, service), (2, ca)]);
             protobuf(b"ValidatingWebhookConfiguration", &message(&[(1, b"hook"), (2, &client)]), b"", b"mine")

@@ -10,6 +10,7 @@ use crate::link::drift::Drift;
 use crate::object::definition::Definition;
 use crate::object::encryption::Keyring;
 use crate::object::{Header, managers};
+use crate::scope::profiles::Profiles;
 
 /// What was done to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -79,13 +80,19 @@ impl Damage {
 
 /// What was done to a key that should have the value `wanted` and has `found`; `None`: nothing beyond its status, or it cannot be told
 /// because one of them cannot be decrypted. What is being deleted where it is wanted is nothing to keep.
-pub fn judge(keyring: &Keyring, key: &[u8], wanted: &Bytes, found: Option<&Bytes>) -> Option<Touch> {
+pub fn judge(
+    profiles: &Profiles,
+    keyring: &Keyring,
+    key: &[u8],
+    wanted: &Bytes,
+    found: Option<&Bytes>,
+) -> Option<Touch> {
     let Some(found) = found else { return Some(Touch::Deleted) };
     if wanted == found {
         return None;
     }
     let is_marked = |value: &Bytes| header(keyring, key, value).is_some_and(|header| header.deleting);
-    match Drift::between(keyring, key, wanted, found) {
+    match Drift::between(profiles, keyring, key, wanted, found) {
         Drift::OtherObject => Some(Touch::Replaced),
         Drift::Content if is_marked(wanted) => None,
         Drift::Content if is_marked(found) => Some(Touch::Marked),
@@ -143,7 +150,13 @@ mod tests {
     fn only_what_a_status_does_not_say_is_damage() {
         let wanted = widget("u", 1, "ready", false);
         let judge = |wanted: &Bytes, found: Option<Bytes>| {
-            judge(&Keyring::none(), b"/registry/acme.io/widgets/apps/a", wanted, found.as_ref())
+            judge(
+                &Profiles::new(&[], false),
+                &Keyring::none(),
+                b"/registry/acme.io/widgets/apps/a",
+                wanted,
+                found.as_ref(),
+            )
         };
         assert_eq!(judge(&wanted, None), Some(Touch::Deleted));
         assert_eq!(judge(&wanted, Some(wanted.clone())), None);
@@ -169,7 +182,13 @@ mod tests {
             ))
         };
         let judge = |wanted: Bytes, found: Bytes| {
-            judge(&Keyring::none(), b"/registry/persistentvolumeclaims/apps/a", &wanted, Some(&found))
+            judge(
+                &Profiles::new(&[], false),
+                &Keyring::none(),
+                b"/registry/persistentvolumeclaims/apps/a",
+                &wanted,
+                Some(&found),
+            )
         };
         assert_eq!(judge(claim("", ""), claim("pv", BOUND)), None);
         assert_eq!(judge(claim("pv", BOUND), claim("other", BOUND)), Some(Touch::Edited));

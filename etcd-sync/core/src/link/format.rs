@@ -7,8 +7,11 @@ pub const FIRST: u32 = 1;
 /// Everything but what is [paused](super::paused). A program that knows nothing of that would go on, and never bring it.
 pub const PAUSED_KINDS: u32 = 2;
 
+/// A paused resource may lack deletions too, because the standby cannot read some of its values.
+pub const UNREADABLE_KINDS: u32 = 3;
+
 /// The newest that this program reads; it reads all before it too.
-pub const NEWEST: u32 = PAUSED_KINDS;
+pub const NEWEST: u32 = UNREADABLE_KINDS;
 
 const MARK: &str = ".format-";
 

@@ -1,4 +1,4 @@
-//! Kinds that are not written while the two clusters run different versions; everything else goes on. When the reason is gone, a copy by
+//! Kinds that are not written while the two clusters run different versions or have different encryption keys; everything else goes on. When the reason is gone, a copy by
 //! difference brings what was passed over. See docs/upgrades.md.
 
 use std::collections::BTreeMap;
@@ -29,6 +29,13 @@ pub enum Pause {
     Unserved {
         /// Its `apiVersion` on the primary.
         stored: String,
+    },
+    /// The standby cannot decrypt a value. No change of the resource is applied, not even a deletion.
+    Unreadable {
+        /// The key of that value.
+        key: String,
+        /// Why, with what to do.
+        problem: String,
     },
     /// The standby's CRD is newer than the primary's, and stays.
     NewerDefinition {
@@ -93,7 +100,7 @@ impl Skew {
 
     /// The oldest format that says all there is to say.
     pub fn format_needed(&self) -> u32 {
-        if self.recorded.is_empty() { format::FIRST } else { format::PAUSED_KINDS }
+        self.recorded.0.values().map(Pause::format).max().unwrap_or(format::FIRST)
     }
 }
 
@@ -130,12 +137,26 @@ impl Paused {
         }
         let object = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative));
         match object.and_then(|object| self.0.get(&object.resource_name())) {
+            Some(Pause::Unreadable { .. }) => true,
             Some(Pause::Unserved { stored }) => Version::of(&header.api_version) >= Version::of(stored),
             Some(Pause::NewerDefinition { kept } | Pause::DroppedVersion { kept, .. }) => {
                 !kept.versions.iter().any(|version| version == version_name(&header.api_version))
             }
             None => self.keeps_definition(scope, key),
         }
+    }
+
+    /// Whether any resource is withheld because the standby cannot decrypt it.
+    pub fn withholds(&self) -> bool {
+        self.0.values().any(|pause| matches!(pause, Pause::Unreadable { .. }))
+    }
+
+    /// Whether the resource of this key is withheld.
+    pub fn withholds_key(&self, scope: &Scope, key: &[u8]) -> bool {
+        let object = || scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative));
+        !self.is_empty()
+            && object()
+                .is_some_and(|object| matches!(self.0.get(&object.resource_name()), Some(Pause::Unreadable { .. })))
     }
 
     /// Whether changes of objects are passed over, and not only of definitions.
@@ -155,6 +176,11 @@ impl Paused {
 }
 
 impl Pause {
+    /// The oldest format of the record that can hold it.
+    pub fn format(&self) -> u32 {
+        if matches!(self, Pause::Unreadable { .. }) { format::UNREADABLE_KINDS } else { format::PAUSED_KINDS }
+    }
+
     /// Whether objects go on that `before` has passed over.
     pub fn lifts(&self, before: &Pause) -> bool {
         let both = self.kept().zip(before.kept());
@@ -184,6 +210,9 @@ impl Pause {
     /// One sentence, with what to do.
     pub fn line(&self, resource: &str) -> String {
         match self {
+            Pause::Unreadable { key, problem } => {
+                format!("no change of {resource} reaches the standby, which cannot read {key}: {problem}")
+            }
             Pause::Unserved { stored } => format!(
                 "{resource} are stored as {stored}, which the standby's API server does not serve: upgrade it, enable that version, or give \
                  --rule 'exclude {resource}'"

@@ -234,6 +234,9 @@ pub struct Acceptance {
     /// The deletion guard also passes a copy that takes away at most this many keys, whatever their groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub losses_max: Option<u64>,
+    /// The link continues with a resync, so that the changes that stopped the brake are never replayed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resync: bool,
     /// Answers that were good when this one took their place: one start may meet several questions, one after the other.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Answered>,
@@ -333,6 +336,7 @@ mod tests {
         let acceptance = Acceptance {
             format: Acceptance::FORMAT,
             losses_max: None,
+            resync: false,
             topic: Topic::Deletions,
             evidence: "e".into(),
             primary: "c1".into(),
@@ -358,6 +362,7 @@ mod tests {
         let mut acceptance = Acceptance {
             format: Acceptance::FORMAT,
             losses_max: None,
+            resync: false,
             topic: Topic::EmptyPrimary,
             evidence: "empty".into(),
             primary: "c1".into(),

@@ -242,6 +242,9 @@ impl Checkpoint {
     }
 }
 
+/// A backlog that has made no progress for this many milliseconds counts as stalled.
+pub const STALLED_MS: u64 = 30_000;
+
 /// The newest contact that the leader had with the primary. It is written now and then, not with every change: what the primary
 /// took after it is not known here.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -250,6 +253,9 @@ pub struct PrimaryContact {
     pub revision: Revision,
     /// When, in Unix milliseconds, by the leader's clock.
     pub at_ms: u64,
+    /// Changes had been waiting for [`STALLED_MS`], and none was applied in that time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stalled: bool,
 }
 
 /// A record of ours that cannot be used. Nothing is changed while it is there.

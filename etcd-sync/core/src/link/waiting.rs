@@ -27,7 +27,7 @@ pub enum Until {
     Promotion,
     /// Until the primary has bound the claim to a volume.
     Bound,
-    /// Always, because the operator wants it so.
+    /// Always, by `--defer` or by the resource's profile.
     Deferred,
 }
 
@@ -94,7 +94,7 @@ pub fn waits(scope: &Scope, key: &[u8], header: Option<&Header>) -> bool {
 /// Whether all that an object belongs to is deferred: live, the standby's controllers would act on it, as on the Job of a CronJob, or its
 /// garbage collector would delete it.
 pub fn belongs_to_deferred(scope: &Scope, kinds: &Kinds, key: &[u8], header: &Header) -> bool {
-    if !scope.has_deferred() || header.owners.is_empty() {
+    if header.owners.is_empty() {
         return false;
     }
     let owners = content::owners(header);

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::scope::profile::Profile;
+
 /// Namespaces that are not synchronized unless the operator takes them out of this list.
 pub const EXCLUDED_NAMESPACES: [&str; 14] = [
     "cert-manager",
@@ -39,6 +41,8 @@ pub struct ScopeConfig {
     pub live_volumes: bool,
     /// Resources whose objects wait for the promotion, as kubectl names them: `cronjobs.batch`.
     pub deferred: Vec<String>,
+    /// The operator's resource profiles, which come before the built-in ones.
+    pub profiles: Vec<Profile>,
     /// Keys to include, before all rules. They are compared literally, so they may contain spaces and stars.
     pub included_keys: Vec<String>,
     /// Keys to exclude, before all rules and before `included_keys`.
@@ -49,6 +53,8 @@ pub struct ScopeConfig {
     pub policy_removals: Vec<String>,
     /// Fingerprints that an earlier release computed from the same flags. They do not count if there are rules, which it did not have.
     pub earlier_fingerprints: Vec<String>,
+    /// The patterns of the cluster-local policy of earlier releases that computed the fingerprint as this one does.
+    pub earlier_policies: Vec<Vec<String>>,
     /// Directories behind a Kubernetes prefix that were out of scope under those fingerprints.
     pub added_directories: Vec<String>,
 }
@@ -63,6 +69,8 @@ impl Default for ScopeConfig {
             rules: Vec::new(),
             live_volumes: false,
             deferred: Vec::new(),
+            profiles: Vec::new(),
+            earlier_policies: Vec::new(),
             included_keys: Vec::new(),
             excluded_keys: Vec::new(),
             policy_additions: Vec::new(),

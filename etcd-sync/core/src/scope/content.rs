@@ -141,7 +141,9 @@ pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) 
         !keys.is_empty() && keys.iter().all(|key| !scope.in_scope(key))
     };
     if !header.owners.is_empty() && header.owners.iter().all(out) {
-        return Decision::Out(Reason::OwnerOutOfScope);
+        let mut keys = header.owners.iter().flat_map(|owner| kinds.keys_of(scope, owner, key));
+        let is_add_on = keys.any(|key| scope.is_local_add_on(&key));
+        return Decision::Out(if is_add_on { Reason::OwnerIsLocal } else { Reason::OwnerOutOfScope });
     }
     let needed = scope.split(key).and_then(|(prefix, _)| Some(format!("{prefix}{}", reference(header)?)));
     if needed.is_some_and(|needed| !scope.in_scope(needed.as_bytes())) && !scope.includes_by_name(key) {

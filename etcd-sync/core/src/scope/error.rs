@@ -64,9 +64,7 @@ pub enum ScopeError {
         source: PatternError,
     },
     /// A removal that is not in the cluster-local policy.
-    #[error(
-        "the pattern {0:?} is not in the cluster-local policy: give it exactly as in cluster-local.yaml, or use --rule"
-    )]
+    #[error("the pattern {0:?} is not in the cluster-local policy: give it exactly as in docs/scope.md, or use --rule")]
     UnknownPattern(String),
     /// Not the name of a resource.
     #[error("{0:?} is not a resource: name it as kubectl does, like cronjobs.batch or machines.cluster.x-k8s.io")]

@@ -7,6 +7,9 @@ mod error;
 mod fingerprint;
 pub mod policy;
 mod prefixes;
+pub mod profile;
+pub mod profiles;
+pub mod readable;
 mod reason;
 pub mod rules;
 
@@ -19,15 +22,16 @@ pub use self::reason::{Decision, Reason};
 use self::rules::RuleError;
 use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::Header;
-use crate::object::object_key::{Parts, namespace_of};
+use crate::object::object_key::{Parts, namespace_of, resource_of};
 use crate::scope::directory::directory_of;
 use crate::scope::policy::{Line, Names, Policy, lines_with};
 use crate::scope::prefixes::{Prefix, check_key, prefixes};
+use crate::scope::profiles::{Profiles, local_lines};
 use crate::scope::rules::{OWN_NAMESPACES, Rule};
 
 /// A validated scope, made ready for deciding on hundreds of thousands of keys a second. It never changes: share it by
 /// reference or in an `Arc`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Scope {
     prefixes: Vec<Prefix>,
     ranges: Vec<KeyRange>,
@@ -35,10 +39,13 @@ pub struct Scope {
     excluded_namespaces: Vec<String>,
     rules: Vec<Rule>,
     policy: Policy,
+    profiles: Profiles,
     live_volumes: bool,
     /// Directories behind a Kubernetes prefix.
     deferred: Vec<String>,
     fingerprint: Fingerprint,
+    /// Those of the same flags with an earlier, shorter policy.
+    wider_fingerprints: Vec<String>,
     earlier_fingerprints: Vec<String>,
     added_directories: Vec<String>,
 }
@@ -49,26 +56,46 @@ impl Scope {
         let prefixes = prefixes(config)?;
         let excluded_namespaces = excluded_namespaces(config)?;
         let rules = rules(config, &prefixes)?;
-        let lines = lines_with(&sorted(&config.policy_additions), &sorted(&config.policy_removals))
-            .map_err(ScopeError::UnknownPattern)?;
+        let lines = lines_with(
+            local_lines(&config.profiles),
+            &sorted(&config.policy_additions),
+            &sorted(&config.policy_removals),
+        )
+        .map_err(ScopeError::UnknownPattern)?;
 
-        let mut fingerprint = Fingerprint::default();
-        for kind in [false, true] {
-            let prefixes = prefixes.iter().filter(|prefix| prefix.plain == kind);
-            fingerprint.list(prefixes.map(|prefix| prefix.text.as_str()));
-        }
-        fingerprint.list(excluded_namespaces.iter().map(String::as_str));
-        fingerprint.list(rules.iter().map(Rule::text));
-        fingerprint.list(sorted(lines.iter().map(|line| &line.pattern)).iter().map(String::as_str));
-
-        if config.live_volumes {
-            fingerprint.list(std::iter::once("live volumes"));
-        }
         let directory = |name: &String| directory_of(name).ok_or_else(|| ScopeError::BadResource(name.clone()));
         let deferred = sorted(&config.deferred.iter().map(directory).collect::<Result<Vec<_>, _>>()?);
-        if !deferred.is_empty() {
-            fingerprint.list(std::iter::once("deferred").chain(deferred.iter().map(String::as_str)));
-        }
+        let fingerprint_with = |patterns: &[String]| {
+            let mut fingerprint = Fingerprint::default();
+            for kind in [false, true] {
+                let prefixes = prefixes.iter().filter(|prefix| prefix.plain == kind);
+                fingerprint.list(prefixes.map(|prefix| prefix.text.as_str()));
+            }
+            fingerprint.list(excluded_namespaces.iter().map(String::as_str));
+            fingerprint.list(rules.iter().map(Rule::text));
+            fingerprint.list(patterns.iter().map(String::as_str));
+            if config.live_volumes {
+                fingerprint.list(std::iter::once("live volumes"));
+            }
+            if !deferred.is_empty() {
+                fingerprint.list(std::iter::once("deferred").chain(deferred.iter().map(String::as_str)));
+            }
+            fingerprint
+        };
+        let patterns = sorted(lines.iter().map(|line| &line.pattern));
+        let fingerprint = fingerprint_with(&patterns);
+        let wider_fingerprints = (config.earlier_policies.iter())
+            .map(|earlier| {
+                sorted(
+                    earlier
+                        .iter()
+                        .filter(|pattern| !config.policy_removals.contains(pattern))
+                        .chain(&config.policy_additions),
+                )
+            })
+            .filter(|earlier| earlier.iter().all(|pattern| patterns.binary_search(pattern).is_ok()))
+            .map(|earlier| fingerprint_with(&earlier).to_string())
+            .collect();
 
         let mut policy = Policy::default();
         for line in lines {
@@ -82,6 +109,8 @@ impl Scope {
             excluded_namespaces,
             rules,
             policy,
+            profiles: Profiles::new(&config.profiles, config.live_volumes),
+            wider_fingerprints,
             live_volumes: config.live_volumes,
             deferred,
             fingerprint,
@@ -188,6 +217,23 @@ impl Scope {
         }
     }
 
+    /// Whether a key is out of scope because the profile of an add-on makes it local.
+    pub fn is_local_add_on(&self, key: &[u8]) -> bool {
+        matches!(self.decide(key), Decision::Out(Reason::ClusterLocal { reason: policy::ADD_ON, .. }))
+    }
+
+    /// The resource profiles.
+    pub fn profiles(&self) -> &Profiles {
+        &self.profiles
+    }
+
+    /// This scope for a standby that has live copies of `resources`: no profile makes them wait, only `--defer` does.
+    pub fn keeping_live(&self, resources: &[String]) -> Scope {
+        let mut scope = self.clone();
+        scope.profiles.keep_live(resources);
+        scope
+    }
+
     /// Whether the operator wants volumes and claims live on the standby.
     pub fn has_live_volumes(&self) -> bool {
         self.live_volumes
@@ -198,12 +244,16 @@ impl Scope {
         !self.deferred.is_empty()
     }
 
-    /// Whether a key is of a resource that the operator wants to wait for the promotion.
+    /// Whether a key is of a resource that waits for the promotion, by `--defer` or by its profile.
     pub fn is_deferred(&self, key: &[u8]) -> bool {
-        let is_below = |(_, relative): (&str, &[u8])| {
-            self.deferred.iter().any(|directory| relative.starts_with(directory.as_bytes()))
-        };
-        self.has_deferred() && self.split(key).is_some_and(is_below)
+        self.split(key).is_some_and(|(_, relative)| {
+            self.defers(relative) || resource_of(relative).is_some_and(|directory| self.profiles.waits(directory))
+        })
+    }
+
+    /// Whether `--defer` names the resource of a key from behind the Kubernetes prefix.
+    pub fn defers(&self, relative: &[u8]) -> bool {
+        self.deferred.iter().any(|directory| relative.starts_with(directory.as_bytes()))
     }
 
     /// Whether `key` is in scope, as far as the key alone tells.
@@ -245,7 +295,13 @@ impl Scope {
 
     /// Whether a checkpoint with this fingerprint was written with the same flags, by this release or an earlier one.
     pub fn matches(&self, recorded: &str) -> bool {
-        recorded == self.fingerprint() || self.is_upgrade_of(recorded)
+        recorded == self.fingerprint() || self.is_upgrade_of(recorded) || self.narrows(recorded)
+    }
+
+    /// Whether an earlier release wrote a checkpoint with this fingerprint, with the same flags, and keys have only left the scope since.
+    /// Such a link needs no resync.
+    pub fn narrows(&self, recorded: &str) -> bool {
+        self.wider_fingerprints.iter().any(|wider| wider == recorded)
     }
 
     /// Whether an earlier release wrote a checkpoint with this fingerprint, with the same flags. Everything in scope now was in scope then,

@@ -1,19 +1,19 @@
-//! The cluster-local policy: which keys belong to one cluster and must not reach another. Its lines are data
-//! (`cluster-local.yaml`); this is their shape and how they match.
+//! The cluster-local policy: which keys belong to one cluster and must not reach another. Its lines come from the
+//! local [profiles](super::profiles); this is how they match.
 
 use foldhash::HashMap;
 use memchr::memmem::Finder;
-use serde::Deserialize;
 use thiserror::Error;
 
 use crate::object::object_key::split_first;
 
+/// The reason of a line that comes from the profile of an add-on, or from the operator's.
+pub const ADD_ON: &str = "add_on";
+
 /// One line of the policy.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
     /// Pattern of keys, relative to the Kubernetes prefix: `*` is one segment or a part of one, `**` (last) the rest.
-    #[serde(rename = "match")]
     pub pattern: String,
     /// Short label for metrics, snake_case.
     pub reason: String,
@@ -37,12 +37,11 @@ pub enum PatternError {
 
 /// The lines that ship with the program, in the order in which they apply.
 pub fn builtin_lines() -> Vec<Line> {
-    serde_saphyr::from_str(include_str!("cluster-local.yaml")).expect("the embedded policy is read by a test")
+    super::profiles::local_lines(&[])
 }
 
-/// The lines that ship with the program, without `removals` and followed by `additions`. The error is a removal that matches no line.
-pub(super) fn lines_with(additions: &[String], removals: &[String]) -> Result<Vec<Line>, String> {
-    let mut lines = builtin_lines();
+/// `lines` without `removals` and followed by `additions`. The error is a removal that matches no line.
+pub(super) fn lines_with(mut lines: Vec<Line>, additions: &[String], removals: &[String]) -> Result<Vec<Line>, String> {
     let has = |lines: &[Line], pattern: &String| lines.iter().any(|line| line.pattern == *pattern);
     if let Some(unknown) = removals.iter().find(|pattern| !has(&lines, pattern)) {
         return Err(unknown.clone());
@@ -69,7 +68,7 @@ pub(crate) enum Names {
 }
 
 /// Lines made ready for matching: found by first segment, tried in the order given.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Policy {
     by_first_segment: HashMap<Box<[u8]>, Vec<Compiled>>,
     /// Lines whose first segment holds a `*`; tried after those above.
@@ -79,6 +78,11 @@ pub(crate) struct Policy {
 }
 
 impl Policy {
+    /// Checks a pattern without adding it.
+    pub(crate) fn validate(pattern: &str) -> Result<(), PatternError> {
+        Pattern::compile(pattern).map(drop)
+    }
+
     /// Adds a line behind those that are there.
     pub(crate) fn add(&mut self, line: Line) -> Result<(), PatternError> {
         let pattern = Pattern::compile(&line.pattern)?;
@@ -112,20 +116,20 @@ impl Policy {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Compiled {
     line: Line,
     pattern: Pattern,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Pattern {
     segments: Vec<Segment>,
     /// Ends in `**`: at least a slash follows, and whatever comes after it.
     rest: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Segment {
     Literal(Box<[u8]>),
     /// `*` alone: any segment that is not empty.

@@ -4,7 +4,7 @@ use crate::scope::config::ScopeConfig;
 use crate::scope::error::ScopeError;
 use crate::scope::rules::{Rule, RuleError, is_own};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Prefix {
     pub text: String,
     pub plain: bool,

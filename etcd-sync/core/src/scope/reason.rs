@@ -41,6 +41,8 @@ pub enum Reason<'a> {
     OwnInstallation,
     /// Every owner it names is out of scope: the standby's garbage collector would delete it.
     OwnerOutOfScope,
+    /// The same, where an owner is local by the profile of an add-on. A copy from before that profile is never swept.
+    OwnerIsLocal,
     /// An APIService without its Service blocks every deletion of a namespace, an admission policy without its parameters every write.
     ReferenceOutOfScope,
     /// A volume whose claim is out of scope: the standby's volume controller would release it, and its driver destroy the real one.
@@ -48,7 +50,7 @@ pub enum Reason<'a> {
 }
 
 impl Reason<'_> {
-    /// A label for metrics: one for each variant.
+    /// A label for metrics.
     pub fn label(&self) -> &'static str {
         match self {
             Reason::OutsidePrefixes => "outside_prefixes",
@@ -61,7 +63,7 @@ impl Reason<'_> {
             Reason::ElectionLock => "election_lock",
             Reason::ManagedEndpoints => "managed_endpoints",
             Reason::OwnInstallation => "own_installation",
-            Reason::OwnerOutOfScope => "owner_out_of_scope",
+            Reason::OwnerOutOfScope | Reason::OwnerIsLocal => "owner_out_of_scope",
             Reason::ReferenceOutOfScope => "reference_out_of_scope",
             Reason::ClaimOutOfScope => "claim_out_of_scope",
         }
@@ -81,7 +83,7 @@ impl fmt::Display for Reason<'_> {
             Reason::ElectionLock => f.write_str("the lock of a leader election: a foreign holder blocks the standby's own"),
 Reason::ManagedEndpoints => f.write_str("endpoints that the controllers of each cluster make for themselves"),
 Reason::OwnInstallation => f.write_str("it is the installation of etcd-sync on its own cluster"),
-            Reason::OwnerOutOfScope => {
+            Reason::OwnerOutOfScope | Reason::OwnerIsLocal => {
                 f.write_str("every owner it names is out of scope; the standby's garbage collector would delete it")
             }
             Reason::ReferenceOutOfScope => f.write_str(

@@ -134,6 +134,8 @@ fn is_marked(keyring: &Keyring, kv: &KeyValue) -> bool {
 pub enum Replaced {
     /// All: the revisions of the two histories cannot be compared.
     All,
+    /// Those of keys that the primary has created again since this revision.
+    Recreated(Revision),
     /// Those that the primary last changed at or below this revision of its own, so that newer data is replaced by older.
     ByOlder {
         /// The revision.
@@ -175,6 +177,7 @@ impl Judge<'_> {
         };
         let counts = match self.replaced {
             Replaced::All => true,
+            Replaced::Recreated(since) => primary.create_revision > since,
             Replaced::ByOlder { floor, mirrored_only } => {
                 primary.mod_revision <= floor && (!mirrored_only || self.is_untouched(standby))
             }
@@ -299,6 +302,7 @@ impl Plan {
         Acceptance {
             format: Acceptance::FORMAT,
             losses_max: None,
+            resync: false,
             earlier: self.earlier(earlier),
             topic,
             evidence,

@@ -1,6 +1,7 @@
 //! The text of `etcd-sync plan`: what a synchronization would do with every key, and the conflicts it would meet.
 
 pub mod explain;
+mod profiles;
 
 use common_text::wrap;
 use etcd_sync_compare::conflicts::Report;
@@ -19,7 +20,7 @@ pub fn text(
     phase: Option<&str>,
     findings: &[Finding],
 ) -> String {
-    let table = as_table(plan, conflicts);
+    let table = as_table(plan, conflicts) + &profiles::text(&plan.profiled());
     excluded(scope) + &preflight_table(findings) + &first_line(paused, phase) + &table + &rules_table(plan, scope)
 }
 
@@ -47,6 +48,7 @@ pub fn json(
         "rules": rules.collect::<Vec<_>>(),
         "groups": groups.collect::<Vec<_>>(),
         "conflicts": conflicts.groups,
+        "profiles": plan.profiled(),
         "not_looked_into": conflicts.not_looked_into,
     })
 }

@@ -6,6 +6,10 @@ use etcd_sync_core::link::overlap::Overlap;
 
 use super::{Check, Facts, Finding, Member};
 
+/// The safety checks that need a member's status.
+const WITHOUT_STATUS: &str =
+    "its version, size and alarms are not checked, and its Raft log cannot reveal a restore from a backup";
+
 /// What etcd takes when nobody says otherwise.
 const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
 
@@ -33,13 +37,21 @@ pub fn links(facts: &Facts) -> Option<Finding> {
 pub fn versions(facts: &Facts) -> Vec<Finding> {
     let sides = [("primary", &facts.primary_members), ("standby", &facts.standby_members)];
     let members = sides.into_iter().flat_map(|(side, members)| members.iter().map(move |member| (side, member)));
-    let warned: Vec<Finding> = members
+    let mut warned: Vec<Finding> = members
         .filter_map(|(side, member)| {
             let warning = member.version_warning.as_ref()?;
             let evidence = format!("{side} member {}: {warning}", member.endpoint);
             Some(Finding::warn(Check::EtcdVersions, evidence, "upgrade that etcd before you rely on this link"))
         })
         .collect();
+    for side in &facts.status_denied {
+        let evidence = format!("the {side}'s etcd denies its status to this user, so {WITHOUT_STATUS}");
+        warned.push(Finding::warn(
+            Check::EtcdVersions,
+            evidence,
+            "upgrade it to 3.5.32, 3.6.12 or later, which need no root role for that",
+        ));
+    }
     match warned.is_empty() {
         true => vec![Finding::pass(Check::EtcdVersions, "nothing is known against the versions of the members")],
         false => warned,
@@ -60,7 +72,14 @@ pub fn quota(facts: &Facts) -> Vec<Finding> {
             let seen = format!(
                 "the standby uses {used} of its {quota}, and the promotion puts {waits} in place that wait: its etcd would refuse every write"
             );
-            return vec![Finding::fail(Check::Quota, seen, fix)];
+            return vec![match told {
+                Some(_) => Finding::fail(Check::Quota, seen, fix),
+                None => Finding::warn(
+                    Check::Quota,
+                    format!("{seen}, if it has the default quota, which is only assumed"),
+                    fix,
+                ),
+            }];
         }
         _ => return vec![Finding::pass(Check::Quota, "the size of a side is not known")],
     };

@@ -12,10 +12,10 @@ mod text;
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
-
 use etcd_sync_core::link::overlap::Overlap;
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::object::encryption::{EncryptedBy, KeyUse};
+use serde::Serialize;
 
 pub use self::encryption::lacks_proof;
 pub use self::text::{brief, text};
@@ -57,6 +57,8 @@ pub struct Facts {
     pub primary_members: Vec<Member>,
     /// The members of the standby's etcd that answer.
     pub standby_members: Vec<Member>,
+    /// The sides whose etcd denies its status to the user.
+    pub status_denied: Vec<Side>,
     /// Bytes that wait on the standby for the promotion, which writes them again. Looked at where the primary is silent: what waits is never
     /// more than the primary has.
     pub waiting_bytes: i64,

@@ -37,12 +37,13 @@ impl Run {
             _ => None,
         };
         if is_not_planned(Step::DnsSwitch) {
-            add(true, "point the platform's domain at this cluster: users still reach the old one".into());
+            let domain = if self.without_platform { "your domain" } else { "the platform's domain" };
+            add(true, format!("point {domain} at this cluster: users still reach the old one"));
         }
         for step in [Step::DnsVerify, Step::DnsInside] {
             warned(step).into_iter().for_each(|what| add(true, format!("see to the domain: {what}")));
         }
-        if is_not_planned(Step::RestartServices) {
+        if is_not_planned(Step::RestartServices) && !self.without_platform {
             let delete = format!("kubectl -n cpaas-system delete pod -l '{SERVICES_AT_ONCE}'");
             add(
                 true,
@@ -51,7 +52,9 @@ impl Run {
                 ),
             );
         }
-        if self.accepted.stale_clients {
+        if self.accepted.stale_clients && self.without_platform {
+            add(true, "restart the clients that watch this cluster from outside: they keep the old cluster's objects, without an error".into());
+        } else if self.accepted.stale_clients {
             add(
                 true,
                 "restart what watches this platform from outside of this cluster: it goes on with the old cluster's objects, and no error \
@@ -71,7 +74,9 @@ impl Run {
                 ),
             );
         }
-        add(false, "clear the browser's cache, then open the platform's page".into());
+        if !self.without_platform {
+            add(false, "clear the browser's cache, then open the platform's page".into());
+        }
         if self.command == Command::Failover {
             add(false, "if the old primary is back within minutes, and users are still on it: `etcd-sync undo`".into());
         }
@@ -82,10 +87,12 @@ impl Run {
                  {STOP_API_SERVER}), and make it the standby: `etcd-sync rejoin`, here"
             ),
         );
-        add(
+        if !self.without_platform {
+            add(
             false,
             "if the old primary never comes back: stop forwarding port 2379 on the virtual IPs. `rejoin` and the synchronizer need it".into(),
         );
+        }
         left
     }
 

@@ -18,8 +18,8 @@ pub struct Intent {
     pub writers: WritersHow,
     /// The domain; else why it is not switched.
     pub dns: Result<Domain, String>,
-    /// Where the domain is looked up inside the cluster; else why no API server is asked.
-    pub inside: Result<String, String>,
+    /// Where the domain is looked up inside the cluster, if a pod is known; else why no API server is asked.
+    pub inside: Result<Option<String>, String>,
     /// What is restarted before the rest; empty: no API server is known.
     pub restart_first: Vec<String>,
     /// What is restarted in the end.
@@ -132,7 +132,8 @@ fn dns(intent: &Intent, step: Step) -> Option<String> {
         (Step::DnsVerify, _) => format!("wait until every name server answers {to}"),
         (Step::DnsInside, _) => match &intent.inside {
             Err(_) => no_cluster(intent),
-            Ok(pod) => format!("look {name} up in {pod}, restarting CoreDNS while the answer is old"),
+            Ok(None) => format!("{}no --lookup-pod is given", Planned::SKIPPED),
+            Ok(Some(pod)) => format!("look {name} up in {pod}, restarting CoreDNS while the answer is old"),
         },
         _ => return None,
     })

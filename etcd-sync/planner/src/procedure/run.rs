@@ -30,6 +30,9 @@ pub struct Run {
     /// What the operator took upon himself to have it begin.
     #[serde(default, skip_serializing_if = "Accepted::is_nothing")]
     pub accepted: Accepted,
+    /// Alauda Container Platform was not found, so none of its advice applies.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub without_platform: bool,
     /// Who ran it, and when; more than one when it was interrupted.
     pub attempts: Vec<Attempt>,
     /// The steps, in the order in which they were begun; more than one entry for a step that was begun again.
@@ -198,7 +201,20 @@ impl Run {
         let link = link.to_owned();
         let (loss, accepted) = (None, Accepted::default());
         let (format, replanned, state) = (Self::FORMAT, Vec::new(), State::Open);
-        Run { format, id, command, link, plan, replanned, loss, accepted, attempts, steps, state }
+        Run {
+            format,
+            id,
+            command,
+            link,
+            plan,
+            replanned,
+            loss,
+            accepted,
+            without_platform: false,
+            attempts,
+            steps,
+            state,
+        }
     }
 
     /// The value written to etcd.

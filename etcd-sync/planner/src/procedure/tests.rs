@@ -18,7 +18,7 @@ fn intent(command: Command) -> Intent {
             addresses: vec!["10.1.0.10".into()],
             how: DnsHow::Update { server: "10.0.0.53:53".into() },
         }),
-        inside: Ok("cpaas-system/deployments/sentry".into()),
+        inside: Ok(Some("cpaas-system/deployments/sentry".into())),
         restart_first: vec!["service_name=cpaas-elasticsearch".into()],
         restart: vec!["service_name in (alertmanager,vmselect,vminsert)".into()],
         before_elasticsearch: None,
@@ -203,7 +203,7 @@ fn texts_fit_a_terminal() {
         offset: 3,
         phase: Phase::Streaming,
         applied_ms: 1_767_323_045_000,
-        seen: Some(PrimaryContact { revision: 48_215, at_ms: 1_767_323_046_000 }),
+        seen: Some(PrimaryContact { revision: 48_215, at_ms: 1_767_323_046_000, stalled: false }),
         compared: None,
         now_ms: 1_767_323_176_000,
     });
@@ -214,7 +214,7 @@ fn texts_fit_a_terminal() {
 
 #[test]
 fn the_loss_says_what_is_known_and_what_is_not() {
-    let seen = |revision| Some(PrimaryContact { revision, at_ms: 0 });
+    let seen = |revision| Some(PrimaryContact { revision, at_ms: 0, stalled: false });
     let loss = |seen, offset| Loss {
         applied_revision: 10,
         offset,
@@ -236,7 +236,7 @@ fn the_loss_says_what_is_known_and_what_is_not() {
 /// The monitor still saw what the synchronizer never received.
 #[test]
 fn the_loss_counts_what_the_monitor_saw_last() {
-    let seen = |revision| PrimaryContact { revision, at_ms: 60_000 };
+    let seen = |revision| PrimaryContact { revision, at_ms: 60_000, stalled: false };
     let told = |on_record: Option<PrimaryContact>, compared| {
         let (phase, applied_revision) = (Phase::Streaming, 1193);
         let mut loss =

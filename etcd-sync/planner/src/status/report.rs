@@ -10,7 +10,7 @@ use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::question::{Acceptance, Question};
 use etcd_sync_core::link::read_back::ReadBack;
 use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_core::link::state::{Checkpoint, Condition, Phase};
+use etcd_sync_core::link::state::{Checkpoint, Condition, Phase, STALLED_MS};
 use serde_json::{Value, json};
 
 use super::{ahead, ended, primary_now};
@@ -63,6 +63,8 @@ pub struct Status {
     pub primary: Result<Head, String>,
     /// When the synchronizer saw the primary last, in Unix milliseconds.
     pub contact_ms: Option<u64>,
+    /// The leader then reported a backlog without progress.
+    pub stalled: bool,
     /// The standby's revision.
     pub standby_revision: Revision,
     /// Now, in Unix milliseconds.
@@ -91,10 +93,22 @@ pub struct Head {
 const SILENT_MS: u64 = 30_000;
 
 impl Status {
-    /// Whether the link replicates: somebody leads, nothing pauses it, the role is standby, and the primary is not silent.
+    /// Whether the link replicates: somebody leads, nothing pauses it, the role is standby, the primary is not silent, and every change gets through.
     pub fn is_replicating(&self) -> bool {
         let leads = self.condition.is_none() && !self.candidates.is_empty();
-        leads && self.role == Role::Standby && self.silent_ms().is_none()
+        leads
+            && self.role == Role::Standby
+            && self.silent_ms().is_none()
+            && !self.is_stalled()
+            && !self.paused_kinds.withholds()
+    }
+
+    /// Whether changes wait and the leader applies none: it says so itself, or has recorded nothing for as long.
+    fn is_stalled(&self) -> bool {
+        let is_mute = self.contact_ms.is_some_and(|at_ms| self.now_ms.saturating_sub(at_ms) > STALLED_MS);
+        let should_apply = self.condition.is_none() && !self.candidates.is_empty() && self.role == Role::Standby;
+        let streams = self.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming);
+        should_apply && streams && self.lag().is_some_and(|lag| lag > 0) && (self.stalled || is_mute)
     }
 
     /// How long nobody has seen the primary: neither this command nor the synchronizer.
@@ -125,6 +139,7 @@ impl Status {
             "waiting": self.waiting,
             "checkpoint": self.checkpoint,
             "copied": self.copied,
+            "stalled": self.is_stalled(),
             "lagRevisions": self.lag(),
             "primary": match &self.primary {
                 Ok(head) => json!({ "cluster": head.cluster, "revision": head.revision }),
@@ -164,6 +179,12 @@ impl Status {
         }
         if let Some(question) = &self.question {
             rows.push(("ASKED", self.asked(question)));
+        }
+        if self.is_stalled() {
+            rows.push((
+                "STALLED",
+                format!("no change was applied for {} s or more: see the leader's log", STALLED_MS / 1_000),
+            ));
         }
         rows.extend(self.paused_kinds.lines().map(|line| ("Paused kind", line)));
         if let Some(read) = &self.read_back {
@@ -292,6 +313,7 @@ mod tests {
             acceptance: None,
             read_back: None,
             paused_kinds: Paused::default(),
+            stalled: false,
             verdict: None,
             saved: 0,
             damage: BTreeMap::new(),
@@ -373,6 +395,7 @@ Revisions        standby 40, primary 160: programs that watch the platform go on
         let acceptance = Acceptance {
             format: Acceptance::FORMAT,
             losses_max: None,
+            resync: false,
             topic: Topic::OtherHistory,
             evidence: "e".into(),
             primary: "c1".into(),

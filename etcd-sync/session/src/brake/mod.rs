@@ -1,11 +1,9 @@
 //! What the brake on live updates counts, and by which limits: the pure part. When it stops what is in `stream/brake/`.
 
-mod turnover;
 mod window;
 
 use bytes::Bytes;
 
-pub use self::turnover::turns_over;
 pub use self::window::{Contents, Counted, WINDOW_MS, container_of_crd, directory_of};
 use etcd_sync_core::etcd::request::ReadRange;
 

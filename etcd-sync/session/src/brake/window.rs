@@ -86,7 +86,7 @@ impl Counted {
 
     /// A key passes: the resources that the standby has become known.
     pub fn learn(&mut self, scope: &Scope, key: &[u8]) {
-        if let Some(directory) = directory_of(scope, key)
+        if let Some(directory) = scope.split(key).and(directory_of(scope, key))
             && !self.resources.contains(directory)
         {
             self.resources.insert(Bytes::copy_from_slice(directory));
@@ -94,9 +94,9 @@ impl Counted {
     }
 }
 
-/// What all keys of an object's resource begin with: `/registry/deployments/`.
+/// What all keys of an object's resource begin with: `/registry/deployments/`. The keys of a plain prefix count as one resource.
 pub fn directory_of<'a>(scope: &Scope, key: &'a [u8]) -> Option<&'a [u8]> {
-    let (prefix, relative) = scope.split(key)?;
+    let Some((prefix, relative)) = scope.split(key) else { return key.get(..scope.prefix_of(key)?.len()) };
     let resource = resource_of(relative)?;
     key.get(..prefix.len() + resource.len() + 1)
 }

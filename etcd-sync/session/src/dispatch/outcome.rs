@@ -154,8 +154,8 @@ impl Session {
     /// The record was written: the stages that wait for that go on.
     fn on_checkpoint_moved(&mut self) {
         let next = match (&self.stage, self.shared.standby.checkpoint.phase) {
-            (Stage::Opening { never_synchronized: true, .. }, _) => Next::Copy,
-            (Stage::Opening { never_synchronized: false, .. }, _) => Next::Plan,
+            (Stage::Opening { needs_plan: false, .. }, _) => Next::Copy,
+            (Stage::Opening { needs_plan: true, .. }, _) => Next::Plan,
             (Stage::Sweeping(sweeping), Phase::Streaming) => {
                 Next::Stream { audit_due: sweeping.is_audit_due(), watching: sweeping.watches_standby() }
             }

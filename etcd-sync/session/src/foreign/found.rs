@@ -43,7 +43,13 @@ impl RepairHandler<'_> {
         // A definition that stays is the operator's to change: that is how its reason is taken away.
         let is_own = |touch| touch == Touch::Edited && self.schema.skew.paused.keeps_definition(&self.ctx.scope, &key);
         let touch = match &wanted {
-            Some(wanted) => match foreign::judge(&self.ctx.config.keyring, &key, wanted, Some(&now.value)) {
+            Some(wanted) => match foreign::judge(
+                self.ctx.scope.profiles(),
+                &self.ctx.config.keyring,
+                &key,
+                wanted,
+                Some(&now.value),
+            ) {
                 Some(touch) if !is_own(touch) && self.is_synchronized(&key, wanted) => touch,
                 // Its status, or equal again.
                 _ => {

@@ -169,7 +169,13 @@ impl RepairHandler<'_> {
             // The stream brings it, or the answer is older than the change.
             return Ok(false);
         }
-        match foreign::judge(&self.ctx.config.keyring, key, &primary.value, Some(&standby.value)) {
+        match foreign::judge(
+            self.ctx.scope.profiles(),
+            &self.ctx.config.keyring,
+            key,
+            &primary.value,
+            Some(&standby.value),
+        ) {
             None => self.standby.healing.end_as_read(key, standby.mod_revision),
             Some(touch) => {
                 damaged.damage.touch = touch;

@@ -248,7 +248,8 @@ fn decide(ctx: &Context, standby: &StandbyState, found: &Sides<Vec<KeyValue>>) -
     }
     for (kv, copy) in found.primary.iter().filter_map(|kv| wanted.get(&kv.key)).take(TXN_KEYS_MAX) {
         // Also its size, which counts as a status elsewhere.
-        let is_same = judge(&ctx.config.keyring, &kv.key, &kv.value, Some(&copy.value)) != Some(Touch::Replaced);
+        let is_same = judge(ctx.scope.profiles(), &ctx.config.keyring, &kv.key, &kv.value, Some(&copy.value))
+            != Some(Touch::Replaced);
         let is_edited = is_same && kv.value != copy.value;
         // What is newer than the record comes by itself.
         if is_edited && kv.mod_revision <= standby.checkpoint.applied() {

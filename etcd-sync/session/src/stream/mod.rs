@@ -112,7 +112,7 @@ impl Streaming {
     /// The copy is complete and its record written; the primary's watch goes on as it is.
     pub(super) fn after_copy(shared: &mut Shared, audit_due: bool, watching: bool) -> Self {
         // Used up with the copy; the brake's goes on.
-        shared.history.acceptance.take_if(|answer| answer.topic != Topic::Brake);
+        shared.history.acceptance.take_if(|answer| answer.topic != Topic::Brake || answer.resync);
         shared.feed.catch_up = CatchUp::default();
         let mut streaming = Streaming::new(shared, Counted::default());
         shared.schema.kinds_known = true;

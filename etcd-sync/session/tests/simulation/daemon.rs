@@ -181,6 +181,8 @@ impl Daemon {
         let standby_keys = is_long.then(count);
         let start = Start {
             is_upgrade: false,
+            is_narrowed: false,
+            live_kinds: vec![],
             skew: Default::default(),
             fence: Fence { keys: self.keys.clone(), leader_key, epoch },
             role: record(&self.keys.role).map(|kv| kv.value),

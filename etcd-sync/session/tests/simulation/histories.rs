@@ -556,6 +556,7 @@ impl Histories {
         let acceptance = Acceptance {
             format: Acceptance::FORMAT,
             losses_max: None,
+            resync: false,
             topic: question.topic,
             evidence: question.evidence,
             primary: cluster,

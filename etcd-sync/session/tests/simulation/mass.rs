@@ -200,6 +200,7 @@ impl World {
         let acceptance = Acceptance {
             format: Acceptance::FORMAT,
             losses_max: None,
+            resync: false,
             topic: question.topic,
             evidence: question.evidence,
             primary: question.primary,

@@ -207,6 +207,7 @@ impl Pair {
         let answer = Acceptance {
             format: Acceptance::FORMAT,
             losses_max: None,
+            resync: false,
             topic: question.topic,
             evidence: question.evidence,
             primary: question.primary,

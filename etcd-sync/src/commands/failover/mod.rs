@@ -46,6 +46,7 @@ pub async fn run(config: Config, options: FailoverConfig) -> Result<Outcome> {
         Ok(begun) => begun,
         Err(error) => return or_refused(error, |refusal| refused_as(procedure.output, &refusal.to_string())),
     };
+    begun.run.without_platform = !context.has_platform;
     let is_promoted = steps::is_promoted(&context, &begun.run).await?;
     let looked = match is_promoted {
         true => None,
@@ -136,7 +137,7 @@ impl Judge<'_> {
         if let Compared::Not { last: Last::Known(known), .. } = &looked.facts.compared
             && let Some(at_ms) = known.ended_ms
         {
-            loss.learn(PrimaryContact { revision: known.revision, at_ms });
+            loss.learn(PrimaryContact { revision: known.revision, at_ms, stalled: false });
         }
         executor.show(&format!("\n{}{}", looked.brief(&self.options.procedure.accept), loss.brief()));
         if !run.accepted.live_primary {

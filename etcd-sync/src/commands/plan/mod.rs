@@ -11,7 +11,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::provenance::Moments;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::{Walk, WalkOptions};
@@ -20,6 +20,7 @@ use etcd_sync_planner::preflight::{ApiFact, Level, judge};
 use etcd_sync_planner::{plan, status};
 use etcd_sync_session::Refusal;
 use etcd_sync_store::link::identity;
+use etcd_sync_store::link::live_kinds::live_kinds;
 use etcd_sync_store::link::record::{Record, local_keys};
 use etcd_sync_store::link::skew::SkewReader;
 
@@ -59,7 +60,7 @@ pub async fn run(config: Config, options: PlanConfig) -> Result<Outcome> {
     let moments = checkpoint.as_ref().map(|checkpoint| Moments {
         base: checkpoint.base,
         // As the resync itself will see it: of a wider scope nothing was looked at before.
-        seen: if checkpoint.scope == config.scope.fingerprint() { checkpoint.seen } else { 0 },
+        seen: if config.scope.matches(&checkpoint.scope) { checkpoint.seen } else { 0 },
         last_write: record.last_write(),
         began: record.revision,
     });
@@ -67,7 +68,9 @@ pub async fn run(config: Config, options: PlanConfig) -> Result<Outcome> {
     let mut plan = Plan::new(options.limit.unwrap_or(usize::MAX));
     // The standby is read after each page of the primary, at the newest revision: a plan is for people, not for fences.
     let reading = WalkOptions { prefetch: true, ..WalkOptions::new(Side::Primary) };
-    let scope = &config.scope;
+    let sides = Sides { primary: &pair.primary, standby: &pair.standby };
+    let live = live_kinds(sides, &pair.keys, &config.scope, |key| local.contains(key)).await?;
+    let scope = &Arc::new(config.scope.keeping_live(&live));
     // What a KMS holds was asked for when the preflight looked at samples.
     let open = |kv: &KeyValue| encryption.keyring.decrypt(&kv.key, &kv.value).ok();
     let mut walk = Walk::new(&scope.ranges_below(CRDS), reading);

@@ -18,9 +18,6 @@ use super::context::Rejoin;
 use super::know::Known;
 use super::look::Saved;
 
-/// Ledger entries changed in one transaction: etcd takes 128 operations.
-const ENTRIES_AT_ONCE: usize = 120;
-
 impl Rejoin<'_> {
     /// Makes the old primary a standby. `deletions` is what the operator accepted.
     pub async fn take_role(&self, known: &Known, saved: &Saved, deletions: u64, run: &str) -> Result<Rejoining> {
@@ -88,11 +85,14 @@ impl Rejoin<'_> {
             if changes.is_empty() {
                 return Ok(());
             }
-            for some in changes.chunks(ENTRIES_AT_ONCE) {
+            let txn = |some: &[(Bytes, bool)]| {
                 let pick =
                     |added: bool| some.iter().filter(move |change| change.1 == added).map(|change| change.0.clone());
-                let txn = ledger_changes(&self.pair.keys, role, pick(false), pick(true));
-                match self.pair.standby.txn(txn).await {
+                ledger_changes(&self.pair.keys, role, pick(false), pick(true))
+            };
+            let mut rest = &changes[..];
+            while !rest.is_empty() {
+                match self.pair.standby.txn_batch(&mut rest, txn).await.1 {
                     Ok(reply) if !reply.succeeded => {
                         bail!("the role of this cluster was changed by another client meanwhile")
                     }

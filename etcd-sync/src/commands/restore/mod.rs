@@ -301,17 +301,23 @@ impl Work<'_> {
                 &absent
             }
         };
+        let mut done = 0;
         if members.len() > 1 {
             let kvs = members.iter().map(|&i| self.values.read(i)).collect::<Result<Vec<_>>>()?;
-            let reply = self.pair.standby.txn(putting_back(&self.pair.keys, self.serves, &kvs)).await;
-            if reply.as_ref().is_ok_and(|reply| reply.succeeded) {
-                members.iter().for_each(|&i| states[i] = State::PutBack);
-                return Ok(());
+            let mut rest = &kvs[..];
+            while !rest.is_empty() {
+                let txn = |some: &[KeyValue]| putting_back(&self.pair.keys, self.serves, some);
+                let (some, reply) = self.pair.standby.txn_batch(&mut rest, txn).await;
+                if !reply.as_ref().is_ok_and(|reply| reply.succeeded) {
+                    // Each is tried alone; none is written twice, for it must be absent.
+                    sent = matches!(reply, Err(WriteError::Unknown(_)));
+                    break;
+                }
+                done += some.len();
             }
-            // Else each is tried alone; none is written twice, for it must be absent.
-            sent = matches!(reply, Err(WriteError::Unknown(_)));
         }
-        for &i in members {
+        members[..done].iter().for_each(|&i| states[i] = State::PutBack);
+        for &i in &members[done..] {
             states[i] = self.put_one(i, sent).await?;
         }
         Ok(())

@@ -57,6 +57,7 @@ pub async fn run(config: Config, options: StatusConfig) -> Result<Outcome> {
         paused_kinds: record.paused_kinds,
         verdict,
         primary,
+        stalled: record.primary_contact.as_ref().is_some_and(|contact| contact.stalled),
         contact_ms: record.primary_contact.as_ref().map(|contact| contact.at_ms),
         standby_revision: record.revision,
         now_ms: now_ms(),

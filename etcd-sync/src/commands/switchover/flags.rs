@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::{Switch, duration, number, some_text};
+use etcd_sync_config::environment::service_host;
 
 use crate::flags::procedure::{ProcedureArgs, ProcedureConfig};
 
@@ -37,6 +38,10 @@ pub struct SwitchoverArgs {
     )]
     pub drain_timeout: Duration,
 
+    /// With --yes: switch back, when the roles are the reverse of the configuration after a switch and a rejoin
+    #[arg(long, switch = false, help_heading = "Guards")]
+    pub switch_back: bool,
+
     /// Go on although this many values differ, as the comparison has counted them
     #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
     pub accept_mismatched: Option<u64>,
@@ -55,6 +60,10 @@ pub struct SwitchoverConfig {
     pub writers_timeout: Duration,
     /// How long to wait for the standby to come as far as the primary.
     pub drain_timeout: Duration,
+    /// Switch in the direction opposite to the configuration.
+    pub switch_back: bool,
+    /// It runs in a pod.
+    pub in_pod: bool,
     /// Values that may differ.
     pub accept_mismatched: Option<u64>,
 }
@@ -67,6 +76,8 @@ impl SwitchoverConfig {
             stop_writers_command: args.stop_writers_command,
             writers_timeout: args.writers_timeout,
             drain_timeout: args.drain_timeout,
+            switch_back: args.switch_back,
+            in_pod: service_host(environment).is_some(),
             accept_mismatched: args.accept_mismatched,
         })
     }

@@ -1,5 +1,6 @@
 //! `etcd-sync switchover`: the roles change while both clusters live, and nothing is lost.
 
+mod direction;
 pub mod flags;
 
 use anyhow::Result;
@@ -18,17 +19,25 @@ use crate::flags::output::TableOutput;
 use crate::output::{Outcome, or_refused, print_json, refuse, refused_as};
 
 /// Checks, plans, asks, and takes the steps. Exit code 1: refused, or stopped at a step.
-pub async fn run(config: Config, options: SwitchoverConfig) -> Result<Outcome> {
+pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Outcome> {
+    let (config, notice) = match direction::choose(config, &mut options).await {
+        Ok(chosen) => chosen,
+        Err(error) => return or_refused(error, |refusal| refused_as(options.procedure.output, &refusal.to_string())),
+    };
     let procedure = &options.procedure;
     let equipment = Equipment::new(&config, procedure).await?;
     let context = equipment.context(&config, procedure);
     let executor = context.executor(Command::Switchover);
     executor
         .show(&format!("SWITCHOVER of link {}: the standby becomes primary, and nothing is lost.\n\n", config.link));
+    if let Some(notice) = notice {
+        executor.show(&format!("{}\n", common_text::wrap(&notice, "", "")));
+    }
     let mut begun = match go_on_or_begin(&executor, plan(&wanted(&context, &options))).await {
         Ok(begun) => begun,
         Err(error) => return or_refused(error, |refusal| refused_as(procedure.output, &refusal.to_string())),
     };
+    begun.run.without_platform = !context.has_platform;
     let is_promoted = steps::is_promoted(&context, &begun.run).await?;
     let mut looked = None;
     if !is_promoted {

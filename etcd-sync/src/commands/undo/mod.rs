@@ -225,7 +225,12 @@ impl Since<'_> {
             let before = live.or(waited.map(|entry| KeyValue { key: key.clone(), ..entry }));
             let values: Vec<KeyValue> = before.iter().chain(&now).cloned().collect();
             self.encryption.unwrap_keys(&values).await;
-            written.extend(judge_key(&self.encryption.keyring, before.as_ref(), now.as_ref()));
+            written.extend(judge_key(
+                self.config.scope.profiles(),
+                &self.encryption.keyring,
+                before.as_ref(),
+                now.as_ref(),
+            ));
         }
         Ok(written)
     }

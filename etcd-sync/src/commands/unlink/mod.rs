@@ -7,7 +7,7 @@ use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
 use etcd_sync_compat::roles::link_role_key;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::{KeyRange, printable};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
@@ -20,7 +20,7 @@ use self::flags::UnlinkConfig;
 use crate::flags::output::TableOutput;
 use crate::output::{Answer, Outcome, print, print_json, refuse, typed};
 
-/// Entries removed in one transaction: etcd takes 128 operations.
+/// Entries read at once.
 const ENTRIES_AT_ONCE: i64 = 120;
 
 /// Shows the record, asks, and removes it. Exit code 1: refused, or not confirmed.
@@ -93,7 +93,8 @@ async fn clear(standby: &Etcd, range: KeyRange, kept: &[u8]) -> Result<()> {
         if page.kvs.is_empty() {
             return Ok(());
         }
-        let success = page.kvs.into_iter().map(|kv| Op::Delete { key: kv.key }).collect();
-        standby.txn(Txn { success, ..Txn::default() }).await?;
+        let delete = |kv: &KeyValue| Op::Delete { key: kv.key.clone() };
+        let txn = |some: &[KeyValue]| Txn { success: some.iter().map(delete).collect(), ..Txn::default() };
+        standby.txn_batch(&mut &page.kvs[..], txn).await.1?;
     }
 }

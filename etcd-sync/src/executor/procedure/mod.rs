@@ -6,6 +6,7 @@ pub mod facts;
 pub mod journal;
 pub mod life;
 pub mod look;
+mod platform;
 pub mod quiet;
 pub mod runner;
 pub mod steps;
@@ -20,6 +21,7 @@ use common_runtime::clock::now_ms;
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_config::Config;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_planner::nslookup::PodRef;
 use etcd_sync_planner::procedure::{Command, DnsHow, Domain, Intent, WritersHow};
 use etcd_sync_planner::restart::ELASTICSEARCH;
 use etcd_sync_store::link::pair::Pair;
@@ -42,6 +44,7 @@ pub struct Equipment {
     dns: Result<Dns, String>,
     standby: Result<Cluster, String>,
     called_ms: u64,
+    has_platform: bool,
 }
 
 /// Why nothing is done about the domain, or inside the standby.
@@ -68,12 +71,14 @@ pub struct Context<'a> {
     pub dns: Option<&'a Dns>,
     /// The standby's API server; `None`: nobody said where it is, or it cannot be asked.
     pub standby: Option<&'a Cluster>,
+    /// Alauda Container Platform is installed on the standby, or a flag for it is given.
+    pub has_platform: bool,
     /// Why the domain is not switched, and why the standby's API server is not asked.
     without: (&'a str, &'a str),
 }
 
 impl Equipment {
-    /// Reads the files that flags name; nothing is sent yet.
+    /// Reads the files that flags name; only the standby's etcd is read.
     ///
     /// # Errors
     /// A file or a flag that cannot be used.
@@ -81,7 +86,9 @@ impl Equipment {
         let called_ms = now_ms();
         let standby = config.api_servers.standby_cluster().await?.ok_or_else(|| NO_CLUSTER.to_owned());
         let dns = Dns::new(&procedure.dns)?.ok_or_else(|| NO_DOMAIN.to_owned());
-        Ok(Equipment { pair: config.pair()?, encryption: config.encryption()?, dns, standby, called_ms })
+        let (pair, encryption) = (config.pair()?, config.encryption()?);
+        let has_platform = has_platform(config, procedure, &pair).await;
+        Ok(Equipment { pair, encryption, dns, standby, called_ms, has_platform })
     }
 
     /// The same for an emergency: the promotion needs both etcds only. A file for anything else that cannot be used leaves that to people.
@@ -96,7 +103,9 @@ impl Equipment {
             warn!(%error, "encrypted values cannot be decrypted: what hangs on them is not known");
             Encryption::load(None)
         })?;
-        Ok(Equipment { pair: config.pair()?, encryption, dns, standby, called_ms })
+        let pair = config.pair()?;
+        let has_platform = has_platform(config, procedure, &pair).await;
+        Ok(Equipment { pair, encryption, dns, standby, called_ms, has_platform })
     }
 
     /// All of it for the steps.
@@ -111,12 +120,25 @@ impl Equipment {
             api_servers: &config.api_servers,
             dns: self.dns.as_ref().ok(),
             standby: self.standby.as_ref().ok(),
+            has_platform: self.has_platform,
             without: (why(&self.dns), why(&self.standby)),
         }
     }
 }
 
 impl Context<'_> {
+    /// The pod in which the domain is looked up; `None`: the platform's does not exist, and no other is given.
+    pub fn lookup_pod(&self) -> Option<&PodRef> {
+        let restart = &self.procedure.restart;
+        (self.has_platform || restart.has_own_lookup_pod()).then_some(&restart.lookup_pod)
+    }
+
+    /// The label selectors of the pods to restart on the standby.
+    pub fn restart_labels(&self) -> &[String] {
+        let restart = &self.procedure.restart;
+        if self.has_platform || restart.has_own_labels() { &restart.labels } else { &[] }
+    }
+
     /// What carries out the steps of a command.
     pub fn executor(&self, command: Command) -> Executor<'_> {
         Executor {
@@ -139,6 +161,12 @@ impl Context<'_> {
     }
 }
 
+async fn has_platform(config: &Config, procedure: &ProcedureConfig, pair: &Pair) -> bool {
+    // A standby that cannot be read is reported by the next step.
+    procedure.before_elasticsearch_command.is_some()
+        || platform::is_installed(&pair.standby, &config.scope).await.unwrap_or(true)
+}
+
 /// What was made of the flags; else why there is none: `missing`, if nobody asked for it.
 fn usable<T>(made: Result<Option<T>, impl Display>, missing: &str) -> Result<T, String> {
     made.map_err(|error| error.to_string())?.ok_or_else(|| missing.to_owned())
@@ -154,7 +182,7 @@ pub fn intent(context: &Context<'_>, command: Command) -> Intent {
     let Context { config, procedure, without, .. } = context;
     let knows_standby = context.standby.is_some();
     let (dns, restart) = (&procedure.dns, &procedure.restart);
-    let mut labels = if knows_standby { restart.labels.clone() } else { Vec::new() };
+    let mut labels = if knows_standby { context.restart_labels().to_vec() } else { Vec::new() };
     let first = labels.iter().any(|label| label == ELASTICSEARCH);
     if knows_standby && !restart.workload_kubeconfigs.is_empty() {
         let labels_there = restart.workload_labels.join("; ");
@@ -175,7 +203,11 @@ pub fn intent(context: &Context<'_>, command: Command) -> Intent {
                 DnsChange::Manual => DnsHow::Manual,
             },
         }),
-        inside: if knows_standby { Ok(restart.lookup_pod.to_string()) } else { Err(without.1.to_owned()) },
+        inside: if knows_standby {
+            Ok(context.lookup_pod().map(ToString::to_string))
+        } else {
+            Err(without.1.to_owned())
+        },
         restart_first: if first { vec![ELASTICSEARCH.to_owned()] } else { Vec::new() },
         restart: labels,
         before_elasticsearch: procedure.before_elasticsearch_command.clone().filter(|_| first),

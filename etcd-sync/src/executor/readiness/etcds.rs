@@ -11,14 +11,16 @@ use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_facts::links::{receiving, standby_links};
 use etcd_sync_facts::preflight;
-use etcd_sync_planner::preflight::switch::{Comparison, For, HistoryFact, LagFact, PrimaryFact, Sides, StandbyFact};
+use etcd_sync_planner::preflight::switch::{
+    Comparison, For, HistoryFact, LagFact, OutsideFact, PrimaryFact, Sides, StandbyFact,
+};
 use etcd_sync_planner::preflight::{self as judged, Check, Finding, Level};
 use etcd_sync_planner::read_back;
 use etcd_sync_planner::verdict::Verdict;
 use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::lag::Lag;
 use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::record::{Record, saved_keys};
 use etcd_sync_store::link::role::role;
 
 use super::outside::outside;
@@ -62,7 +64,7 @@ pub struct Fit {
     /// Which side's etcd holds Kubernetes; what does not answer does.
     pub kubernetes: Sides<bool>,
     /// What acts in the world outside on the standby too; or why that is not known.
-    pub outside: Result<Vec<(String, u64)>, String>,
+    pub outside: Result<OutsideFact, String>,
 }
 
 impl Etcds {
@@ -177,7 +179,7 @@ impl Etcds {
         let outside = match purpose {
             For::Failover => Err("not asked: the primary is gone".to_owned()),
             _ => {
-                let counted = outside(&pair.standby, &context.config.scope, encryption, &facts.primary_samples);
+                let counted = outside(pair, &context.config.scope, encryption, &facts.primary_samples);
                 within(OUTSIDE_LIMIT, counted).await
             }
         };
@@ -215,6 +217,7 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
             .map(|verdict| Comparison { ended_ms: Some(verdict.ended_ms), ..Comparison::of(&verdict.report()) }),
         open_run: record.open_run.map(|run| printable(&run.value)),
         receiving_links,
+        saved: saved_keys(&pair.standby, &pair.keys).await?.len() as u64,
     })
 }
 

@@ -2,14 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use common_etcd::{Error, Etcd};
+use common_etcd::Error;
 use common_kms::Encryption;
 use etcd_sync_compare::conflicts::{Outside, may_act_outside, needs_value};
+use etcd_sync_compare::profiled::without_profile;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::preflight::Sample;
+use etcd_sync_planner::preflight::switch::OutsideFact;
+use etcd_sync_store::link::live_kinds::live_kinds;
+use etcd_sync_store::link::pair::Pair;
 
 /// Keys read at once, or values of Services.
 const PAGE: i64 = 1_000;
@@ -18,20 +23,20 @@ const PAGE: i64 = 1_000;
 /// keys are read, and only of Services the values.
 ///
 /// # Errors
-/// The standby cannot be read.
+/// A cluster cannot be read.
 pub async fn outside(
-    standby: &Etcd,
+    Pair { primary, standby, keys }: &Pair,
     scope: &Scope,
     encryption: &Encryption,
     samples: &[Sample],
-) -> Result<Vec<(String, u64)>, Error> {
+) -> Result<OutsideFact, Error> {
     let mut found = Outside::default();
     // The whole beginning of its keys, and whether values are needed.
     let resources: BTreeSet<(String, bool)> = samples
         .iter()
         .filter_map(|sample| {
             let (prefix, relative) = scope.split(sample.key.as_bytes())?;
-            let name = ObjectKey::parse(relative).filter(may_act_outside)?;
+            let name = ObjectKey::parse(relative).filter(|name| may_act_outside(scope.profiles(), name))?;
             Some((format!("{prefix}{}/", sample.resource), needs_value(&name)))
         })
         .collect();
@@ -48,9 +53,15 @@ pub async fn outside(
                 };
                 // One that cannot be decrypted is another check's matter.
                 let plain = encryption.keyring.decrypt(&kv.key, &kv.value).unwrap_or_default();
-                found.live(&kv.key, &name, &plain);
+                found.live(scope.profiles(), &kv.key, &name, &plain);
             }
         }
     }
-    Ok(found.counts())
+    let unknown: BTreeSet<String> =
+        samples.iter().filter_map(|sample| without_profile(scope, sample.key.as_bytes())).collect();
+    Ok(OutsideFact {
+        acting: found.counts(),
+        without_profile: unknown.into_iter().collect(),
+        live: live_kinds(Sides { primary, standby }, keys, scope, |_| false).await?,
+    })
 }

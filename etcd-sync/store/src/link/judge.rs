@@ -140,7 +140,7 @@ impl Judge<'_> {
             return Ok(Verdict::Same);
         }
         if let (Difference::Mismatched(drift), Some(primary), Some(standby)) = (&mut found, &primary, &standby) {
-            *drift = Drift::between(keyring, key, &primary.value, &standby.value);
+            *drift = Drift::between(scope.profiles(), keyring, key, &primary.value, &standby.value);
         }
         let Decoded { header, undecryptable } = content::decode(keyring, kv);
         let value = primary.as_ref().map(|kv| &kv.value);

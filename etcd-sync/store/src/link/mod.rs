@@ -10,6 +10,7 @@ pub mod history;
 pub mod identity;
 mod judge;
 pub mod lag;
+pub mod live_kinds;
 mod moment;
 mod namespaces;
 pub mod pace;

@@ -4,13 +4,13 @@ use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use common_etcd::{Error, Etcd, WriteError};
+use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
 use common_runtime::retry::{self, Retryable};
 use etcd_sync_compat::records;
 use etcd_sync_compat::roles::{StoredRoles, is_unmigrated, link_role_key};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
-use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
+use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::band::BandMark;
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
@@ -105,7 +105,6 @@ impl Record {
     }
 
     async fn read_once(standby: &Etcd, keys: &StateKeys) -> Result<Record, Error> {
-        // A transaction that only reads answers for all keys at one revision.
         let gets = [
             &keys.role,
             &keys.checkpoint,
@@ -115,10 +114,7 @@ impl Record {
             &keys.promotion,
             &keys.open_run,
         ];
-        let success = gets.map(|key| Op::Get { key: key.clone() }).to_vec();
-        let reply = standby.txn(Txn { success, ..Txn::default() }).await.map_err(|error| match error {
-            WriteError::NotApplied(error) | WriteError::Unknown(error) => error,
-        })?;
+        let reply = standby.get_all(gets.map(Bytes::clone)).await?;
         let range = KeyRange::prefix(&keys.leader_prefix);
         let leaders = ReadRange { range, limit: 0, keys_only: false, revision: reply.revision };
         let mut leaders = standby.read(leaders).await?.kvs;

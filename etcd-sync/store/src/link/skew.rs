@@ -10,9 +10,10 @@ use etcd_sync_core::link::foreign::definition;
 use etcd_sync_core::link::paused::{Pause, Paused, Served, Skew};
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::object::definition::{Definition, version_name};
-use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, CRDS, crd_name};
 use etcd_sync_core::scope::directory::directory_of;
+use etcd_sync_core::scope::readable::check_readable;
+use etcd_sync_core::scope::{Decision, Scope};
 
 use crate::link::pair::Pair;
 
@@ -53,6 +54,7 @@ impl SkewReader {
                 Pause::Unserved { stored } if served.as_ref().is_some_and(|served| served.reads(resource, stored)) => {
                     None
                 }
+                Pause::Unreadable { key, .. } => self.has_unreadable(resource, key).await?.then(|| pause.clone()),
                 Pause::Unserved { .. } => self.has_objects(resource).await?.then(|| pause.clone()),
                 Pause::NewerDefinition { .. } | Pause::DroppedVersion { .. } => self
                     .definition_now(resource, pause)
@@ -133,6 +135,27 @@ impl SkewReader {
             }
         }
         Ok(None)
+    }
+
+    /// Whether the primary has a value of a resource that the standby cannot read. `known` is tried first.
+    async fn has_unreadable(&self, resource: &str, known: &str) -> Result<bool, Error> {
+        let is_unreadable = |kv: &KeyValue| {
+            self.scope.decide_kv(kv) == Decision::InScope
+                && check_readable(&self.scope, &self.encryption.keyring, kv).is_err()
+        };
+        if self.get(&self.pair.primary, known.as_bytes()).await?.as_ref().is_some_and(is_unreadable) {
+            return Ok(true);
+        }
+        for request in self.objects(resource, false) {
+            let mut pages = self.pair.primary.pages(request);
+            while let Some(page) = pages.next().await? {
+                self.encryption.unwrap_keys(&page.kvs).await;
+                if page.kvs.iter().any(is_unreadable) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// Whether the primary has anything of a resource in scope.

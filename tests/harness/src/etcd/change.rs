@@ -1,9 +1,10 @@
 //! Members that come and go.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::member::Member;
 use super::{Cluster, START_TIMEOUT};
+use crate::certs::Certs;
 use crate::ports;
 
 impl Cluster {
@@ -11,6 +12,29 @@ impl Cluster {
     pub async fn restart_with(&mut self, extra_args: &[&str]) -> Result<()> {
         self.plan.options.extra_args = extra_args.iter().map(|&arg| arg.to_owned()).collect();
         self.restart_all().await
+    }
+
+    /// Cuts the first of three members with TLS off from the others, which keep a quorum. It still accepts clients. The others restart with
+    /// another authority for peers.
+    pub async fn isolate_first_member(&mut self) -> Result<()> {
+        ensure!(self.plan.certs.is_some() && self.members.len() == 3, "it needs three members with TLS");
+        let folder = self.plan.folder.join("other-peers");
+        std::fs::create_dir(&folder).context("make a folder")?;
+        let Certs { ca, server_cert, server_key, .. } = Certs::create(&folder)?;
+        let files = [("trusted-ca", ca), ("cert", server_cert), ("key", server_key)];
+        self.plan.options.extra_args.extend(files.map(|(flag, file)| format!("--peer-{flag}-file={}", file.display())));
+        self.forget_client();
+        self.restart_members(&[1, 2]).await
+    }
+
+    /// Starts the cluster again without any data, under the same ID.
+    pub async fn wipe(&self) -> Result<()> {
+        self.kill_all()?;
+        for member in &self.members {
+            std::fs::remove_dir_all(member.data_dir(&self.plan)).context("remove a member's data")?;
+        }
+        self.forget_client();
+        self.start_members().await
     }
 
     /// Adds a member without data: the cluster grows, as one that kubeadm began with a single host.

@@ -1,5 +1,6 @@
 //! A standby that is far behind a primary whose history is whole: following every change is not always the best way.
 
+use etcd_sync_harness::compare::await_until;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -141,4 +142,42 @@ async fn a_short_backlog_is_followed() -> Result<()> {
     let copied = daemon.lines().iter().any(|line| line.contains("resync by difference begins"));
     ensure!(!copied, "{}", daemon.tail());
     Ok(())
+}
+
+/// etcd cuts a backlog into messages of its own `--max-request-bytes`.
+#[tokio::test]
+async fn a_backlog_in_one_huge_message_is_copied() -> Result<()> {
+    let primary =
+        ClusterOptions { extra_args: vec![format!("--max-request-bytes={}", 100 << 20)], ..Default::default() };
+    let link = Link::start(primary, ClusterOptions::default()).await?;
+    link.primary.put(&config_keys(1)[0], "first").await?;
+    let daemon = link.daemon(&[])?;
+    link.await_equal(PATIENCE).await?;
+    ensure!(daemon.terminate(PATIENCE).await?.success());
+    for key in config_keys(80) {
+        link.primary.put(&key, vec![b'x'; 1_000_000]).await?;
+    }
+    let daemon = link.daemon(&[])?;
+    link.await_equal(PATIENCE).await.with_context(|| daemon.tail())
+}
+
+#[tokio::test]
+async fn status_fails_while_a_backlog_makes_no_progress() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    link.primary.put(&config_keys(1)[0], "first").await?;
+    let daemon = link.daemon(&["--leader-ttl=5m"])?;
+    link.await_equal(PATIENCE).await?;
+    daemon.pause()?;
+    link.primary.put(&config_keys(1)[0], "second").await?;
+    let status_is = async |code, text: &str| {
+        let output = link.run("status", &[]).await?;
+        if output.code == Some(code) && output.says(text) {
+            return Ok(None);
+        }
+        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+        Ok(Some(format!("{output:?}")))
+    };
+    await_until("status fails", PATIENCE, || status_is(1, "STALLED")).await?;
+    daemon.resume()?;
+    await_until("status passes", PATIENCE, || status_is(0, "")).await
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::etcd::kv::{Event, KeyRange};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::question::{Acceptance, Question, Topic};
 use etcd_sync_core::link::state::Phase;
@@ -78,6 +78,7 @@ async fn accept(link: &Link, question: &Question) -> Result<()> {
     let acceptance = Acceptance {
         format: Acceptance::FORMAT,
         losses_max: None,
+        resync: false,
         topic: question.topic,
         evidence: question.evidence.clone(),
         primary: question.primary.clone(),
@@ -229,4 +230,79 @@ async fn turned_off_everything_passes() -> Result<()> {
     assert!(daemon.terminate(PATIENCE).await?.success());
     let daemon = link.daemon(&["--brake-keys=0", "--brake-resource-keys=0", "--brake-crd=false"])?;
     await_goes_on(&link).await.with_context(|| daemon.tail())
+}
+
+#[tokio::test]
+async fn all_keys_of_a_plain_prefix_stay_until_it_is_accepted() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    put_all(&link, &(0..303).map(|i| format!("/app/config/{i}")).collect::<Vec<_>>()).await?;
+    let daemon = link.daemon(&["--plain-prefix=/app/"])?;
+    link.await_caught_up(PATIENCE).await?;
+    link.primary.etcdctl(&["del", "--prefix", "/app/"]).await?;
+    let question = await_brake(&link, &daemon, "all 303 keys below /app/").await?;
+    assert_eq!(count(&link, "/app/").await?, 303);
+
+    accept(&link, &question).await?;
+    link.await_caught_up(PATIENCE).await?;
+    assert_eq!(count(&link, "/app/").await?, 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_small_store_that_comes_back_empty_needs_approval() -> Result<()> {
+    let (link, daemon) = streaming(&objects("configmaps", "a", 31)).await?;
+    ensure!(daemon.terminate(PATIENCE).await?.success());
+    link.primary.wipe().await?;
+    for write in 0..40 {
+        link.primary.put(&objects("configmaps", "a", 1)[0], write.to_string()).await?;
+    }
+    link.primary.compact(link.primary.revision().await?).await?;
+    let daemon = link.daemon(&[])?;
+    await_ready(&daemon, 503, "etcd-sync accept", PATIENCE).await?;
+    assert_eq!(count(&link, "/registry/configmaps/").await?, 31);
+    Ok(())
+}
+
+#[tokio::test]
+async fn it_releases_by_itself_only_when_everything_exists_again() -> Result<()> {
+    let namespace = "/registry/namespaces/big";
+    let inside = objects("configmaps", "big", 120);
+    let others = [objects("configmaps", "a", 10), objects("namespaces", "x", 1)].concat();
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    put_all(&link, &[vec![namespace.to_owned()], inside.clone(), others].concat()).await?;
+    let daemon = link.daemon(&["--brake-keys=100"])?;
+    link.await_equal(PATIENCE).await?;
+    let begun = link.standby.revision().await?;
+
+    mark(&link, namespace).await?;
+    await_brake(&link, &daemon, "121 keys of this standby").await?;
+    link.primary.etcdctl(&["del", "--prefix", "/registry/configmaps/big/"]).await?;
+    link.primary.delete(namespace).await?;
+    let recreate = async |key: &str| {
+        let value = String::from_utf8(object(key, false).to_vec())?.replace("\"uid\":\"", "\"uid\":\"new");
+        link.primary.put(key, value).await
+    };
+    recreate(namespace).await?;
+    let (last, rest) = inside.split_last().context("there are objects")?;
+    for key in rest {
+        recreate(key).await?;
+    }
+    // A paused link looks again every five seconds.
+    ensure!(
+        daemon.wait_line("the brake is released", Duration::from_secs(12)).await.is_err(),
+        "one key is still missing"
+    );
+
+    recreate(last).await?;
+    daemon.wait_line("the brake is released", PATIENCE).await?;
+    await_goes_on(&link).await.with_context(|| daemon.tail())?;
+    let history = link.standby_history(begun + 1).await?;
+    let is_mark =
+        |event: &Event| matches!(event, Event::Put(kv) if kv.key == namespace && kv.value == object(namespace, true));
+    ensure!(!history.iter().any(is_mark), "the deletion mark was replayed");
+    let saved = link.standby.get(link.keys.saved_entry(last.as_bytes())).await?;
+    ensure!(saved.is_some_and(|kv| kv.value == object(last, false)), "the replaced value is not saved");
+    let preflight = link.run("preflight", &[]).await?;
+    ensure!(preflight.says("has saved 121 values") && !preflight.says("Everything passed"), "{preflight:?}");
+    Ok(())
 }

@@ -117,6 +117,24 @@ async fn a_standby_keeps_room_for_itself() -> Result<()> {
     Ok(())
 }
 
+/// The whole quota is used up between two regular looks at the size.
+#[tokio::test]
+async fn the_reserve_counts_what_was_written_since_the_last_look() -> Result<()> {
+    let standby = ClusterOptions { quota_bytes: Some(16 << 20), ..Default::default() };
+    let link = Link::start(ClusterOptions::default(), standby).await?;
+    link.primary.put(&config_keys(1)[0], "first").await?;
+    let daemon = link.daemon(&[])?;
+    link.await_equal(PATIENCE).await?;
+    let (per_second, value_bytes) = (80.0, 100_000..100_001);
+    let options = WriterOptions { per_second, value_bytes, delete_percent: 0, ..WriterOptions::new(config_keys(1)) };
+    let _writer = Writer::start(link.primary.client(), options);
+    let line = daemon.wait_line("paused: ", PATIENCE).await?;
+    ensure!(line.contains("reason=\"quota_reserve\""), "{line}");
+    link.standby.put("/registry/events/own", "written").await?;
+    assert_eq!(link.standby.etcdctl(&["alarm", "list"]).await?.trim(), "");
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_standby_that_does_not_tell_its_quota_is_not_judged() -> Result<()> {
     let standby = ClusterOptions { version: EtcdVersion::V3_5, ..Default::default() };

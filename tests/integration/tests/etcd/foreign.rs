@@ -211,6 +211,8 @@ async fn what_a_controller_rewrites_is_contested_and_left() -> Result<()> {
     println!("contested after {second} s");
     let damage = damage(&link, WIDGET).await?.context("it is on record")?;
     ensure!(damage.touch == Touch::Edited && damage.manager.as_deref() == Some("relabeler"), "{damage:?}");
+    let status = link.run("status", &[]).await?;
+    ensure!(status.says(WIDGET) && status.says("relabeler"), "it is not named: {status:?}");
     let history = link.standby_history(revision + 1).await?;
     let original = widget(0, "");
     let ours = history.iter().filter(|event| matches!(event, Event::Put(kv) if kv.value == original)).count();

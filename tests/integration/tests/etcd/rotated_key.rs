@@ -12,6 +12,7 @@ use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use serde_json::json;
 use tempfile::TempDir;
 
 /// More than two tries of a paused link, which come every five seconds.
@@ -47,7 +48,11 @@ impl Fixture {
     }
 
     fn daemon(&self) -> Result<Daemon> {
-        self.link.daemon(&["--checkpoint-interval=100ms", &self.flag()])
+        self.daemon_with(&[])
+    }
+
+    fn daemon_with(&self, more: &[&str]) -> Result<Daemon> {
+        self.link.daemon(&[&["--checkpoint-interval=100ms", &self.flag()], more].concat())
     }
 
     /// Writes the file with the keys of these numbers, as one renames it into place.
@@ -93,15 +98,16 @@ fn pauses(daemon: &Daemon) -> usize {
     daemon.lines().iter().filter(|line| line.contains("paused: ")).count()
 }
 
+/// Format 2 is that of release c497b89, whose replicas do not know of a resource that is withheld.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_value_encrypted_with_a_new_key_pauses_quietly_until_the_file_has_it() -> Result<()> {
+async fn with_an_older_record_a_new_key_pauses_the_whole_link_quietly() -> Result<()> {
     let fixture = Fixture::start().await?;
     let link = &fixture.link;
     link.primary.put(name("old"), encrypted(1, "old")?).await?;
     for key in config_keys(10) {
         link.primary.put(key, "first").await?;
     }
-    let daemon = fixture.daemon()?;
+    let daemon = fixture.daemon_with(&["--state-format=2"])?;
     daemon.wait_line("Start Sync update", PATIENCE).await?;
     link.await_caught_up(PATIENCE).await?;
 
@@ -191,4 +197,80 @@ async fn a_value_that_is_to_be_put_back_waits_for_its_key_likewise() -> Result<(
     fixture.write_config(&[2, 1])?;
     await_true("it is put back", PATIENCE, || async { Ok(link.difference().await?.is_empty()) }).await?;
     await_ready(&daemon, 200, "", PATIENCE).await
+}
+
+const DEPENDENT: &str = "/registry/configmaps/team-a/dependent";
+
+/// A streaming link whose Secrets are withheld: `new` has a key that the standby lacks, `old` is deleted, and `new` owns a ConfigMap.
+async fn withholding() -> Result<(Fixture, Daemon)> {
+    let fixture = Fixture::start().await?;
+    let link = &fixture.link;
+    link.primary.put(name("old"), encrypted(1, "old")?).await?;
+    let daemon = fixture.daemon()?;
+    link.await_equal(PATIENCE).await?;
+
+    link.primary.put(name("new"), encrypted(2, "new")?).await?;
+    link.primary.delete(name("old")).await?;
+    let owner = json!({"apiVersion": "v1", "kind": "Secret", "name": "new", "uid": "new"});
+    let metadata = json!({"name": "dependent", "namespace": "team-a", "uid": "dependent", "ownerReferences": [owner]});
+    link.primary
+        .put(DEPENDENT, json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}).to_string())
+        .await?;
+    link.primary.put(&config_keys(1)[0], "streams").await?;
+    link.await_caught_up(PATIENCE).await.with_context(|| daemon.tail())?;
+    let is_live = async |key: &[u8]| anyhow::Ok(link.standby.get(key).await?.is_some());
+    ensure!(is_live(&config_keys(1)[0]).await? && is_live(name("old").as_bytes()).await?);
+    ensure!(!is_live(name("new").as_bytes()).await? && !is_live(DEPENDENT.as_bytes()).await?);
+    ensure!(is_live(&link.keys.waiting_entry(DEPENDENT.as_bytes())).await?, "the dependent does not wait");
+    Ok((fixture, daemon))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_key_pauses_only_its_resource_until_the_file_has_it() -> Result<()> {
+    let (fixture, daemon) = withholding().await?;
+    let link = &fixture.link;
+    for command in ["status", "check"] {
+        let output = link.run(command, &[&fixture.flag()]).await?;
+        ensure!(output.code == Some(1) && output.says("no change of secrets reaches the standby"), "{output:?}");
+    }
+    fixture.write_config(&[2, 1])?;
+    let is_equal = || async { Ok(link.difference().await?.is_empty() && link.standby.get(DEPENDENT).await?.is_some()) };
+    await_true("the gap is closed", PATIENCE, is_equal).await.with_context(|| daemon.tail())?;
+    link.await_equal(PATIENCE).await?;
+    let status = link.run("status", &[]).await?;
+    ensure!(status.code == Some(0), "{status:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failover_names_the_withheld_resource_and_can_accept_it() -> Result<()> {
+    let (fixture, _daemon) = withholding().await?;
+    let link = &fixture.link;
+    link.primary.kill_all()?;
+    let (config, journal) = (fixture.flag(), format!("--journal-folder={}", fixture.folder.path().display()));
+    let flags = ["--yes", "--accept-unchecked", &config, &journal];
+    let refused = link.run("failover", &flags).await?;
+    ensure!(
+        refused.code == Some(1) && refused.says("no change of secrets") && refused.says("--accept encryption"),
+        "{refused:?}"
+    );
+
+    let output = link.run("failover", &[&flags[..], &["--accept=encryption"]].concat()).await?;
+    ensure!(link.standby.get(&link.keys.role).await?.is_some_and(|kv| kv.value == "primary"), "{output:?}");
+    ensure!(output.says("its owner never arrived") && link.standby.get(DEPENDENT).await?.is_none(), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unreadable_namespace_pauses_the_whole_link() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    let link = &fixture.link;
+    link.primary.put(name("old"), encrypted(1, "old")?).await?;
+    let daemon = fixture.daemon()?;
+    link.await_equal(PATIENCE).await?;
+    link.primary.put("/registry/namespaces/team-b", encrypted(2, "team-b")?).await?;
+    link.primary.put("/registry/configmaps/team-b/settings", "x").await?;
+    await_ready(&daemon, 503, LOCKED, PATIENCE).await?;
+    ensure!(link.difference().await?.missed.len() == 2);
+    Ok(())
 }

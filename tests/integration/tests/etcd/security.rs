@@ -1,5 +1,6 @@
 //! The smallest rights, as docs/security.md has them.
 
+use etcd_sync_harness::tools::EtcdVersion;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
@@ -88,5 +89,23 @@ async fn the_rights_of_the_page_are_enough_and_no_more() -> Result<()> {
         let refused = written.is_err_and(|error| error.to_string().contains("permission denied"));
         ensure!(refused == denied, "{key}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn the_reader_role_is_enough_where_status_needs_root() -> Result<()> {
+    let primary = ClusterOptions { version: EtcdVersion::V3_6_11, auth: true, ..ClusterOptions::default() };
+    let (link, folder) = (Link::start(primary, ClusterOptions::default()).await?, tempfile::tempdir()?);
+    link.primary.put(&config_keys(1)[0], "first").await?;
+    let mut flags = user(&link.primary, Side::Primary, "grants-primary", &["etcd-sync-reader"], folder.path()).await?;
+    flags.extend(link.standby.flags(Side::Standby));
+    let daemon = Daemon::start(&flags, &[])?;
+    daemon.wait_line("Start Sync update", PATIENCE).await?;
+    link.primary.put(&config_keys(1)[0], "second").await?;
+    link.await_equal(PATIENCE).await?;
+    daemon.wait_line("its version, size and alarms are not checked", PATIENCE).await?;
+    let check = run_command(&[vec!["check".to_owned()], flags].concat()).await?;
+    ensure!(check.code == Some(0), "{check:?}");
     Ok(())
 }

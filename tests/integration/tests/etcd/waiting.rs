@@ -24,7 +24,7 @@ const QUOTA_BYTES: u64 = 24 << 20;
 const FREE_BYTES: u64 = 3 << 20;
 
 /// A length-delimited field of a protobuf message.
-fn field(tag: u8, bytes: &[u8]) -> Vec<u8> {
+pub fn field(tag: u8, bytes: &[u8]) -> Vec<u8> {
     let mut field = vec![tag << 3 | 2];
     let mut length = bytes.len();
     while length > 0x7f {
@@ -44,7 +44,7 @@ fn stored(kind: &str, metadata: &[u8], spec: &[u8]) -> Vec<u8> {
 }
 
 /// A volume with the reclaim policy Delete. `claim` is namespace, name and UID of its claim.
-fn volume(name: &str, handle: &str, claim: Option<(&str, &str, &str)>) -> (String, Vec<u8>) {
+pub fn volume(name: &str, handle: &str, claim: Option<(&str, &str, &str)>) -> (String, Vec<u8>) {
     let metadata = [field(1, name.as_bytes()), field(5, format!("uid-{name}").as_bytes())].concat();
     let reference = claim.map(|(namespace, name, uid)| {
         let named = [field(1, b"PersistentVolumeClaim"), field(2, namespace.as_bytes()), field(3, name.as_bytes())];
@@ -67,13 +67,13 @@ fn claim(name: &str, volume: Option<&str>) -> (String, Vec<u8>) {
     (format!("/registry/persistentvolumeclaims/apps/{name}"), stored("PersistentVolumeClaim", &metadata, &spec))
 }
 
-async fn put(cluster: &Cluster, (key, value): (String, Vec<u8>)) -> Result<()> {
+pub async fn put(cluster: &Cluster, (key, value): (String, Vec<u8>)) -> Result<()> {
     cluster.put(&key, value).await?;
     Ok(())
 }
 
 /// What is below a prefix, by the last part of each key.
-async fn names(cluster: &Cluster, prefix: &[u8]) -> Result<Vec<String>> {
+pub async fn names(cluster: &Cluster, prefix: &[u8]) -> Result<Vec<String>> {
     let found = dump(&cluster.client(), &KeyRange::prefix(prefix), 0).await?;
     let name = |key: &Bytes| String::from_utf8_lossy(key).rsplit('/').next().unwrap_or_default().to_owned();
     Ok(found.keys().map(name).collect())

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use common_text::{age, count, first};
+use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
 
@@ -27,6 +28,10 @@ const FRESH_MS: u64 = 30_000;
 pub fn paused_kinds(facts: &Facts) -> Option<Finding> {
     let paused = &facts.standby.as_ref().ok()?.paused_kinds;
     let evidence = format!("{} paused: {}", count(paused.0.len() as u64, "kind"), paused.lines().next()?);
+    if let Some((resource, pause)) = paused.0.iter().find(|(_, pause)| matches!(pause, Pause::Unreadable { .. })) {
+        let fix = "give the standby the key; to switch without these changes, give --accept encryption";
+        return Some(Finding::fail(Check::Encryption, pause.line(resource), fix));
+    }
     let level = if paused.lacks_objects() { Level::Fail } else { Level::Warn };
     Some(Finding::new(Check::ApiVersions, level, evidence, Some("`etcd-sync status` names each".to_owned())))
 }
@@ -177,20 +182,6 @@ pub fn machines(facts: &Facts) -> Vec<Finding> {
         findings.push(Finding::pass(check, evidence));
     }
     findings
-}
-
-/// What both clusters do in the world outside. Every pair has some of it, and only the operator knows whether it hurts: no reason to warn.
-pub fn outside(facts: &Facts) -> Finding {
-    let evidence = match &facts.outside {
-        Err(why) => format!("it is not known what acts on both clusters ({why})"),
-        Ok(counts) if counts.is_empty() => "nothing that is synchronized acts outside of the clusters".to_owned(),
-        Ok(counts) => {
-            let named: Vec<String> = counts.iter().map(|(resource, count)| format!("{count} {resource}")).collect();
-            let named = first(&named, counts.len() as u64, NAMED_MAX);
-            format!("{named} act on the standby too: see docs/waiting.md (--defer)")
-        }
-    };
-    Finding::pass(Check::Outside, evidence)
 }
 
 /// Whether the client ports are open: good either way, unless it contradicts what is seen.

@@ -55,6 +55,14 @@ pub fn synchronizer(facts: &Facts) -> Vec<Finding> {
         }
         Some(_) => {}
     }
+    if standby.saved > 0 {
+        let evidence = format!("the standby has saved {} that it deleted or overwrote", count(standby.saved, "value"));
+        findings.push(Finding::warn(
+            check,
+            evidence,
+            "review them with `etcd-sync restore --saved --dry-run`, then restore them or give --discard",
+        ));
+    }
     if !standby.receiving_links.is_empty() {
         let links = standby.receiving_links.join(", ");
         let evidence =

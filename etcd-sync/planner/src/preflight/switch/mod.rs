@@ -7,9 +7,11 @@ pub(crate) mod comparison;
 mod dns;
 mod link;
 pub mod members;
+mod outside;
 #[cfg(test)]
 mod tests;
 
+pub use self::outside::OutsideFact;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -86,8 +88,8 @@ pub struct Facts {
     pub clocks: Vec<ClockFact>,
     /// Machine objects.
     pub machines: Sides<MachinesFact>,
-    /// How many objects of each resource act in the world outside on the standby too; or why that is not known.
-    pub outside: Result<Vec<(String, u64)>, String>,
+    /// What acts outside the clusters on the standby too; or why that is not known.
+    pub outside: Result<OutsideFact, String>,
     /// The platform's domain; `None`: nobody told it.
     pub dns: Option<DnsFact>,
     /// The client ports of the etcds.
@@ -190,6 +192,8 @@ pub struct StandbyFact {
     pub open_run: Option<String>,
     /// Links from other primaries, which still serve.
     pub receiving_links: Vec<String>,
+    /// Values that were saved before they were deleted or overwritten.
+    pub saved: u64,
 }
 
 /// What the primary's etcd tells.
@@ -370,7 +374,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     findings.extend(certificates::judge(facts));
     findings.extend(clusters::clocks(facts));
     findings.extend(clusters::machines(facts));
-    findings.push(clusters::outside(facts));
+    findings.push(outside::judge(facts));
     findings.extend(dns::judge(facts));
     findings.extend(clusters::client_port(facts));
     findings

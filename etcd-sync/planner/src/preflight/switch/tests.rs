@@ -70,6 +70,7 @@ fn good() -> Facts {
             compared: None,
             open_run: None,
             receiving_links: vec![],
+            saved: 0,
         }),
         primary: Ok(PrimaryFact {
             cluster: "a1".into(),
@@ -99,7 +100,7 @@ fn good() -> Facts {
             primary: MachinesFact::Found(vec![running("m1"), running("m2")]),
             standby: MachinesFact::None,
         },
-        outside: Ok(vec![]),
+        outside: Ok(OutsideFact::default()),
         dns: Some(DnsFact {
             target: Target {
                 name: "acp.example.com".into(),
@@ -215,7 +216,7 @@ fn without_a_verdict_the_monitors_last_one_counts() {
     let not = |last| Compared::Not { why: "no route to host".into(), last };
     let ended = Some(NOW_S as u64 * 1_000 - 185_000);
     for (purpose, level) in [(For::Asked, Level::Fail), (For::Failover, Level::Warn)] {
-        let contact = PrimaryContact { revision: 9, at_ms: NOW_S as u64 * 1_000 - 165_000 };
+        let contact = PrimaryContact { revision: 9, at_ms: NOW_S as u64 * 1_000 - 165_000, stalled: false };
         let facts = |last| {
             with(|facts| {
                 (facts.compared, facts.purpose) = (not(last), purpose);
@@ -275,7 +276,7 @@ fn a_silent_primary_is_expected_before_a_failover_only() {
             facts.purpose = purpose;
             facts.primary = Err("no answer within 5s".into());
             (facts.lag, facts.history) = (None, None);
-            let seen = PrimaryContact { revision: 48_220, at_ms: NOW_S as u64 * 1_000 - 60_000 };
+            let seen = PrimaryContact { revision: 48_220, at_ms: NOW_S as u64 * 1_000 - 60_000, stalled: false };
             facts.standby.as_mut().unwrap().primary_contact = Some(seen);
         })
     };
@@ -433,8 +434,10 @@ fn what_acts_on_both_clusters_is_named_and_no_warning() {
     let counts = ["cronjobs.batch", "services of type LoadBalancer"].map(|name| (name.to_owned(), 3));
     let both =
         "3 cronjobs.batch, 3 services of type LoadBalancer act on the standby too: see docs/waiting.md (--defer)";
-    assert_eq!(told(Ok(counts.into())), both);
-    assert!(told(Ok(vec![])).starts_with("nothing"));
+    assert_eq!(told(Ok(OutsideFact { acting: counts.into(), ..OutsideFact::default() })), both);
+    assert!(told(Ok(OutsideFact::default())).starts_with("nothing"));
+    let unknown = OutsideFact { without_profile: vec!["widgets.example.com".into()], ..OutsideFact::default() };
+    assert!(told(Ok(unknown)).starts_with("widgets.example.com have no profile"));
     assert!(told(Err("no answer".into())).contains("not known"));
 }
 

@@ -1,13 +1,13 @@
 //! The limits, and what is said when one is passed.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyRange, Revision};
+use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
 use etcd_sync_core::link::question::Group;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
 
 use super::Brake;
-use crate::brake::{BrakeLimits, WINDOW_MS, turns_over};
+use crate::brake::{BrakeLimits, WINDOW_MS};
 use crate::losses::LossPolicy;
 use crate::shared::Shared;
 use crate::standby::StandbyState;
@@ -78,7 +78,10 @@ impl Brake {
         if lost < policy.ctx.config.brake.resource_keys {
             return Ok(());
         }
-        let Group { resource, .. } = Group::of(&policy.ctx.scope, &[directory, &b"in/any"[..]].concat());
+        let resource = match policy.ctx.scope.split(directory) {
+            Some(_) => Group::of(&policy.ctx.scope, &[directory, &b"in/any"[..]].concat()).resource,
+            None => format!("keys below {}", printable(directory)),
+        };
         let what = format!(
             "all {lost} {resource} that this standby has are deleted on the primary within 60 s, or marked for deletion"
         );
@@ -110,5 +113,7 @@ pub(super) fn not_applied_from(standby: &StandbyState) -> Revision {
 }
 
 fn is_turnover(scope: &Scope, directory: &[u8]) -> bool {
-    scope.split(directory).is_some_and(|(_, resource)| turns_over(resource.strip_suffix(b"/").unwrap_or(resource)))
+    scope
+        .split(directory)
+        .is_some_and(|(_, resource)| scope.profiles().turns_over(resource.strip_suffix(b"/").unwrap_or(resource)))
 }

@@ -83,7 +83,8 @@ pub async fn dns_inside(context: &Context<'_>) -> Result<Outcome> {
     let Some(cluster) = context.standby else {
         return Ok(Outcome::Skipped("no API server of the standby is known".into()));
     };
-    inside(dns, cluster, &context.procedure.restart.lookup_pod, true).await
+    let Some(pod) = context.lookup_pod() else { return Ok(Outcome::Skipped("no --lookup-pod is given".into())) };
+    inside(dns, cluster, pod, true).await
 }
 
 /// Looks a name up in a pod until it says the target; with `restart` CoreDNS is restarted while it does not.

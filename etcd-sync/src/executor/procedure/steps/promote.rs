@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use bytes::Bytes;
 use common_etcd::WriteError;
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
@@ -164,9 +165,13 @@ pub async fn promotion(
         migrate(standby).await?;
         let leaders = leaders(standby).await?;
         let found = record.checkpoint.as_ref().context("the checkpoint was read before")?;
-        let mut txn = promote(keys, found, &leaders, &promotion);
-        txn.success.extend(promotion_ops(keys, &promotion));
-        match standby.txn(txn).await {
+        let txn = |leaders: &[Bytes]| {
+            let mut txn = promote(keys, found, leaders, &promotion);
+            txn.success.extend(promotion_ops(keys, &promotion));
+            txn
+        };
+        // The role alone keeps every replica out, so election keys that do not fit may stay.
+        match standby.txn_batch(&mut &leaders[..], txn).await.1 {
             Ok(reply) if reply.succeeded => return Ok(done((phase, revision, offset), reply.revision)),
             // The checkpoint has moved: it is judged again.
             Ok(_) => {}

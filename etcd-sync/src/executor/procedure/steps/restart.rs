@@ -21,9 +21,9 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
     };
     let first = [ELASTICSEARCH.to_owned()];
     let labels = match step {
-        Step::RestartFirst if !config.labels.contains(&first[0]) => &first[..0],
+        Step::RestartFirst if !context.restart_labels().contains(&first[0]) => &first[..0],
         Step::RestartFirst => &first[..],
-        _ => &config.labels[..],
+        _ => context.restart_labels(),
     };
     if labels.is_empty() && (step == Step::RestartFirst || config.workload_kubeconfigs.is_empty()) {
         return Ok(Outcome::Skipped("nothing is to be restarted".into()));

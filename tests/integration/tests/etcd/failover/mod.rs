@@ -1,6 +1,7 @@
 //! The failover commands on real etcds.
 
 mod balancer;
+mod conditions;
 mod copying;
 mod damage;
 mod faults;
@@ -13,6 +14,7 @@ mod partial_revision;
 mod partition;
 mod refused;
 mod saved;
+mod switch_back;
 mod switchover;
 mod transcripts;
 mod undo;

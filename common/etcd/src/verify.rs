@@ -1,0 +1,70 @@
+//! The first request over a new connection: which cluster is behind it, and what its version can do.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use crate::cluster::{Etcd, Inner, STATUS};
+use crate::connection::{Connection, Method};
+use crate::error::Error;
+use crate::fault::Fault;
+use crate::pool::Member;
+use crate::proto::{RangeResponse, StatusRequest, StatusResponse};
+use crate::read::RANGE;
+use crate::version;
+
+/// Time for a member to report its cluster; it needs no disk and no peer for that.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl Etcd {
+    /// Whether a member has denied its status to this user. etcd 3.5.28 to 3.5.31 and 3.6.0 to 3.6.11 allow it only for the root role.
+    pub fn denies_status(&self) -> bool {
+        self.inner.denies_status.load(Ordering::Relaxed)
+    }
+}
+
+impl Inner {
+    /// Queries which cluster the member behind a connection belongs to, once per connection. A failure means that
+    /// nothing else was sent over it.
+    pub(crate) async fn verify(
+        &self,
+        member: &Arc<Member>,
+        connection: &Arc<Connection>,
+        call: &'static str,
+    ) -> Result<(), Fault> {
+        let ask = || async {
+            let timeout = self.request_timeout.min(self.connect_timeout + VERIFY_TIMEOUT);
+            // Failures are reported in terms of the call that needs the connection.
+            let method = Method { call, ..STATUS };
+            let status = self.send::<_, StatusResponse>(member, connection, method, StatusRequest {}, timeout);
+            // The first makes the connection, and so it is the one that learns why that fails.
+            let (mut answer, no_proxy) = tokio::join!(biased; status, self.check_no_proxy(member, connection, timeout));
+            if matches!(&answer, Err(fault) if fault.stale_token) {
+                answer = self.send(member, connection, method, StatusRequest {}, timeout).await;
+            }
+            if matches!(&answer, Err(Fault { error: Error::PermissionDenied { .. }, .. })) {
+                // A read shows the cluster too, and a learner refuses it.
+                let read =
+                    self.send::<_, RangeResponse>(member, connection, Method { call, ..RANGE }, self.probe(), timeout);
+                read.await.map_err(|fault| Fault { no_effect: true, ..fault })?;
+                self.denies_status.store(true, Ordering::Relaxed);
+                self.omits_leases.store(true, Ordering::Relaxed);
+                return no_proxy;
+            }
+            let status = answer.map_err(|fault| Fault { no_effect: true, ..fault })?;
+            self.omits_leases.fetch_or(version::omits_leases(&status.version), Ordering::Relaxed);
+            if status.is_learner {
+                let endpoint = member.url().to_owned();
+                return Err(Fault::unsent(Error::Learner { labels: self.labels(), endpoint }));
+            }
+            no_proxy
+        };
+        // A failure is kept, so that requests waiting for the same connection fail with it instead of querying again one
+        // by one; the next request makes a new connection.
+        let verified = connection.verified.get_or_init(ask).await.clone();
+        if verified.is_err() {
+            member.discard(connection);
+        }
+        verified
+    }
+}

@@ -1,0 +1,49 @@
+//! Builds clients that wait and try again when an API server asks for it.
+
+use std::time::Duration;
+
+use http::header::RETRY_AFTER;
+use http::{Request, Response, StatusCode};
+use kube::client::{Body, ClientBuilder};
+use kube::{Client, Config};
+use tokio::time::{Sleep, sleep};
+use tower::BoxError;
+use tower::buffer::BufferLayer;
+use tower::retry::{Policy, RetryLayer};
+
+/// As in client-go.
+const RETRIES_MAX: u32 = 10;
+
+/// Longest single wait, whatever the server asks for.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Requests that may queue in front of the connection.
+const QUEUE: usize = 1_024;
+
+/// Builds the client. kube's own retries are off: they also wait minutes for a server that is only unavailable.
+pub(crate) fn client(mut config: Config) -> Result<Client, kube::Error> {
+    config.default_retry = false;
+    let builder = ClientBuilder::try_from(config)?.with_layer(&BufferLayer::new(QUEUE));
+    Ok(builder.with_layer(&RetryLayer::new(RetryAfter { retries: 0 })).build())
+}
+
+/// Retries a request that was answered with 429 and `Retry-After`. The server has not executed it.
+#[derive(Clone, Debug)]
+struct RetryAfter {
+    retries: u32,
+}
+
+impl<B> Policy<Request<Body>, Response<B>, BoxError> for RetryAfter {
+    type Future = Sleep;
+
+    fn retry(&mut self, _: &mut Request<Body>, result: &mut Result<Response<B>, BoxError>) -> Option<Sleep> {
+        let response = result.as_ref().ok().filter(|response| response.status() == StatusCode::TOO_MANY_REQUESTS)?;
+        let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
+        self.retries += 1;
+        (self.retries <= RETRIES_MAX).then(|| sleep(Duration::from_secs(seconds).min(WAIT_MAX)))
+    }
+
+    fn clone_request(&mut self, request: &Request<Body>) -> Option<Request<Body>> {
+        Policy::<_, Response<B>, BoxError>::clone_request(&mut kube::client::retry::RetryPolicy::default(), request)
+    }
+}

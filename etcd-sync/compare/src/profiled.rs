@@ -1,0 +1,116 @@
+//! What the resource profiles mean for one pair: kinds without a profile, and live copies that a profile would not have written.
+
+use std::collections::{BTreeMap, HashMap};
+
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::object::Header;
+use etcd_sync_core::object::object_key::{ObjectKey, resource_of};
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::Kinds;
+use etcd_sync_core::scope::profile::Class;
+use serde::Serialize;
+
+use crate::plan::Group;
+
+/// Groups of the API server itself that are stored like custom resources.
+const BUILT_IN_GROUPS: [&str; 2] = ["apiextensions.k8s.io", "apiregistration.k8s.io"];
+
+/// The name of a key's resource, if that is a custom resource without a profile.
+pub fn without_profile(scope: &Scope, key: &[u8]) -> Option<String> {
+    let (_, relative) = scope.split(key)?;
+    let name =
+        ObjectKey::parse(relative).filter(|name| name.group.is_some_and(|group| !BUILT_IN_GROUPS.contains(&group)))?;
+    let is_known = scope.defers(relative) || scope.profiles().class(resource_of(relative)?).is_some();
+    (!is_known).then(|| name.resource_name())
+}
+
+/// The live copies of one resource.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Copies {
+    /// The copies themselves.
+    pub objects: Group,
+    /// The standby's objects that they own directly.
+    pub dependents: Group,
+}
+
+/// The findings, each by resource.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Profiled {
+    /// Synchronized objects of custom resources that have no profile.
+    pub without_profile: BTreeMap<String, u64>,
+    /// Copies that are no longer written, because their resource is local.
+    pub now_local: BTreeMap<String, Copies>,
+    /// Copies that stay live although their resource should wait.
+    pub stays_live: BTreeMap<String, Copies>,
+}
+
+/// Collects the findings, key by key in any order.
+#[derive(Debug, Default)]
+pub(crate) struct Collector {
+    keys_max: usize,
+    found: Profiled,
+    /// Of each copy, by UID: its resource, and whether that is local.
+    copies: HashMap<String, (String, bool)>,
+    /// The standby's objects whose owner may be such a copy, with that owner's UID.
+    dependents: Vec<(String, String)>,
+}
+
+impl Collector {
+    pub(crate) fn new(keys_max: usize) -> Self {
+        Collector { keys_max, ..Collector::default() }
+    }
+
+    /// Takes a key that the standby gets.
+    pub(crate) fn written(&mut self, scope: &Scope, key: &[u8]) {
+        if let Some(resource) = without_profile(scope, key) {
+            *self.found.without_profile.entry(resource).or_default() += 1;
+        }
+    }
+
+    /// Takes an object of the standby. `primary_uid` is only called for the resources in question.
+    pub(crate) fn live(
+        &mut self,
+        scope: &Scope,
+        kinds: &Kinds,
+        key: &[u8],
+        header: &Header,
+        primary_uid: impl FnOnce() -> Option<String>,
+    ) {
+        for owner in &header.owners {
+            if kinds.keys_of(scope, owner, key).iter().any(|key| should_not_be_live(scope, key)) {
+                self.dependents.push((printable(key), owner.uid.clone()));
+            }
+        }
+        if !should_not_be_live(scope, key) || primary_uid().as_ref() != Some(&header.uid) {
+            return;
+        }
+        let Some(name) = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative)) else { return };
+        let copy = (name.resource_name(), scope.is_local_add_on(key));
+        self.found.of(&copy).objects.add(self.keys_max, || printable(key));
+        self.copies.insert(header.uid.clone(), copy);
+    }
+
+    pub(crate) fn report(&self) -> Profiled {
+        let mut found = self.found.clone();
+        for (key, owner) in &self.dependents {
+            if let Some(copy) = self.copies.get(owner) {
+                found.of(copy).dependents.add(self.keys_max, || key.clone());
+            }
+        }
+        found
+    }
+}
+
+impl Profiled {
+    fn of(&mut self, (resource, is_local): &(String, bool)) -> &mut Copies {
+        let list = if *is_local { &mut self.now_local } else { &mut self.stays_live };
+        list.entry(resource.clone()).or_default()
+    }
+}
+
+/// Whether a first sync would not write a live copy of a key, because of its profile.
+fn should_not_be_live(scope: &Scope, key: &[u8]) -> bool {
+    let directory = scope.split(key).and_then(|(_, relative)| resource_of(relative));
+    let should_wait = || directory.is_some_and(|directory| scope.profiles().class(directory) == Some(Class::Wait));
+    scope.is_local_add_on(key) || should_wait() && scope.in_scope(key) && !scope.is_deferred(key)
+}

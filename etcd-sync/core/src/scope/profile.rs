@@ -1,0 +1,140 @@
+//! One entry of the table of resource profiles, as it is written in `profiles.yaml` or in the operator's file.
+
+use std::sync::LazyLock;
+
+use serde::{Deserialize, Serialize};
+
+use crate::scope::directory::directory_of;
+use crate::scope::policy::Policy;
+
+/// What the objects of a resource do on a standby.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Class {
+    /// They belong to one cluster, and are not synchronized.
+    Local,
+    /// They wait for the promotion.
+    Wait,
+    /// They are live, and their controllers act outside the cluster.
+    ActsOutside,
+    /// They are live, and have no effect outside the cluster.
+    Passive,
+}
+
+/// What is known about some resources.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Profile {
+    /// As kubectl names them. `*.example.com` is every resource of that group and of its subgroups.
+    pub resources: Vec<String>,
+    /// Patterns of keys behind the Kubernetes prefix, for single local objects.
+    pub keys: Vec<String>,
+    /// The class of those resources and keys.
+    pub class: Option<Class>,
+    /// The name of a group of built-in local entries, for reports.
+    pub label: Option<String>,
+    /// All objects of the resources are routinely deleted within a minute, so the brake does not stop that.
+    pub turnover: bool,
+    /// `Kind` or `Kind.group`, for the own fields.
+    pub kinds: Vec<String>,
+    /// JSON pointers to fields that each cluster writes for itself. `*` is every element of a list.
+    pub own_fields: Vec<String>,
+    /// The same for objects that are stored as protobuf: paths of field numbers.
+    pub own_protobuf_fields: Vec<Vec<u32>>,
+    /// The reason, in one sentence.
+    pub why: String,
+    /// Where that can be checked.
+    pub source: String,
+}
+
+/// The entries that ship with the program.
+pub static BUILT_IN: LazyLock<Vec<Profile>> =
+    LazyLock::new(|| parse(include_str!("profiles.yaml")).expect("the embedded profiles are read by a test"));
+
+/// Reads a list of entries.
+///
+/// # Errors
+/// What is wrong, and where.
+pub fn parse(text: &str) -> Result<Vec<Profile>, String> {
+    let profiles: Option<Vec<Profile>> = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+    let profiles = profiles.unwrap_or_default();
+    for (index, profile) in profiles.iter().enumerate() {
+        profile.validate().map_err(|problem| format!("entry {}: {problem}", index + 1))?;
+    }
+    Ok(profiles)
+}
+
+impl Profile {
+    /// The patterns of all keys that the entry names.
+    pub(super) fn patterns(&self) -> Vec<String> {
+        let of_resource = |name: &String| match name.strip_prefix("*.") {
+            Some(group) => vec![format!("{group}/**"), format!("{name}/**")],
+            None => directory_of(name).map(|directory| directory + "**").into_iter().collect(),
+        };
+        self.keys.iter().cloned().chain(self.resources.iter().flat_map(of_resource)).collect()
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        let is_resource = |name: &str| match name.strip_prefix("*.") {
+            Some(group) => group.contains('.') && directory_of(group).is_some(),
+            None => directory_of(name).is_some(),
+        };
+        if let Some(name) = self.resources.iter().find(|name| !is_resource(name)) {
+            return Err(format!("{name:?} is not a resource: name it as kubectl does, like widgets.example.com"));
+        }
+        for pattern in &self.keys {
+            Policy::validate(pattern).map_err(|error| format!("{pattern:?}: {error}"))?;
+        }
+        if let Some(pointer) = self.own_fields.iter().find(|pointer| !pointer.starts_with('/')) {
+            return Err(format!("{pointer:?} is not a JSON pointer: write it like /spec/caBundle"));
+        }
+        let has_fields = !self.own_fields.is_empty() || !self.own_protobuf_fields.is_empty();
+        let names_keys = !self.resources.is_empty() || !self.keys.is_empty();
+        let has_group = self.resources.iter().any(|name| name.starts_with('*'));
+        let mistakes = [
+            (!names_keys && self.kinds.is_empty(), "it names nothing: give `resources`, `keys` or `kinds`"),
+            (has_fields == self.kinds.is_empty(), "give `kinds` together with `own-fields` or `own-protobuf-fields`"),
+            (
+                names_keys != (self.class.is_some() || self.turnover),
+                "give `resources` together with `class` or `turnover`",
+            ),
+            (
+                !self.keys.is_empty() && self.class != Some(Class::Local),
+                "`keys` needs `class: local`: name `resources` instead",
+            ),
+            (has_group && self.class == Some(Class::Wait), "`class: wait` takes no `*`: name each resource"),
+        ];
+        mistakes.into_iter().find(|(is_made, _)| *is_made).map_or(Ok(()), |(_, problem)| Err(problem.to_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_built_in_entry_has_a_reason_and_a_source() {
+        for profile in BUILT_IN.iter() {
+            assert!(profile.why.ends_with('.') && profile.source.starts_with("https://"), "{profile:?}");
+        }
+    }
+
+    #[test]
+    fn a_mistake_names_its_entry_and_what_to_write() {
+        for (entry, expected) in [
+            ("{resources: [Widget], class: local}", "as kubectl does"),
+            ("{resources: [widgets.example.com]}", "`class` or `turnover`"),
+            ("{class: local}", "names nothing"),
+            ("{keys: ['**'], class: local}", "every key"),
+            ("{keys: [a/b], class: wait}", "needs `class: local`"),
+            ("{resources: ['*.example.com'], class: wait}", "name each resource"),
+            ("{kinds: [Widget]}", "together with `own-fields`"),
+            ("{kinds: [Widget], own-fields: [spec.ca]}", "JSON pointer"),
+        ] {
+            let problem = parse(&format!("- {{resources: [a], turnover: true}}\n- {entry}")).unwrap_err();
+            assert!(problem.starts_with("entry 2: ") && problem.contains(expected), "{problem}");
+        }
+        assert!(parse("- {resource: [a]}").unwrap_err().contains("resources"));
+        assert_eq!(parse("# nothing yet\n"), Ok(vec![]));
+    }
+}

@@ -1,0 +1,156 @@
+//! The table of resource profiles, ready for lookups: the operator's entries, then the built-in ones.
+
+use std::collections::BTreeMap;
+
+use crate::object::Header;
+use crate::scope::directory::directory_of;
+use crate::scope::policy::{ADD_ON, Line};
+use crate::scope::profile::{BUILT_IN, Class, Profile};
+
+/// See the module. A directory is that of a resource behind the Kubernetes prefix, without the last slash.
+#[derive(Clone, Debug, Default)]
+pub struct Profiles {
+    /// The first that matches decides.
+    classes: Vec<(Selector, Class)>,
+    turnover: Vec<Selector>,
+    /// The names of the resources that wait, by directory.
+    waiting: BTreeMap<Vec<u8>, String>,
+    own_fields: Vec<Profile>,
+}
+
+#[derive(Clone, Debug)]
+struct Selector {
+    /// As the entry has it.
+    name: String,
+    /// `None`: the name is that of a whole group.
+    directory: Option<String>,
+}
+
+impl Selector {
+    fn new(name: &str) -> Self {
+        let directory = directory_of(name).map(|directory| directory.trim_end_matches('/').to_owned());
+        Selector { name: name.to_owned(), directory }
+    }
+
+    fn matches(&self, directory: &[u8]) -> bool {
+        if let Some(own) = &self.directory {
+            return own.as_bytes() == directory;
+        }
+        let group = directory.split(|&byte| byte == b'/').next().unwrap_or_default();
+        let name = self.name.as_bytes();
+        group == &name["*.".len()..] || group.ends_with(&name["*".len()..])
+    }
+}
+
+impl Profiles {
+    /// `own`: the operator's valid entries. `live_storage`: no built-in entry makes anything wait.
+    pub fn new(own: &[Profile], live_storage: bool) -> Self {
+        let mut table = Profiles::default();
+        for (index, profile) in own.iter().chain(BUILT_IN.iter()).enumerate() {
+            let class = match profile.class {
+                Some(Class::Wait) if live_storage && index >= own.len() => Some(Class::ActsOutside),
+                class => class,
+            };
+            for selector in profile.resources.iter().map(|name| Selector::new(name)) {
+                if let (Some(Class::Wait), Some(directory)) = (class, &selector.directory)
+                    && table.class(directory.as_bytes()).is_none()
+                {
+                    table.waiting.insert(directory.clone().into_bytes(), selector.name.clone());
+                }
+                table.turnover.extend(profile.turnover.then(|| selector.clone()));
+                table.classes.extend(class.map(|class| (selector, class)));
+            }
+            table.own_fields.extend((!profile.kinds.is_empty()).then(|| profile.clone()));
+        }
+        table
+    }
+
+    /// The class of a resource; `None`: it has no profile.
+    pub fn class(&self, directory: &[u8]) -> Option<Class> {
+        self.classes.iter().find(|(selector, _)| selector.matches(directory)).map(|(_, class)| *class)
+    }
+
+    /// The name under which an entry lists exactly this resource: `cronjobs.batch`, whose key has no group.
+    pub fn name(&self, directory: &[u8]) -> Option<&str> {
+        let mut exact =
+            self.classes.iter().map(|(selector, _)| selector).filter(|selector| selector.directory.is_some());
+        exact.find(|selector| selector.matches(directory)).map(|selector| selector.name.as_str())
+    }
+
+    /// Whether all objects of a resource are routinely deleted.
+    pub fn turns_over(&self, directory: &[u8]) -> bool {
+        self.turnover.iter().any(|selector| selector.matches(directory))
+    }
+
+    /// Whether the objects of a resource wait for the promotion.
+    pub fn waits(&self, directory: &[u8]) -> bool {
+        self.waiting.contains_key(directory)
+    }
+
+    /// The names of the resources that wait.
+    pub fn waiting(&self) -> impl Iterator<Item = &str> {
+        self.waiting.values().map(String::as_str)
+    }
+
+    /// Keeps the objects of these resources live, whatever their profile says.
+    pub(super) fn keep_live(&mut self, resources: &[String]) {
+        self.waiting.retain(|_, name| !resources.contains(name));
+    }
+
+    /// The entries that name own fields of an object's kind.
+    pub fn own_fields<'a>(&'a self, header: &'a Header) -> impl Iterator<Item = &'a Profile> {
+        let group = header.api_version.split_once('/').map_or("", |(group, _)| group);
+        let is_named = move |kind: &String| match kind.split_once('.') {
+            Some(named) => named == (&header.kind, group),
+            None => *kind == header.kind,
+        };
+        self.own_fields.iter().filter(move |profile| profile.kinds.iter().any(is_named))
+    }
+}
+
+/// The cluster-local policy: the patterns of all local entries, without those that the operator has given another class.
+pub fn local_lines(own: &[Profile]) -> Vec<Line> {
+    let mut decided = std::collections::BTreeSet::new();
+    let mut lines = Vec::new();
+    for (index, profile) in own.iter().chain(BUILT_IN.iter()).enumerate().filter(|(_, entry)| entry.class.is_some()) {
+        let label = profile.label.as_deref().filter(|_| index >= own.len()).unwrap_or(ADD_ON);
+        for pattern in profile.patterns() {
+            if decided.insert(pattern.clone()) && profile.class == Some(Class::Local) {
+                lines.push(Line { pattern, reason: label.to_owned(), why: profile.why.clone() });
+            }
+        }
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scope::profile::parse;
+
+    #[test]
+    fn a_group_covers_its_subgroups_and_no_lookalike() {
+        let table = Profiles::new(&[], false);
+        for directory in ["cluster.x-k8s.io/machines", "infrastructure.cluster.x-k8s.io/awsmachines", "cronjobs"] {
+            assert_eq!(table.class(directory.as_bytes()), Some(Class::ActsOutside), "{directory}");
+        }
+        assert_eq!(table.class(b"mycluster.x-k8s.io/machines"), None);
+        assert_eq!(table.name(b"cronjobs"), Some("cronjobs.batch"));
+        assert!(table.turns_over(b"jobs") && table.turns_over(b"services/endpoints") && !table.turns_over(b"cronjobs"));
+    }
+
+    #[test]
+    fn the_operators_entries_come_first() {
+        let own = parse(
+            "- {resources: [volumes.longhorn.io, ciliumnodes.cilium.io], class: passive}\n\
+             - {resources: [schedules.velero.io], class: wait}",
+        )
+        .unwrap();
+        let table = Profiles::new(&own, false);
+        assert!(table.waits(b"velero.io/schedules") && table.waits(b"longhorn.io/engines"));
+        assert!(!table.waits(b"longhorn.io/volumes"));
+        let is_local = |own| local_lines(own).iter().any(|line| line.pattern == "cilium.io/ciliumnodes/**");
+        assert!(is_local(&[]) && !is_local(&own));
+        assert_eq!(Profiles::new(&own, true).waiting().collect::<Vec<_>>(), ["schedules.velero.io"]);
+    }
+}

@@ -1,0 +1,988 @@
+# Resource profiles: what is known about the resources of Kubernetes and of its add-ons. docs/profiles.md describes the fields.
+#
+# A built-in resource has no group in its key (`leases/<namespace>/<name>`), and some have an old name (`minions`). The entries for
+# add-ons are model-labelled from the source that each one names; they were not tested with the running add-on.
+
+# Kubernetes: what belongs to one cluster
+- keys: [masterleases/**]
+  class: local
+  label: apiserver_identity
+  why: API server addresses live 15 s under a lease; a copy never expires, and the standby would serve dead endpoints.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controlplane/reconcilers
+- keys: [peerserverleases/**]
+  class: local
+  label: apiserver_identity
+  why: API server peers live 15 s under a lease; a copy never expires, and the standby would proxy to dead peers.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/staging/src/k8s.io/apiserver/pkg/reconcilers
+- keys: [storageversions/**]
+  class: local
+  label: apiserver_identity
+  why: Each API server records here what it can encode; the local ones overwrite it.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/apiserverinternal/storageversion
+- keys: [services/specs/default/kubernetes]
+  class: local
+  label: apiserver_identity
+  why: The Service of the cluster's own API server is never repaired once it is overwritten.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controlplane/controller/kubernetesservice
+- keys: [configmaps/kube-system/extension-apiserver-authentication]
+  class: local
+  label: apiserver_identity
+  why: The local API server publishes its own client CAs here.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controlplane/controller/clusterauthenticationtrust
+- keys: [configmaps/kube-system/kube-apiserver-legacy-service-account-token-tracking]
+  class: local
+  label: apiserver_identity
+  why: The day since which the local API server tracks the use of token Secrets; its controllers delete unused ones by it.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controlplane/controller/legacytokentracking
+- keys: [namespaces/default, namespaces/kube-node-lease, namespaces/kube-public, namespaces/kube-system]
+  class: local
+  label: apiserver_identity
+  why: Every API server makes this namespace by itself, and its UID is one cluster's own.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controlplane/controller/systemnamespaces
+- keys: [ranges/**]
+  class: local
+  label: allocator
+  why: Bitmaps of the cluster IPs and node ports in use locally; a foreign one hands out addresses twice.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/core/service/allocator
+- keys: [ipaddresses/**]
+  class: local
+  label: allocator
+  why: Cluster IPs in use locally; the API server repairs them every 3 minutes.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/core/service/ipallocator
+- keys: [servicecidrs/**]
+  class: local
+  label: allocator
+  why: The Service networks of this cluster; its API server hands out addresses from them.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/networking/servicecidr
+- keys: [minions/**]
+  class: local
+  label: node_identity
+  why: Nodes are the machines of this cluster.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/core/node
+- keys: [csinodes/**]
+  class: local
+  label: node_identity
+  why: The storage drivers on the machines of this cluster.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/storage/csinode
+- keys: [volumeattachments/**]
+  class: local
+  label: node_identity
+  why: Volumes attached to the machines of this cluster.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/storage/volumeattachment
+- keys: [resourceslices/**]
+  class: local
+  label: node_identity
+  why: Devices of the machines of this cluster.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/resource/resourceslice
+- keys: [devicetaintrules/**]
+  class: local
+  label: node_identity
+  why: Taints devices of the machines of this cluster, and evicts the pods that use them.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/devicetainteviction
+- keys: [resourcepoolstatusrequests/**]
+  class: local
+  label: node_identity
+  why: A request about the devices of this cluster, which its own controller answers and deletes within a day.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/resourcepoolstatusrequest
+- keys: [csistoragecapacities/**]
+  class: local
+  label: node_identity
+  why: How much storage the machines of this cluster can reach; its storage drivers write it.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/storage/csistoragecapacity
+- keys: [pods/**]
+  class: local
+  label: pod
+  why: Pods are bound to nodes that the standby lacks; it would delete them and recreate its own, forever.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/podgc
+- keys: [podcertificaterequests/**]
+  class: local
+  label: pod
+  why: Requests of running pods for a short-lived certificate mean nothing without the pod and its node.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/certificates/podcertificaterequest
+- keys: [podgroups/**]
+  class: local
+  label: pod
+  why: The running instance of a group of pods; local controllers and the scheduler keep their own.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/scheduling/podgroup
+- keys: [leases/**]
+  class: local
+  label: lease_holder
+  why: A foreign holder in a Lease blocks leader election on the standby.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/coordination/lease
+- keys: [leasecandidates/**]
+  class: local
+  label: lease_holder
+  why: Candidates for leader election are local processes.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/coordination/leasecandidate
+- keys: [events/**]
+  class: local
+  label: event
+  why: Events expire by an etcd lease and describe what happens in one cluster.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/core/event
+- keys: [certificatesigningrequests/**]
+  class: local
+  label: request
+  why: Local controllers would approve and sign a request to another cluster, and delete it within a day.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/certificates
+- keys: [storageversionmigrations/**]
+  class: local
+  label: request
+  why: Each one rewrites the stored objects of one cluster up to a revision of its own etcd.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/storageversionmigrator
+- keys: [services/endpoints/default/kubernetes, endpointslices/default/kubernetes]
+  class: local
+  label: apiserver_identity
+  why: The local API servers restore their addresses in it, never their ports.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controlplane/reconcilers
+- keys: [configmaps/*/kube-root-ca.crt]
+  class: local
+  label: cluster_ca
+  why: The local controller writes this cluster's CA into every namespace and undoes every other content.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/certificates/rootcacertpublisher
+- keys: [configmaps/*/openshift-service-ca.crt]
+  class: local
+  label: cluster_ca
+  why: OpenShift's controller writes this cluster's service CA into every namespace and undoes every other content.
+  source: https://github.com/openshift/kubernetes
+- keys: ["clustertrustbundles/kubernetes.io:kube-apiserver-serving:*"]
+  class: local
+  label: cluster_ca
+  why: The local controller publishes the CA of this cluster under this name and deletes every other one.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/certificates/clustertrustbundlepublisher
+
+# kubeadm, k3s and RKE2: what joins machines to one cluster
+- keys: [configmaps/kube-public/cluster-info]
+  class: local
+  label: bootstrap
+  why: Address and CA of this cluster, for machines that join it.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/cmd/kubeadm/app/phases
+- keys: [configmaps/kube-system/kubeadm-config]
+  class: local
+  label: bootstrap
+  why: kubeadm's record of this cluster.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/cmd/kubeadm/app/phases
+- keys: [configmaps/kube-system/kubelet-config*]
+  class: local
+  label: bootstrap
+  why: kubeadm's kubelet configuration for machines that join this cluster.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/cmd/kubeadm/app/phases
+- keys: [configmaps/kube-system/kube-proxy]
+  class: local
+  label: bootstrap
+  why: kube-proxy's configuration holds the address of the API server of this cluster.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/cmd/kubeadm/app/phases
+- keys: [secrets/kube-system/bootstrap-token-*]
+  class: local
+  label: bootstrap
+  why: A bootstrap token lets machines join this cluster only.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/cmd/kubeadm/app/phases
+- keys: [secrets/kube-system/kubeadm-certs]
+  class: local
+  label: bootstrap
+  why: The control plane's certificates of this cluster, for two hours.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/cmd/kubeadm/app/phases
+- keys: ["clusterroles/kubeadm:*", "clusterrolebindings/kubeadm:*"]
+  class: local
+  label: bootstrap
+  why: kubeadm writes its own on each cluster, for machines that join it.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/cmd/kubeadm/app/phases
+- keys: [secrets/kube-system/*.node-password.*]
+  class: local
+  label: bootstrap
+  why: k3s and RKE2 identify a machine of this cluster by the hash in it.
+  source: https://github.com/k3s-io/k3s
+- keys: [secrets/kube-system/k3s-serving]
+  class: local
+  label: bootstrap
+  why: The certificate of the k3s servers of this cluster, with their addresses.
+  source: https://github.com/k3s-io/k3s
+- keys: [secrets/kube-system/rke2-serving]
+  class: local
+  label: bootstrap
+  why: The certificate of the RKE2 servers of this cluster, with their addresses.
+  source: https://github.com/k3s-io/k3s
+- keys: [configmaps/kube-system/*-etcd-snapshots]
+  class: local
+  label: bootstrap
+  why: The etcd snapshots that k3s or RKE2 took of this cluster.
+  source: https://github.com/k3s-io/k3s
+
+# Alauda Container Platform: both management clusters are called `global`
+- keys: [platform.tkestack.io/clusters/global]
+  class: local
+  label: platform
+  why: The virtual IP and the control-plane nodes of this very cluster.
+  source: https://github.com/alauda/acp-docs
+- keys: [cluster.alauda.io/clustermodules/global]
+  class: local
+  label: platform
+  why: The version of the platform on this very cluster; the standby is upgraded at another time.
+  source: https://github.com/alauda/acp-docs
+- keys: [product.alauda.io/productbases/**]
+  class: local
+  label: platform
+  why: The installation on this cluster, with the address of its own registry.
+  source: https://github.com/alauda/acp-docs
+- keys: [cluster.alauda.io/etcdencryptionconfigs/**]
+  class: local
+  label: platform
+  why: Which control-plane node of this cluster has which revision of the encryption keys.
+  source: https://github.com/alauda/acp-docs
+- keys: [kubeovn.io/ips/**]
+  class: local
+  label: platform
+  why: The addresses that the platform's network has given to the pods and nodes of this cluster.
+  source: https://github.com/alauda/acp-docs
+- keys: [kubeovn.io/subnets/join]
+  class: local
+  label: platform
+  why: The network between the nodes and the pods of this cluster.
+  source: https://github.com/alauda/acp-docs
+- keys: [kubeovn.io/subnets/ovn-default]
+  class: local
+  label: platform
+  why: The pod network of this cluster.
+  source: https://github.com/alauda/acp-docs
+
+# OpenShift: the cluster itself, its machines and its networks
+- keys: [config.openshift.io/**]
+  class: local
+  label: openshift
+  why: Version, addresses, networks and features of this cluster; a foreign one starts an upgrade, or moves it elsewhere.
+  source: https://github.com/openshift/api
+- keys: [operator.openshift.io/**, "*.operator.openshift.io/**"]
+  class: local
+  label: openshift
+  why: The tasks of the operators of this cluster, and which nodes have which revision of them.
+  source: https://github.com/openshift/api
+- keys: [machine.openshift.io/**]
+  class: local
+  label: openshift
+  why: The machines of this cluster; local controllers would create or delete real ones for a copy.
+  source: https://github.com/openshift/api
+- keys: [machineconfiguration.openshift.io/**]
+  class: local
+  label: openshift
+  why: The operating system of the machines of this cluster; a foreign configuration restarts them.
+  source: https://github.com/openshift/api
+- keys: [autoscaling.openshift.io/**]
+  class: local
+  label: openshift
+  why: It makes and removes machines of this cluster.
+  source: https://github.com/openshift/api
+- keys: [network.openshift.io/**]
+  class: local
+  label: openshift
+  why: Which node and namespace of this cluster has which network.
+  source: https://github.com/openshift/api
+- keys: [security.internal.openshift.io/rangeallocations/**]
+  class: local
+  label: allocator
+  why: The user ids that this cluster has given to its namespaces.
+  source: https://github.com/openshift/api
+- keys: [apiserver.openshift.io/apirequestcounts/**]
+  class: local
+  label: openshift
+  why: Request counts of the API servers of this cluster.
+  source: https://github.com/openshift/api
+- keys:
+    - namespaces/openshift
+    - namespaces/openshift-*
+    - "*/openshift/**"
+    - "*/openshift-*/**"
+    - "*/*/openshift/**"
+    - "*/*/openshift-*/**"
+  class: local
+  label: openshift
+  why: OpenShift's own components run here, each cluster's with its own certificates and keys.
+  source: https://github.com/openshift/api
+
+# Kubernetes: what every API server creates or restores
+- keys: ["clusterroles/system:*", "clusterrolebindings/system:*", "roles/*/system:*", "rolebindings/*/system:*"]
+  class: local
+  label: bootstrap_policy
+  why: Names with `system:` are Kubernetes' own; each API server, and each add-on, restores those of its version.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/plugin/pkg/auth/authorizer/rbac/bootstrappolicy
+- keys: [clusterroles/cluster-admin]
+  class: local
+  label: bootstrap_policy
+  why: The local API server restores its version of it at every start.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/plugin/pkg/auth/authorizer/rbac/bootstrappolicy
+- keys: [clusterroles/admin, clusterroles/edit, clusterroles/view]
+  class: local
+  label: bootstrap_policy
+  why: The local API server restores it, and a local controller fills it from the roles that are labelled for it.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/plugin/pkg/auth/authorizer/rbac/bootstrappolicy
+- keys: [clusterrolebindings/cluster-admin, roles/kube-system/extension-apiserver-authentication-reader]
+  class: local
+  label: bootstrap_policy
+  why: The local API server restores its version of it at every start.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/plugin/pkg/auth/authorizer/rbac/bootstrappolicy
+- keys: [priorityclasses/system-cluster-critical, priorityclasses/system-node-critical]
+  class: local
+  label: bootstrap_policy
+  why: The API server creates it by itself and allows no other.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/scheduling/rest
+- keys:
+    - flowschemas/exempt
+    - flowschemas/catch-all
+    - prioritylevelconfigurations/exempt
+    - prioritylevelconfigurations/catch-all
+  class: local
+  label: bootstrap_policy
+  why: Mandatory; the local API server restores it within a minute.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/flowcontrol/rest
+- keys:
+    - flowschemas/system-nodes
+    - flowschemas/system-node-high
+    - flowschemas/probes
+    - flowschemas/system-leader-election
+    - flowschemas/kube-controller-manager
+    - flowschemas/kube-scheduler
+    - flowschemas/kube-system-service-accounts
+    - flowschemas/service-accounts
+    - flowschemas/global-default
+    - prioritylevelconfigurations/system
+    - prioritylevelconfigurations/node-high
+    - prioritylevelconfigurations/leader-election
+    - prioritylevelconfigurations/workload-high
+    - prioritylevelconfigurations/workload-low
+    - prioritylevelconfigurations/global-default
+  class: local
+  label: bootstrap_policy
+  why: Suggested by every API server, which restores it within a minute unless an annotation forbids it.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/flowcontrol/rest
+- keys: [flowschemas/endpoint-controller, flowschemas/workload-leader-election]
+  class: local
+  label: bootstrap_policy
+  why: Built into API servers before 1.34; a newer local one deletes it within a minute.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/flowcontrol/rest
+
+# Kubernetes: fields that each cluster writes for itself
+- kinds:
+    - CronJob
+    - DaemonSet
+    - Deployment
+    - FlowSchema
+    - HorizontalPodAutoscaler
+    - Ingress
+    - Job
+    - Namespace
+    - PersistentVolume
+    - PersistentVolumeClaim
+    - PodDisruptionBudget
+    - PriorityLevelConfiguration
+    - ReplicaSet
+    - ReplicationController
+    - ResourceClaim
+    - ResourceQuota
+    - Service
+    - StatefulSet
+  own-protobuf-fields: [[3]]
+  why: The controllers of each cluster write the status.
+  source: https://github.com/kubernetes/api
+- kinds: [MutatingWebhookConfiguration, ValidatingWebhookConfiguration]
+  own-protobuf-fields: [[2, 2, 2]]
+  why: An injector in each cluster writes its own CA into webhooks[].clientConfig.caBundle.
+  source: https://cert-manager.io/docs/concepts/ca-injector/
+- kinds: [APIService]
+  own-fields: [/spec/caBundle]
+  why: An injector in each cluster writes its own CA.
+  source: https://cert-manager.io/docs/concepts/ca-injector/
+- kinds: [CustomResourceDefinition]
+  own-fields: [/spec/conversion/webhook/clientConfig/caBundle, /spec/conversion/webhookClientConfig/caBundle]
+  why: An injector in each cluster writes its own CA. The second path is that of v1beta1, in which CRDs are stored.
+  source: https://github.com/kubernetes/apiextensions-apiserver
+
+# Kubernetes and the platform: what acts outside the cluster
+- resources: [cronjobs.batch, jobs.batch]
+  class: acts-outside
+  why: The Jobs run on both clusters.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/cronjob
+- resources: ["*.platform.tkestack.io"]
+  class: acts-outside
+  why: Both management clusters would install and change the same workload clusters and machines.
+  source: https://github.com/alauda/acp-docs
+
+# Calico
+- resources: [ipamblocks.crd.projectcalico.org, blockaffinities.crd.projectcalico.org, ipamhandles.crd.projectcalico.org]
+  class: local
+  why: They record which node and pod of one cluster has which address, so a copy would replace the standby's own allocations.
+  source: https://github.com/projectcalico/calico/blob/03bfd2d3bda4/charts/calico/templates/calico-node-rbac.yaml
+- resources: [clusterinformations.crd.projectcalico.org]
+  class: local
+  why: Calico stores the unique ID of the cluster and the version that runs there in it.
+  source: https://docs.tigera.io/calico/latest/reference/resources/clusterinformation
+- resources: [caliconodestatuses.crd.projectcalico.org]
+  class: local
+  why: Each reports the BGP sessions and routes of one node.
+  source: https://github.com/projectcalico/calico/blob/0311b8cb709c/libcalico-go/config/crd/crd.projectcalico.org_caliconodestatuses.yaml
+- keys: [crd.projectcalico.org/ippools/default-ipv4-ippool, crd.projectcalico.org/ippools/default-ipv6-ippool]
+  class: local
+  why: Each cluster creates these pools for its own pod network, and a copy could change the address range under running pods.
+  source: https://github.com/projectcalico/calico/blob/00b762d97047/node/pkg/lifecycle/startup/startup.go
+- resources:
+    - networkpolicies.crd.projectcalico.org
+    - globalnetworkpolicies.crd.projectcalico.org
+    - networksets.crd.projectcalico.org
+    - globalnetworksets.crd.projectcalico.org
+  class: passive
+  why: The node agents only read these policies and address sets, and enforce them in their own cluster.
+  source: https://github.com/projectcalico/calico/blob/03bfd2d3bda4/charts/calico/templates/calico-node-rbac.yaml
+
+# Tigera operator
+- resources: [installations.operator.tigera.io]
+  class: local
+  why: It sets the pod network, platform and image registry of one cluster, so a copy would reconfigure the standby's network.
+  source: https://github.com/tigera/operator/blob/00310c0e5617/api/v1/installation_types.go
+- resources: [tigerastatuses.operator.tigera.io]
+  class: local
+  why: The operator reports the health of its own cluster's Calico components in them.
+  source: https://github.com/tigera/operator/blob/2cd38bcb8a5b/pkg/crds/operator/operator.tigera.io_tigerastatuses.yaml
+
+# Cilium
+- resources: [ciliumidentities.cilium.io]
+  class: local
+  why: Each cluster numbers its security identities by itself, so a copy could give a number in use to other workloads.
+  source: https://github.com/cilium/cilium/blob/18cde1cf406b/Documentation/internals/cilium_operator.rst
+- resources: [ciliumnodes.cilium.io, ciliumendpoints.cilium.io]
+  class: local
+  why: They hold the addresses of one cluster's nodes and pods, and the operator deletes those whose node or pod is absent.
+  source: https://github.com/cilium/cilium/blob/18cde1cf406b/Documentation/internals/cilium_operator.rst
+- resources: [ciliumendpointslices.cilium.io]
+  class: local
+  why: The operator builds them from the pods of its own cluster, and the agents route by them.
+  source: https://github.com/cilium/cilium/blob/3c28905e4025/Documentation/network/kubernetes/ciliumendpointslice.rst
+- resources: [ciliumbgpnodeconfigs.cilium.io]
+  class: local
+  why: The operator generates these BGP settings for the nodes of its own cluster.
+  source: https://github.com/cilium/cilium/blob/01ed01f0c881/install/kubernetes/cilium/templates/cilium-operator/clusterrole.yaml
+- resources: [ciliuml2announcementpolicies.cilium.io]
+  class: acts-outside
+  why: Nodes of both clusters would answer ARP requests for the same Service addresses.
+  source: https://github.com/cilium/cilium/blob/0e64331b9cda/Documentation/network/l2-announcements.rst
+- resources: [ciliumnetworkpolicies.cilium.io, ciliumclusterwidenetworkpolicies.cilium.io]
+  class: passive
+  why: Each cluster enforces these policies only on its own pods and nodes.
+  source: https://github.com/cilium/cilium/blob/18cde1cf406b/Documentation/internals/cilium_operator.rst
+
+# Kube-OVN
+- resources:
+    - vpc-nat-gateways.kubeovn.io
+    - iptables-eips.kubeovn.io
+    - iptables-fip-rules.kubeovn.io
+    - iptables-dnat-rules.kubeovn.io
+    - iptables-snat-rules.kubeovn.io
+  class: acts-outside
+  why: The gateways of both clusters would use the same addresses on the physical network.
+  source: https://github.com/kubeovn/docs/blob/05d347307af9/docs/vpc/vpc.en.md
+- resources: [switch-lb-rules.kubeovn.io]
+  class: passive
+  why: Each defines a load balancer address that exists only inside a virtual network of the cluster.
+  source: https://github.com/kubeovn/docs/blob/05d347307af9/docs/vpc/vpc.en.md
+
+# Antrea
+- resources: [antreaagentinfos.crd.antrea.io]
+  class: local
+  why: Each holds the heartbeat, pod subnets and CA of the agent on one node.
+  source: https://github.com/antrea-io/antrea/blob/32ccd8d96768/build/charts/antrea/crds/antreaagentinfo.yaml
+- resources: [antreacontrollerinfos.crd.antrea.io]
+  class: local
+  why: The controller of each cluster creates and updates this record about itself.
+  source: https://github.com/antrea-io/antrea/blob/07ffe0e0e7ef/build/charts/antrea/templates/controller/clusterrole.yaml
+- resources: [egresses.crd.antrea.io, externalippools.crd.antrea.io]
+  class: acts-outside
+  why: A node in each cluster would take the same egress address and announce it on the network.
+  source: https://github.com/antrea-io/antrea/blob/02aac79c9972/docs/egress.md
+
+# OVN-Kubernetes
+- resources: [egressips.k8s.ovn.org]
+  class: acts-outside
+  why: Each cluster would assign the same external source address to one of its nodes.
+  source: https://github.com/ovn-org/ovn-kubernetes/blob/484b1fe4461b/go-controller/pkg/crd/egressip/v1/types.go
+- resources: [egressfirewalls.k8s.ovn.org]
+  class: passive
+  why: The rules only restrict outgoing traffic of the cluster's own pods.
+  source: https://github.com/ovn-org/ovn-kubernetes/blob/192500eb0e37/docs/features/network-security-controls/egress-firewall.md
+
+# Multus and Whereabouts
+- resources: [ippools.whereabouts.cni.cncf.io, overlappingrangeipreservations.whereabouts.cni.cncf.io]
+  class: local
+  why: The plugin records the addresses of its own cluster's pods in them, so a copy would erase the standby's allocations.
+  source: https://github.com/k8snetworkplumbingwg/whereabouts/blob/456904a7d88d/doc/crds/whereabouts.cni.cncf.io_ippools.yaml
+- resources: [nodeslicepools.whereabouts.cni.cncf.io]
+  class: local
+  why: Each divides an address range among the nodes of one cluster.
+  source: https://github.com/k8snetworkplumbingwg/whereabouts/blob/a2e731214fc2/doc/crds/whereabouts.cni.cncf.io_nodeslicepools.yaml
+- resources: [network-attachment-definitions.k8s.cni.cncf.io]
+  class: passive
+  why: Each is a CNI configuration that takes effect only when a pod asks for that network.
+  source: https://github.com/k8snetworkplumbingwg/multus-cni/blob/0029828181fd/deployments/multus-daemonset.yml
+
+# MetalLB
+- resources: [servicel2statuses.metallb.io, servicebgpstatuses.metallb.io]
+  class: local
+  why: They report which node of one cluster announces a Service.
+  source: https://github.com/metallb/metallb/blob/3354af58bdb5/config/crd/bases/metallb.io_servicel2statuses.yaml
+- resources: [configurationstates.metallb.io]
+  class: local
+  why: Each reports whether one controller or speaker accepted its configuration.
+  source: https://github.com/metallb/metallb/blob/1a02394abd83/api/v1beta1/configurationstate_types.go
+- resources: [ipaddresspools.metallb.io, l2advertisements.metallb.io, bgpadvertisements.metallb.io, bgppeers.metallb.io]
+  class: acts-outside
+  why: Both clusters would announce the same load balancer addresses to the network or its routers.
+  source: https://github.com/metallb/metallb/blob/00038331ee27/website/content/apis/_index.md
+- resources: [bfdprofiles.metallb.io, communities.metallb.io]
+  class: passive
+  why: These timer settings and aliases do nothing until a peer or an advertisement refers to them.
+  source: https://github.com/metallb/metallb/blob/00038331ee27/website/content/apis/_index.md
+
+# CSI snapshots
+- resources: [volumesnapshots.snapshot.storage.k8s.io, volumesnapshotcontents.snapshot.storage.k8s.io]
+  class: wait
+  why: The standby's driver could take a second snapshot, or delete the real one when a copy is deleted.
+  source: https://github.com/kubernetes/website/blob/02c43d28cfcf/content/en/docs/concepts/storage/volume-snapshots.md
+- resources: [volumegroupsnapshots.groupsnapshot.storage.k8s.io, volumegroupsnapshotcontents.groupsnapshot.storage.k8s.io]
+  class: wait
+  why: The standby's driver could take a second group snapshot, or delete the real one when a copy is deleted.
+  source: https://github.com/kubernetes-csi/docs/blob/7ad793557eac/book/src/group-snapshot-restore-feature.md
+- resources: [volumesnapshotclasses.snapshot.storage.k8s.io]
+  class: passive
+  why: A class only holds parameters for future snapshots.
+  source: https://github.com/kubernetes/website/blob/02c43d28cfcf/content/en/docs/concepts/storage/volume-snapshots.md
+- resources: [volumegroupsnapshotclasses.groupsnapshot.storage.k8s.io]
+  class: passive
+  why: A class only holds parameters for future group snapshots.
+  source: https://github.com/kubernetes-csi/docs/blob/7ad793557eac/book/src/group-snapshot-restore-feature.md
+
+# Longhorn
+- resources: [nodes.longhorn.io]
+  class: local
+  why: Each describes the disks and the health of one node.
+  source: https://github.com/longhorn/longhorn-manager/blob/00eb71d37502/k8s/pkg/apis/longhorn/v1beta2/node.go
+- resources: [instancemanagers.longhorn.io]
+  class: local
+  why: Each tracks the storage processes that run on one node.
+  source: https://github.com/longhorn/longhorn-manager/blob/0600384178c9/k8s/pkg/apis/longhorn/v1beta2/instancemanager.go
+- resources: [orphans.longhorn.io]
+  class: local
+  why: Each names leftover data or a leftover process on one node.
+  source: https://github.com/longhorn/longhorn-manager/blob/0a03aa6b3ff8/k8s/pkg/apis/longhorn/v1beta2/orphan.go
+- resources: [volumes.longhorn.io, engines.longhorn.io, replicas.longhorn.io, snapshots.longhorn.io]
+  class: wait
+  why: They stand for real volume data, and the standby's manager would create engines and replicas of its own for a copy.
+  source: https://github.com/longhorn/website/blob/0615703de098/content/docs/1.8.0/concepts.md
+- resources: [backupvolumes.longhorn.io, backups.longhorn.io]
+  class: wait
+  why: They stand for backups in a remote store, which the standby's manager could erase when a copy is deleted.
+  source: https://github.com/longhorn/longhorn-manager/blob/01c34df18679/controller/backup_volume_controller.go
+- resources: [recurringjobs.longhorn.io]
+  class: acts-outside
+  why: Both clusters would run the schedule, which can write backups and remove old ones.
+  source: https://github.com/longhorn/longhorn-manager/blob/0c15a0866301/k8s/pkg/apis/longhorn/v1beta2/recurringjob.go
+
+# Rook
+- resources: [cephclusters.ceph.rook.io]
+  class: local
+  why: It describes the disks and daemons of one cluster, and deleting it can erase those disks.
+  source: https://github.com/rook/rook/blob/0792104d980e/Documentation/Storage-Configuration/ceph-teardown.md
+- resources: [objectbucketclaims.objectbucket.io, objectbuckets.objectbucket.io]
+  class: wait
+  why: The standby's provisioner could create a second bucket, or delete the real one with its claim.
+  source: https://github.com/rook/rook/blob/09a92ad3904d/Documentation/Storage-Configuration/Object-Storage-RGW/ceph-object-bucket-claim.md
+- resources:
+    - cephblockpools.ceph.rook.io
+    - cephblockpoolradosnamespaces.ceph.rook.io
+    - cephfilesystems.ceph.rook.io
+    - cephfilesystemsubvolumegroups.ceph.rook.io
+    - cephobjectstores.ceph.rook.io
+  class: wait
+  why: The standby's operator would create real Ceph storage for a copy, and could destroy data when the copy is deleted.
+  source: https://github.com/rook/rook/blob/0792104d980e/Documentation/Storage-Configuration/ceph-teardown.md
+
+# OpenEBS
+- resources: [lvmnodes.local.openebs.io]
+  class: local
+  why: Each lists the LVM volume groups of one node.
+  source: https://github.com/openebs/lvm-localpv/blob/5033680657fe/deploy/yamls/lvmnode-crd.yaml
+- resources: [zfsnodes.zfs.openebs.io]
+  class: local
+  why: Each lists the ZFS pools of one node.
+  source: https://github.com/openebs/zfs-localpv/blob/3cf3f4b7d366/deploy/yamls/zfsnode-crd.yaml
+- resources: [lvmvolumes.local.openebs.io, lvmsnapshots.local.openebs.io]
+  class: wait
+  why: Each stands for a real LVM volume or snapshot, which the agent on a node of the same name would create or destroy.
+  source: https://github.com/openebs/lvm-localpv/blob/15a2c7c296a4/pkg/mgmt/volume/volume.go
+- resources: [zfsvolumes.zfs.openebs.io, zfssnapshots.zfs.openebs.io]
+  class: wait
+  why: Each stands for a real ZFS volume or snapshot, which the agent on a node of the same name would create or destroy.
+  source: https://github.com/openebs/zfs-localpv/blob/472fd603acac/pkg/mgmt/volume/volume.go
+
+# TopoLVM
+- resources: [logicalvolumes.topolvm.io, logicalvolumes.topolvm.cybozu.com]
+  class: wait
+  why: Each stands for a real LVM volume, which the agent on a node of the same name would create or destroy.
+  source: https://github.com/topolvm/topolvm/blob/0bd0dc42ea56/docs/logical-volume-crd.md
+
+# Trident
+- resources: [tridentnodes.trident.netapp.io, tridentversions.trident.netapp.io]
+  class: local
+  why: They hold the iSCSI names and addresses of one cluster's nodes, and the Trident version installed there.
+  source: https://github.com/NetApp/trident/blob/15e47e490426/persistent_store/crd/apis/netapp/v1/types.go
+- resources: [tridentvolumes.trident.netapp.io, tridentsnapshots.trident.netapp.io, tridenttransactions.trident.netapp.io]
+  class: wait
+  why: They name real volumes and snapshots on the storage system, or unfinished operations on them.
+  source: https://github.com/NetApp/trident/blob/15e47e490426/persistent_store/crd/apis/netapp/v1/types.go
+- resources: [tridentbackends.trident.netapp.io, tridentbackendconfigs.trident.netapp.io]
+  class: wait
+  why: They connect Trident to a real storage system, and the waiting volumes refer to their backend by its UUID.
+  source: https://github.com/NetApp/trident/blob/15e47e490426/persistent_store/crd/apis/netapp/v1/types.go
+
+# vSphere CSI
+- resources: [csinodetopologies.cns.vmware.com]
+  class: local
+  why: Each holds the topology labels of the virtual machine of one node.
+  source: https://github.com/kubernetes-sigs/vsphere-csi-driver/blob/44c3b96ac8e1/pkg/internalapis/csinodetopology/config/cns.vmware.com_csinodetopologies.yaml
+- resources: [cnsvolumeinfoes.cns.vmware.com]
+  class: wait
+  why: Each holds the ID and the vCenter of a real volume, so it becomes live together with its PersistentVolume.
+  source: https://github.com/kubernetes-sigs/vsphere-csi-driver/blob/1bd8eb3200dc/pkg/internalapis/cnsvolumeinfo/config/cns.vmware.com_cnsvolumeinfoes.yaml
+- resources: [cnsvolumeoperationrequests.cns.vmware.com]
+  class: wait
+  why: Each holds a vCenter task and the ID of the real volume or snapshot that it created.
+  source: https://github.com/kubernetes-sigs/vsphere-csi-driver/blob/2615557d83fd/pkg/internalapis/cnsvolumeoperationrequest/config/cns.vmware.com_cnsvolumeoperationrequests.yaml
+
+# k3s and RKE2
+- resources: [etcdsnapshotfiles.k3s.cattle.io]
+  class: local
+  why: Each names a snapshot of one cluster's own etcd and the node that took it.
+  source: https://github.com/k3s-io/api/blob/a2915a95a259/k3s.cattle.io/v1/types.go
+- resources: [addons.k3s.cattle.io]
+  class: local
+  why: Each tracks a manifest file on the disks of one cluster's servers.
+  source: https://github.com/k3s-io/api/blob/a2915a95a259/k3s.cattle.io/v1/types.go
+- resources: [plans.upgrade.cattle.io]
+  class: local
+  why: A copied plan would drain and upgrade the standby's nodes at the same time as the primary's.
+  source: https://github.com/rancher/system-upgrade-controller/blob/032b131d8e09/README.md
+
+# OpenShift
+- keys: [oauth/clients/console]
+  class: local
+  why: Each cluster's console operator writes its own secret and redirect address into this OAuthClient.
+  source: https://github.com/openshift/console-operator/blob/0e3aba99d592/pkg/console/subresource/oauthclient/oauthclient.go
+- keys: [oauth/clients/openshift-browser-client, oauth/clients/openshift-challenging-client, oauth/clients/openshift-cli-client]
+  class: local
+  why: Each cluster's authentication operator creates these OAuthClients and restores its own settings in them.
+  source: https://github.com/openshift/cluster-authentication-operator/blob/03fc95d58c58/pkg/controllers/oauthclientscontroller/oauthclientscontroller.go
+- keys: [rangeallocations/scc-uid]
+  class: local
+  why: Each cluster rebuilds this bitmap of allocated user IDs from its own namespaces.
+  source: https://github.com/openshift/cluster-policy-controller/blob/0dd6d54c963e/pkg/security/controller/namespace_scc_allocation_controller.go
+- resources: [cloudprivateipconfigs.cloud.network.openshift.io]
+  class: local
+  why: The network plugin creates each one to attach a cloud address to a node of its own cluster.
+  source: https://github.com/openshift/api/blob/1e4a736bff57/cloudnetwork/v1/types.go
+- resources: [builds, buildconfigs]
+  class: acts-outside
+  why: Both clusters could run a build and push its image to the same registry.
+  source: https://github.com/openshift/api/blob/1fb0c501a0cf/build/v1/generated.proto
+- kinds: [Route.route.openshift.io]
+  own-protobuf-fields: [[3]]
+  why: The routers of each cluster write the status.
+  source: https://github.com/openshift/api/blob/45c66d37d93e/route/v1/generated.proto
+- kinds: [DeploymentConfig.apps.openshift.io]
+  own-protobuf-fields: [[3]]
+  why: Each cluster's controller counts its own pods in the status.
+  source: https://github.com/openshift/api/blob/2c611ba5d6d8/apps/v1/generated.proto
+- kinds: [Build.build.openshift.io, BuildConfig.build.openshift.io]
+  own-protobuf-fields: [[3]]
+  why: Each cluster writes the progress and the number of its builds into the status.
+  source: https://github.com/openshift/api/blob/1fb0c501a0cf/build/v1/generated.proto
+- kinds: [ImageStream.image.openshift.io]
+  own-protobuf-fields: [[3]]
+  why: Each cluster records the images that it imports in the status.
+  source: https://github.com/openshift/api/blob/107168faa196/image/v1/types.go
+
+# Operator Lifecycle Manager
+- resources: [operators.operators.coreos.com]
+  class: local
+  why: It has an empty spec and only lists the components of an operator in one cluster.
+  source: https://github.com/operator-framework/api/blob/0389ef78fe27/pkg/operators/v1/operator_types.go
+- resources: [catalogsources.operators.coreos.com, operatorgroups.operators.coreos.com]
+  class: passive
+  why: They offer a catalog and select namespaces inside the cluster, and install no operator by themselves.
+  source: https://github.com/operator-framework/operator-lifecycle-manager/blob/086134119d57/doc/design/architecture.md
+
+# Rancher
+- keys: [management.cattle.io/nodes/local/*]
+  class: local
+  why: The nodes of the cluster named local are the machines that this Rancher itself runs on.
+  source: https://github.com/rancher/rancher/blob/04af4cb8d30e/pkg/apis/management.cattle.io/v3/machine_types.go
+- resources: [clusters.management.cattle.io, nodes.management.cattle.io, nodepools.management.cattle.io]
+  class: acts-outside
+  why: Both Rancher servers would provision, drain and remove the nodes of downstream clusters.
+  source: https://github.com/rancher/rancher/blob/04af4cb8d30e/pkg/apis/management.cattle.io/v3/machine_types.go
+- resources: [clusters.provisioning.cattle.io, "*.rke.cattle.io", "*.rke-machine.cattle.io"]
+  class: acts-outside
+  why: Both Rancher servers would create machines, and upgrade or restore downstream clusters.
+  source: https://github.com/rancher/rancher/blob/00914879d3f1/pkg/apis/provisioning.cattle.io/v1/cluster_types.go
+- resources: ["*.eks.cattle.io", "*.aks.cattle.io", "*.gke.cattle.io"]
+  class: acts-outside
+  why: The operators of both clusters would create and change the same hosted cluster in the cloud.
+  source: https://github.com/rancher/eks-operator/blob/1748db144269/README.md
+- resources: [backups.resources.cattle.io]
+  class: acts-outside
+  why: Both clusters would write backups to the same storage location.
+  source: https://github.com/rancher/backup-restore-operator/blob/0fc349a69a51/README.md
+- resources: [restores.resources.cattle.io]
+  class: local
+  why: Each is a one-time request to restore one cluster, and the standby's operator would run a copy too.
+  source: https://github.com/rancher/backup-restore-operator/blob/0fc349a69a51/README.md
+- resources: [resourcesets.resources.cattle.io]
+  class: passive
+  why: Each only lists what a backup contains.
+  source: https://github.com/rancher/backup-restore-operator/blob/0fc349a69a51/README.md
+
+# Fleet
+- resources: [clusters.fleet.cattle.io]
+  class: acts-outside
+  why: With the cluster's kubeconfig, the standby's Fleet can redeploy the downstream agent and point it at the standby.
+  source: https://github.com/rancher/fleet/blob/0aa558b3aa0a/pkg/apis/fleet.cattle.io/v1alpha1/cluster_types.go
+- resources: [gitrepos.fleet.cattle.io, bundles.fleet.cattle.io, bundledeployments.fleet.cattle.io]
+  class: acts-outside
+  why: Each Fleet manager deploys them to every cluster whose agent connects to it.
+  source: https://github.com/rancher/fleet-docs/blob/34d908e29b03/docs/concepts.md
+
+# Cluster API
+- kinds: [ExtensionConfig.runtime.cluster.x-k8s.io]
+  own-fields: [/spec/clientConfig/caBundle]
+  why: Each cluster's controller can inject this CA from a Secret.
+  source: https://github.com/kubernetes-sigs/cluster-api/blob/016c8500ff73/exp/runtime/internal/controllers/extensionconfig_controller.go
+- resources: ["*.ipam.cluster.x-k8s.io"]
+  class: acts-outside
+  why: The providers of both clusters would allocate and release the addresses of real machines.
+  source: https://github.com/kubernetes-sigs/cluster-api/blob/49038cd6a380/docs/book/src/developer/providers/contracts/ipam.md
+- resources: ["*.addons.cluster.x-k8s.io"]
+  class: acts-outside
+  why: Both management clusters would apply these add-ons to the workload clusters.
+  source: https://github.com/kubernetes-sigs/cluster-api/blob/4860222a821b/docs/book/src/tasks/experimental-features/cluster-resource-set.md
+- resources: ["*.cluster.x-k8s.io"]
+  class: acts-outside
+  why: The core, bootstrap, control plane and infrastructure providers of both clusters would create, join and delete real machines.
+  source: https://github.com/kubernetes-sigs/cluster-api/blob/011ed380b5a1/docs/book/src/user/concepts.md
+
+# Crossplane
+- resources: [compositions.apiextensions.crossplane.io]
+  class: passive
+  why: A Composition is a template that creates nothing until a composite resource uses it.
+  source: https://github.com/crossplane/crossplane/blob/06f0fb8e6c44/apis/apiextensions/v1/composition_types.go
+- resources: ["*.ops.crossplane.io"]
+  class: acts-outside
+  why: Both clusters would run the functions of an operation, such as a database backup or an upgrade.
+  source: https://github.com/crossplane/docs/blob/0314e647e03f/content/master/operations/operation.md
+- resources: ["*.upbound.io", "*.aws.crossplane.io", "*.azure.crossplane.io", "*.gcp.crossplane.io"]
+  class: acts-outside
+  why: The providers of both clusters would create, change and delete the same cloud resources.
+  source: https://github.com/crossplane/docs/blob/005db477b6ef/content/master/concepts/managed-resources.md
+- resources: ["*.kubernetes.crossplane.io"]
+  class: acts-outside
+  why: The providers of both clusters would apply the same manifest to the target cluster.
+  source: https://github.com/crossplane-contrib/provider-kubernetes/blob/191fb2be2ace/examples/object/object.yaml
+- resources: ["*.helm.crossplane.io"]
+  class: acts-outside
+  why: The providers of both clusters would manage the same Helm release in the target cluster.
+  source: https://github.com/crossplane-contrib/provider-helm/blob/0e3394290cb9/examples/sample/release.yaml
+
+# Argo CD
+- resources: [applications.argoproj.io]
+  class: acts-outside
+  why: Both instances would deploy to the destination cluster, and delete its resources in a cascading deletion.
+  source: https://github.com/argoproj/argo-cd/blob/017621727155/docs/operator-manual/declarative-setup.md
+- resources: [applicationsets.argoproj.io]
+  class: acts-outside
+  why: The standby's controller would create and delete Applications of its own, which deploy to other clusters.
+  source: https://github.com/argoproj/argo-cd/blob/265307da1cbc/docs/operator-manual/applicationset/Argo-CD-Integration.md
+- resources: [appprojects.argoproj.io]
+  class: passive
+  why: A project only limits the sources, destinations and users of Applications.
+  source: https://github.com/argoproj/argo-cd/blob/017621727155/docs/operator-manual/declarative-setup.md
+
+# Flux
+- resources: [kustomizations.kustomize.toolkit.fluxcd.io]
+  class: acts-outside
+  why: With spec.kubeConfig, both clusters would apply and prune objects in the same remote cluster.
+  source: https://github.com/fluxcd/kustomize-controller/blob/02e1e732b855/api/v1/kustomization_types.go
+- resources: [helmreleases.helm.toolkit.fluxcd.io]
+  class: acts-outside
+  why: With spec.kubeConfig, both clusters would upgrade and roll back the same release in a remote cluster.
+  source: https://github.com/fluxcd/helm-controller/blob/00785fbfa3cb/api/v2/helmrelease_types.go
+- resources: [imageupdateautomations.image.toolkit.fluxcd.io]
+  class: acts-outside
+  why: Both clusters would commit image updates to the same Git repository.
+  source: https://github.com/fluxcd/image-automation-controller/blob/041a33e928fc/README.md
+- resources: [imagepolicies.image.toolkit.fluxcd.io]
+  class: passive
+  why: It only reflects image metadata that was read from a registry.
+  source: https://github.com/fluxcd/image-automation-controller/blob/041a33e928fc/README.md
+- resources: [alerts.notification.toolkit.fluxcd.io, providers.notification.toolkit.fluxcd.io]
+  class: acts-outside
+  why: Both clusters would send their events to the same external service.
+  source: https://github.com/fluxcd/notification-controller/blob/78f5509fe7fd/docs/spec/v1beta3/alerts.md
+- resources: ["*.source.toolkit.fluxcd.io"]
+  class: passive
+  why: A source only downloads content and serves it inside its own cluster.
+  source: https://github.com/fluxcd/source-controller/blob/0a7f66b0e318/README.md
+
+# Velero
+- resources: [serverstatusrequests.velero.io]
+  class: local
+  why: Each asks the Velero server of one cluster for its version and plugins, and then expires.
+  source: https://github.com/vmware-tanzu/velero/blob/08f1a159b303/pkg/controller/server_status_request_controller.go
+- resources: [downloadrequests.velero.io]
+  class: local
+  why: Each asks the Velero server of one cluster for a download link that expires within minutes.
+  source: https://github.com/vmware-tanzu/velero/blob/0045bb057d65/pkg/controller/download_request_controller.go
+- resources: ["*.velero.io"]
+  class: acts-outside
+  why: Both servers would run backups and restores, and delete expired backups and snapshots from the same storage.
+  source: https://github.com/vmware-tanzu/velero/blob/183ead3944d5/site/content/docs/main/how-velero-works.md
+
+# Open Cluster Management
+- resources: [appliedmanifestworks.work.open-cluster-management.io]
+  class: local
+  why: The agent records in them what it applied to its own cluster, and deleting one removes those objects.
+  source: https://github.com/open-cluster-management-io/api/blob/1f0d454eb388/work/v1/0000_01_work.open-cluster-management.io_appliedmanifestworks.crd.yaml
+- resources: [clusterclaims.cluster.open-cluster-management.io]
+  class: local
+  why: They state facts about the cluster that stores them, such as its unique ID.
+  source: https://github.com/open-cluster-management-io/api/blob/a9fb77778ccd/cluster/v1alpha1/0000_02_clusters.open-cluster-management.io_clusterclaims.crd.yaml
+- resources: [klusterlets.operator.open-cluster-management.io]
+  class: acts-outside
+  why: The standby would run a second agent that registers with the hub under the same cluster name.
+  source: https://github.com/open-cluster-management-io/api/blob/020352acb8eb/operator/v1/types_klusterlet.go
+- resources: [managedclusters.cluster.open-cluster-management.io]
+  class: acts-outside
+  why: With Red Hat's import controller, a second hub can import a managed cluster that it sees as unavailable.
+  source: https://github.com/stolostron/cluster-backup-operator/blob/019f06e45fb0/README.md
+- resources: [manifestworks.work.open-cluster-management.io, manifestworkreplicasets.work.open-cluster-management.io]
+  class: acts-outside
+  why: Every agent that connects to the standby applies or removes these workloads in its managed cluster.
+  source: https://github.com/open-cluster-management-io/api/blob/1d0a8b80f5eb/work/v1/types.go
+
+# cert-manager
+- resources: ["*.cert-manager.io"]
+  class: acts-outside
+  why: Both clusters would order and renew the same certificates, and publish ACME challenges over DNS or HTTP.
+  source: https://github.com/cert-manager/website/blob/1a0ccb1b0cdc/content/docs/concepts/acme-orders-challenges.md
+
+# Prometheus Operator
+- resources: [alertmanagers.monitoring.coreos.com, alertmanagerconfigs.monitoring.coreos.com]
+  class: acts-outside
+  why: Both clusters would send alerts to the same receivers.
+  source: https://github.com/prometheus-operator/prometheus-operator/blob/01e58b4830ad/Documentation/getting-started/design.md
+- resources:
+    - servicemonitors.monitoring.coreos.com
+    - podmonitors.monitoring.coreos.com
+    - probes.monitoring.coreos.com
+    - scrapeconfigs.monitoring.coreos.com
+    - prometheusrules.monitoring.coreos.com
+  class: passive
+  why: They only tell each cluster's Prometheus what to scrape and which rules to evaluate.
+  source: https://github.com/prometheus-operator/prometheus-operator/blob/01e58b4830ad/Documentation/getting-started/design.md
+
+# Gateway API
+- resources: [gateways.gateway.networking.k8s.io]
+  class: acts-outside
+  why: Depending on the GatewayClass, each cluster creates or configures an external load balancer for it.
+  source: https://github.com/kubernetes-sigs/gateway-api/blob/17122bd1b65c/site-src/api-types/gateway.md
+
+# ExternalDNS
+- resources: [dnsendpoints.externaldns.k8s.io]
+  class: acts-outside
+  why: Both clusters would write the same records at the DNS provider.
+  source: https://github.com/kubernetes-sigs/external-dns/blob/087d9253d796/docs/sources/crd.md
+
+# External Secrets
+- resources: [pushsecrets.external-secrets.io, clusterpushsecrets.external-secrets.io]
+  class: acts-outside
+  why: Both clusters would write the same entries in the external secret store.
+  source: https://github.com/external-secrets/external-secrets/blob/03e06d234b5e/docs/api/pushsecret.md
+- resources: [secretstores.external-secrets.io, clustersecretstores.external-secrets.io]
+  class: passive
+  why: A store only describes how to reach an external secret service.
+  source: https://github.com/external-secrets/external-secrets/blob/287051a7e1b5/docs/introduction/overview.md
+
+# Resources whose objects are routinely all deleted and replaced
+- resources: [certificatesigningrequests.certificates.k8s.io, podcertificaterequests.certificates.k8s.io]
+  turnover: true
+  why: They are deleted soon after they are answered.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/certificates/cleaner
+- resources: [controllerrevisions.apps, replicasets.apps]
+  turnover: true
+  why: A rollout deletes the old ones beyond the history limit, which may be 0.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/deployment
+- resources: [pods, endpoints, endpointslices.discovery.k8s.io, leases.coordination.k8s.io]
+  turnover: true
+  why: They follow the running processes.
+  source: https://github.com/kubernetes/api
+- resources: [events]
+  turnover: true
+  why: They expire.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/core/event
+- resources: [jobs.batch]
+  turnover: true
+  why: Finished ones are deleted after ttlSecondsAfterFinished, or by the history limit of their CronJob.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/ttlafterfinished
+- resources: [challenges.acme.cert-manager.io, orders.acme.cert-manager.io]
+  turnover: true
+  why: Each serves one certificate request.
+  source: https://github.com/cert-manager/website/blob/1a0ccb1b0cdc/content/docs/concepts/acme-orders-challenges.md
+- resources: [certificaterequests.cert-manager.io]
+  turnover: true
+  why: Each serves one certificate.
+  source: https://github.com/cert-manager/website/blob/18bcdd54508f/content/docs/devops-tips/backup.md
+- resources: [analysisruns.argoproj.io]
+  turnover: true
+  why: Finished ones are deleted beyond a history limit.
+  source: https://github.com/argoproj/argo-rollouts/blob/027f7e0b20d2/docs/features/specification.md
+- resources: [workflows.argoproj.io, workflowtaskresults.argoproj.io]
+  turnover: true
+  why: Finished Workflows are deleted after their TTL, and their results with them.
+  source: https://github.com/argoproj/argo-workflows/blob/08d5e74c63c0/docs/cost-optimisation.md
+- resources: [vulnerabilityreports.aquasecurity.github.io]
+  turnover: true
+  why: They are deleted after their TTL.
+  source: https://github.com/aquasecurity/trivy-operator/blob/0802a51dd14d/pkg/operator/ttl_report.go
+- resources: [jobs.batch.volcano.sh]
+  turnover: true
+  why: Finished ones are deleted after ttlSecondsAfterFinished.
+  source: https://github.com/volcano-sh/volcano/blob/8a56f48bc2f2/docs/user-guide/how_to_use_job_ttl.md
+- resources: [ciliumendpoints.cilium.io]
+  turnover: true
+  why: They are deleted with their pod.
+  source: https://github.com/cilium/cilium/blob/18cde1cf406b/Documentation/internals/cilium_operator.rst
+- resources: [nodeclaims.karpenter.sh]
+  turnover: true
+  why: They are replaced when they expire.
+  source: https://github.com/kubernetes-sigs/karpenter/blob/007859a5f3c3/pkg/controllers/nodeclaim/expiration/controller.go
+- resources: [ips.kubeovn.io]
+  turnover: true
+  why: They are deleted with their pod.
+  source: https://github.com/kubeovn/kube-ovn/blob/00363e9c69c2/pkg/controller/gc.go
+- resources: [workloads.kueue.x-k8s.io]
+  turnover: true
+  why: There is one for each Job.
+  source: https://github.com/kubernetes-sigs/kueue/blob/0365e3a76e08/site/content/en/docs/concepts/workload.md
+- resources: [ephemeralreports.reports.kyverno.io, policyreports.wgpolicyk8s.io]
+  turnover: true
+  why: They are deleted once aggregated, or with the object that they report on.
+  source: https://github.com/kyverno/kyverno/blob/010af77b705a/pkg/controllers/report/aggregate/controller.go
+- resources: [customruns.tekton.dev, pipelineruns.tekton.dev, taskruns.tekton.dev]
+  turnover: true
+  why: Finished runs are pruned, with what they own.
+  source: https://github.com/tektoncd/operator/blob/0131d8f3b705/docs/TektonConfig.md
+- resources: [deletebackuprequests.velero.io, downloadrequests.velero.io, serverstatusrequests.velero.io]
+  turnover: true
+  why: Each is deleted soon after it is answered.
+  source: https://github.com/vmware-tanzu/velero/blob/001229a8b3f3/pkg/controller/backup_deletion_controller.go

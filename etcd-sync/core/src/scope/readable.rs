@@ -1,0 +1,36 @@
+//! Whether the standby's API server can read a value of the primary.
+
+use crate::etcd::kv::KeyValue;
+use crate::object::encryption::{Keyring, Undecryptable};
+use crate::object::object_key::ObjectKey;
+use crate::object::{self, Header};
+use crate::scope::Scope;
+use crate::scope::directory::is_omitted;
+
+/// Decrypts a value as the API server does, with the providers of its resource.
+///
+/// # Errors
+/// Why the API server cannot read it.
+pub fn check_readable(scope: &Scope, keyring: &Keyring, kv: &KeyValue) -> Result<(), Undecryptable> {
+    let plain = keyring.decrypt(&kv.key, &kv.value)?;
+    let name = scope.split(&kv.key).and_then(|(_, relative)| ObjectKey::parse(relative));
+    name.zip(object::header(&plain).ok()).map_or(Ok(()), |(name, header)| check_entry(keyring, &name, &header, kv))
+}
+
+/// The same for a value that is already decrypted and decoded.
+///
+/// # Errors
+/// The providers of its resource do not include the one that wrote it.
+pub fn check_entry(
+    keyring: &Keyring,
+    name: &ObjectKey<'_>,
+    header: &Header,
+    kv: &KeyValue,
+) -> Result<(), Undecryptable> {
+    let group = header.api_version.split_once('/').map_or("", |(group, _)| group);
+    // An aggregated API server has its own configuration, and keys that need not name the resource.
+    if name.group.is_none() && !is_omitted(group) {
+        return Ok(());
+    }
+    keyring.check_entry(name.resource, group, &kv.key, &kv.value)
+}

@@ -1,0 +1,107 @@
+//! Approves a question without the operator, after saving the affected values on the standby.
+
+use anyhow::{Context, Result, bail, ensure};
+use bytes::Bytes;
+use common_runtime::clock::now_ms;
+use etcd_sync_core::etcd::kv::{KeyValue, printable};
+use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::history::RaftMark;
+use etcd_sync_core::link::question::{Acceptance, Question};
+use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_facts::losses::Look;
+use etcd_sync_facts::saved::{Kept, keep};
+use etcd_sync_planner::accept::{Loss, Plan, Replaced, giving, is_same};
+use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
+use etcd_sync_store::link::record::Record;
+
+use super::Daemon;
+
+/// The limits of an approval.
+pub(super) struct Terms {
+    /// Who approves, for `status`.
+    pub(super) by: String,
+    /// See [`Acceptance::losses_max`].
+    pub(super) losses_max: Option<u64>,
+    /// Approve only if every key that the standby would lose exists again on the primary, and continue with a resync.
+    pub(super) only_if_restored: bool,
+}
+
+impl Daemon {
+    /// Saves the affected values and writes the approval. Returns their number.
+    pub(super) async fn approve(&self, fence: &Fence, question: &Question, terms: Terms) -> Result<usize> {
+        let mut stop = self.stop.clone();
+        tokio::select! {
+            () = stop.requested() => bail!("the process is stopping"),
+            approved = self.save_and_approve(fence, question, terms) => approved,
+        }
+    }
+
+    async fn save_and_approve(&self, fence: &Fence, question: &Question, terms: Terms) -> Result<usize> {
+        let record = Record::read(&self.standby, &self.keys).await?;
+        let is_recorded = record.question()?.is_some_and(|recorded| is_same(&recorded, question));
+        let asked_at =
+            record.question.as_ref().filter(|_| is_recorded).context("the question is not on record")?.mod_revision;
+        let mark = self.primary.raft_reading().await?.as_ref().map(RaftMark::of);
+        let primary = cluster_id_text(self.primary.identity().await?.cluster_id);
+        ensure!(primary == question.primary, "the primary has changed");
+        let values = match record.checkpoint()? {
+            Some(checkpoint) => self.affected_values(&record, &checkpoint, question, &terms).await?,
+            None => Vec::new(),
+        };
+        if !values.is_empty() {
+            let kept = keep(&self.pair(), &is_standby(&self.keys), &values.iter().collect::<Vec<_>>()).await?;
+            ensure!(kept == Kept::Done, "the affected values could not be saved on the standby");
+        }
+        let plan = Plan::new("", question.clone(), now_ms());
+        let acceptance = plan.acceptance(mark, record.acceptance().ok().flatten().as_ref(), &terms.by);
+        // A group would cover any number of keys.
+        let acceptance = Acceptance {
+            groups: Vec::new(),
+            losses_max: terms.losses_max,
+            resync: terms.only_if_restored,
+            ..acceptance
+        };
+        let mut txn = giving(&self.keys, record.role.is_some(), asked_at, &acceptance);
+        txn.compares.push(fence.is_leader());
+        ensure!(self.standby.txn(txn).await?.succeeded, "the question, the role or the leader has changed");
+        Ok(values.len())
+    }
+
+    /// The standby's values that the approval would delete or replace.
+    async fn affected_values(
+        &self,
+        record: &Record,
+        checkpoint: &Checkpoint,
+        question: &Question,
+        terms: &Terms,
+    ) -> Result<Vec<KeyValue>> {
+        let pair = self.pair();
+        let mut look = Look::begin(&pair, &self.scope, &self.encryption, record, checkpoint, question).await?;
+        if terms.only_if_restored {
+            look.set_replaced(Replaced::Recreated(checkpoint.applied()));
+        }
+        let (mut values, mut bytes) = (Vec::new(), 0);
+        let collect = |kv: &KeyValue, loss: Loss| {
+            ensure!(
+                !terms.only_if_restored || loss == Loss::Replaced,
+                "{} is still deleted on the primary",
+                printable(&kv.key)
+            );
+            bytes += kv.value.len() as u64;
+            // A slice would keep its whole page in memory.
+            values.push(KeyValue {
+                key: Bytes::copy_from_slice(&kv.key),
+                value: Bytes::copy_from_slice(&kv.value),
+                ..*kv
+            });
+            ensure!(
+                values.len() as u64 <= SAVED_KEYS_MAX && bytes <= SAVED_BYTES_MAX,
+                "the standby can save at most {SAVED_KEYS_MAX} values and {} MiB",
+                SAVED_BYTES_MAX >> 20
+            );
+            Ok(())
+        };
+        look.losses(collect).await?;
+        Ok(values)
+    }
+}

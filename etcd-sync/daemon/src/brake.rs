@@ -1,0 +1,44 @@
+//! Releases the brake when the primary has everything again that the standby would have lost.
+
+use common_etcd::Etcd;
+use etcd_sync_core::link::fence::Fence;
+use etcd_sync_core::link::question::Question;
+use tokio::time::Instant;
+use tracing::{debug, warn};
+
+use super::Daemon;
+use super::approval::Terms;
+
+/// The comparison reads both clusters, so it may take only a tenth of the time.
+const PAUSE_FACTOR: u32 = 10;
+
+impl Daemon {
+    /// Returns whether the brake is released.
+    pub(super) async fn release_brake(&mut self, fence: &Fence, question: &Question) -> bool {
+        let began = Instant::now();
+        if began < self.brake_check_due || !has_named_keys(&self.primary, question).await {
+            return false;
+        }
+        let terms = Terms { by: self.run.holder.clone(), losses_max: None, only_if_restored: true };
+        let released = self.approve(fence, question, terms).await;
+        self.brake_check_due = Instant::now() + began.elapsed() * PAUSE_FACTOR;
+        match &released {
+            Ok(saved) => warn!(
+                saved,
+                "the brake is released: everything exists again on the primary. `etcd-sync restore --saved` lists the replaced values"
+            ),
+            Err(why) => debug!("the brake stays: {why:#}"),
+        }
+        released.is_ok()
+    }
+}
+
+/// Whether the primary has the few keys that the question names. Usually it does not, and then nothing more is read.
+async fn has_named_keys(primary: &Etcd, question: &Question) -> bool {
+    for key in question.losses.iter().flat_map(|losses| &losses.first) {
+        if !matches!(primary.get(key.as_bytes()).await, Ok((Some(_), _))) {
+            return false;
+        }
+    }
+    true
+}

@@ -1,0 +1,37 @@
+//! The part of the plan that is about resource profiles.
+
+use std::collections::BTreeMap;
+
+use etcd_sync_compare::plan::Group;
+use etcd_sync_compare::profiled::{Copies, Profiled};
+
+/// The findings for people; empty if there are none.
+pub(super) fn text(found: &Profiled) -> String {
+    let mut text = String::new();
+    if !found.without_profile.is_empty() {
+        text += "\nCustom resources without a profile. They are copied, and it is not known whether that is safe (docs/profiles.md):\n";
+        text.extend(found.without_profile.iter().map(|(resource, count)| format!("{count:>9}  {resource}\n")));
+    }
+    text += &copies(
+        "Copies of resources that are local now. They are no longer written, and are not deleted:",
+        &found.now_local,
+    );
+    text + &copies(
+        "Live copies of resources that should wait. They stay live until you give --defer (docs/waiting.md):",
+        &found.stays_live,
+    )
+}
+
+fn copies(heading: &str, resources: &BTreeMap<String, Copies>) -> String {
+    if resources.is_empty() {
+        return String::new();
+    }
+    let row = |name: &str, group: &Group| {
+        let keys: String = group.keys.iter().map(|key| format!("             {key}\n")).collect();
+        if group.count == 0 { String::new() } else { format!("{:>9}  {name}\n{keys}", group.count) }
+    };
+    let rows = resources.iter().map(|(resource, copies)| {
+        row(resource, &copies.objects) + &row(&format!("dependents of {resource}"), &copies.dependents)
+    });
+    format!("\n{heading}\n{}", rows.collect::<String>())
+}

@@ -1,0 +1,28 @@
+//! How much a resync may take away without an approval.
+
+/// Losing this part of all mirrored keys needs an approval, from this number of keys on.
+const NEARLY_ALL_PERCENT: u64 = 90;
+const NEARLY_ALL_KEYS_MIN: u64 = 20;
+
+/// The limit on deletions of one resync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DeletionGuard {
+    /// So many deletions are always allowed.
+    pub count: u64,
+    /// And so many percent of the mirrored keys.
+    pub percent: u64,
+}
+
+impl DeletionGuard {
+    /// Whether `deletions` out of `scope` keys may be done without a further confirmation.
+    pub fn allows(&self, deletions: u64, scope: u64) -> bool {
+        deletions <= self.count.max(scope * self.percent / 100)
+    }
+
+    /// Whether `losses` are nearly all of the `mirrored` keys. That needs an approval also in a store that is smaller than `count`.
+    pub fn is_nearly_all(&self, losses: u64, mirrored: u64) -> bool {
+        losses >= NEARLY_ALL_KEYS_MIN
+            && losses * 100 >= mirrored * NEARLY_ALL_PERCENT
+            && self.percent < NEARLY_ALL_PERCENT
+    }
+}

@@ -1,0 +1,88 @@
+//! Switches back with the configuration from before the first switch.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use anyhow::Result;
+use etcd_sync_config::Config;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::cluster_id_text;
+use etcd_sync_planner::procedure::{Command, Step};
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::Record;
+use serde::Deserialize;
+
+use super::flags::SwitchoverConfig;
+use crate::executor::procedure::PRIMARY_PATIENCE;
+use crate::executor::procedure::journal::Journal;
+use crate::output::refuse;
+
+/// Why the direction is not accepted.
+#[derive(Debug, thiserror::Error)]
+enum Refusal {
+    #[error(
+        "the roles are the reverse of this configuration: --standby-endpoints is the primary now. To switch back, add --switch-back, or omit \
+         --yes to be asked"
+    )]
+    NeedsFlag,
+    #[error(
+        "--switch-back is given, but the cluster of --primary-endpoints is not a standby of the other one: see `etcd-sync status`"
+    )]
+    NotReversed,
+    #[error(
+        "this cluster is the primary, and a switchover stops its API servers: run the command in the pod of the other cluster"
+    )]
+    InPod,
+}
+
+/// Turns the configuration around if the roles are reversed, and returns a notice for the operator in that case.
+///
+/// # Errors
+/// A refusal.
+pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(Config, Option<String>)> {
+    let pair = config.pair()?;
+    // Whatever cannot be read is reported by the preflight.
+    let is_reversed = matches!(tokio::time::timeout(PRIMARY_PATIENCE, is_reversed(&pair)).await, Ok(Ok(true)));
+    match (is_reversed, options.switch_back) {
+        (false, false) => return Ok((config, None)),
+        (false, true) => return refuse(Refusal::NotReversed),
+        (true, _) if options.in_pod => return refuse(Refusal::InPod),
+        (true, false) if options.procedure.yes && !options.procedure.dry_run => return refuse(Refusal::NeedsFlag),
+        (true, _) => {}
+    }
+    let mut notice = "The roles are the reverse of this configuration, so this switches BACK.".to_owned();
+    if options.stop_writers_command.take().is_some() {
+        notice += " --stop-writers-command is not run, because it stops the other cluster.";
+    }
+    let dns = &mut options.procedure.dns;
+    if let Some(target) = &mut dns.target {
+        match addresses_before(&pair).await {
+            Some(addresses) => target.addresses = addresses,
+            None => {
+                notice += " The domain is left to you, because the journal does not have its earlier addresses.";
+                dns.target = None;
+            }
+        }
+    }
+    Ok((config.turned(), Some(notice)))
+}
+
+/// Whether the configured primary is a standby of the configured standby, or a switchover to it is not finished.
+async fn is_reversed(Pair { primary, standby, keys }: &Pair) -> Result<bool> {
+    let (here, there) = (Record::read(standby, keys).await?, Record::read(primary, keys));
+    if Role::of_key(here.role.as_ref()) == Role::Standby || here.open_run.is_some() {
+        return Ok(false);
+    }
+    let (there, id) = (there.await?, cluster_id_text(standby.identity().await?.cluster_id));
+    let is_switching =
+        Journal::open(primary, keys, None).await?.is_some_and(|journal| journal.run().command == Command::Switchover);
+    let follows = there.checkpoint()?.is_some_and(|checkpoint| checkpoint.primary == id);
+    Ok(follows && (is_switching || Role::of_key(there.role.as_ref()) == Role::Standby))
+}
+
+/// The addresses that the domain had before the run that promoted the configured standby.
+async fn addresses_before(Pair { standby, keys, .. }: &Pair) -> Option<BTreeSet<IpAddr>> {
+    let promotion = Record::read(standby, keys).await.ok()?.promotion().ok()??;
+    let run = Journal::all(standby, keys).await.ok()?.into_iter().find(|run| run.id == promotion.run)?;
+    BTreeSet::deserialize(&run.note(Step::DnsSwitch)?["was"]).ok().filter(|addresses| !addresses.is_empty())
+}

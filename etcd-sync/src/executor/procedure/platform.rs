@@ -1,0 +1,33 @@
+//! Finds out whether a cluster runs Alauda Container Platform.
+
+use common_etcd::{Error, Etcd};
+use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::scope::Scope;
+
+/// Directories that have keys only where the platform is installed, apart from those of our own chart.
+const DIRECTORIES: [&str; 5] = [
+    "cluster.alauda.io/",
+    "platform.tkestack.io/",
+    "deployments/cpaas-system/",
+    "statefulsets/cpaas-system/",
+    "daemonsets/cpaas-system/",
+];
+
+/// More keys than our own chart has in any of them.
+const PAGE: i64 = 20;
+
+/// Reads the cluster's etcd, so it needs no API server.
+///
+/// # Errors
+/// The cluster cannot be read.
+pub async fn is_installed(etcd: &Etcd, scope: &Scope) -> Result<bool, Error> {
+    for KeyRange { start, end } in DIRECTORIES.into_iter().flat_map(|directory| scope.ranges_below(directory)) {
+        let request =
+            ReadRange { range: KeyRange { start: start.clone(), end }, limit: PAGE, keys_only: true, revision: 0 };
+        if etcd.read(request).await?.kvs.iter().any(|kv| !kv.key[start.len()..].starts_with(b"etcd-sync")) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,68 @@
+//! Resources that would wait by their profile, but have live copies on the standby. Taking a copy away could make a controller destroy
+//! the real resource, so they stay live until the operator gives `--defer`.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use common_etcd::{Error, Etcd};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::side::Sides;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::scope::directory::directory_of;
+use etcd_sync_core::scope::{Scope, content};
+use futures_util::future::try_join_all;
+
+/// Keys read at once.
+const PAGE: i64 = 5_000;
+
+/// Returns their names. `is_local` reads the ledger of local keys.
+///
+/// # Errors
+/// Why a cluster cannot be read.
+pub async fn live_kinds(
+    sides: Sides<&Etcd>,
+    keys: &StateKeys,
+    scope: &Scope,
+    is_local: impl Fn(&Bytes) -> bool,
+) -> Result<Vec<String>, Error> {
+    let mut ranges = Vec::new();
+    for name in scope.profiles().waiting() {
+        let directory = directory_of(name).filter(|directory| !scope.defers(directory.as_bytes()));
+        ranges.extend(directory.iter().flat_map(|directory| scope.ranges_below(directory)).map(|range| (name, range)));
+    }
+    let on_standby = try_join_all(ranges.iter().map(|(_, range)| keys_in(sides.standby, range))).await?;
+    let mut live = BTreeSet::new();
+    for ((name, range), mut candidates) in ranges.iter().zip(on_standby) {
+        candidates.retain(|key| scope.in_scope(key) && !is_local(key));
+        if candidates.is_empty() {
+            continue;
+        }
+        for key in keys_in(sides.primary, range).await?.intersection(&candidates) {
+            if is_copy(&sides, keys, key).await? {
+                live.insert((*name).to_owned());
+                break;
+            }
+        }
+    }
+    Ok(live.into_iter().collect())
+}
+
+async fn keys_in(etcd: &Etcd, range: &KeyRange) -> Result<BTreeSet<Bytes>, Error> {
+    let mut pages = etcd.pages(ReadRange { range: range.clone(), limit: PAGE, keys_only: true, revision: 0 });
+    let mut keys = BTreeSet::new();
+    while let Some(page) = pages.next().await? {
+        keys.extend(page.kvs.into_iter().map(|kv| kv.key));
+    }
+    Ok(keys)
+}
+
+/// Whether both sides have the same object, and no value waits for it. Encrypted objects count as the same, which keeps them.
+async fn is_copy(sides: &Sides<&Etcd>, keys: &StateKeys, key: &Bytes) -> Result<bool, Error> {
+    let entry = keys.waiting_entry(key);
+    let ((primary, _), (standby, _), (waiting, _)) =
+        tokio::try_join!(sides.primary.get(key), sides.standby.get(key), sides.standby.get(&entry))?;
+    let uid = |kv: &KeyValue| content::header(&Keyring::none(), kv).map(|header| header.uid);
+    Ok(waiting.is_none() && primary.zip(standby).is_some_and(|(primary, standby)| uid(&primary) == uid(&standby)))
+}

@@ -1,0 +1,200 @@
+//! Conditions that are no risk, and so must not stop a failover.
+
+use anyhow::ensure;
+use etcd_sync_core::link::state::Phase;
+use etcd_sync_harness::data::Random;
+use etcd_sync_harness::link::await_ready;
+use etcd_sync_harness::load::load;
+use etcd_sync_harness::soak;
+use etcd_sync_harness::tools::EtcdVersion;
+
+use super::*;
+use crate::waiting::{names, put, volume};
+
+const EMERGENCY: [&str; 2] = ["--yes", "--accept-unchecked"];
+const VOLUMES: &[u8] = b"/registry/persistentvolumes/";
+
+/// A kubeconfig whose server has no scheme. Nothing listens there.
+const WITHOUT_SCHEME: &str = "{apiVersion: v1, kind: Config, current-context: a, clusters: [{name: a, cluster: {server: '127.0.0.1:1'}}], \
+                              contexts: [{name: a, context: {cluster: a, user: a}}], users: [{name: a, user: {token: t}}]}";
+
+/// A standby that has caught up, with some volumes waiting. No synchronizer runs.
+async fn synchronized(standby: ClusterOptions, volumes: usize) -> Result<Link> {
+    let link = Link::start(ClusterOptions::default(), standby).await?;
+    for key in config_keys(40) {
+        link.primary.put(&key, "first").await?;
+    }
+    for index in 0..volumes {
+        put(&link.primary, volume(&format!("pv-{index:03}"), &"x".repeat(2_000), None)).await?;
+    }
+    let daemon = link.daemon(&[])?;
+    link.await_caught_up(PATIENCE).await.with_context(|| daemon.tail())?;
+    ensure!(daemon.terminate(PATIENCE).await?.success());
+    Ok(link)
+}
+
+async fn fail_over(link: &Link, more: &[&str]) -> Result<Output> {
+    link.primary.kill_all()?;
+    let folder = tempfile::tempdir()?;
+    let output = run(link, "failover", folder.path(), &[&EMERGENCY, more].concat()).await?;
+    ensure!(output.is_complete(), "{output:?}");
+    Ok(output)
+}
+
+fn three_with_tls() -> ClusterOptions {
+    ClusterOptions { tls: true, ..ClusterOptions::three() }
+}
+
+#[tokio::test]
+async fn every_command_reads_past_a_member_that_is_cut_off() -> Result<()> {
+    let mut link = synchronized(three_with_tls(), 0).await?;
+    link.standby.isolate_first_member().await?;
+    let commands = [
+        ("status", &[][..]),
+        ("check", &[]),
+        ("preflight", &[]),
+        ("repair", &["--dry-run"]),
+        ("prune", &["--dry-run"]),
+    ];
+    let outputs = futures_util::future::try_join_all(commands.map(|(name, flags)| link.run(name, flags))).await?;
+    for ((name, _), output) in commands.iter().zip(outputs) {
+        ensure!(output.code != Some(2), "{name}: {output:?}");
+    }
+    fail_over(&link, &[]).await?;
+    link.standby.kill_member(0)?;
+    ensure!(role(&link.standby, &link).await? == "primary");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_kubeconfig_without_a_scheme_does_not_stop_it() -> Result<()> {
+    let (link, folder) = (synchronized(ClusterOptions::default(), 0).await?, tempfile::tempdir()?);
+    let file = folder.path().join("workload");
+    std::fs::write(&file, WITHOUT_SCHEME)?;
+    fail_over(&link, &[&format!("--workload-kubeconfig={}", file.display())]).await?;
+    ensure!(role(&link.standby, &link).await? == "primary");
+    Ok(())
+}
+
+#[tokio::test]
+async fn volumes_are_activated_within_the_limits_of_the_server() -> Result<()> {
+    let standby = ClusterOptions { extra_args: vec!["--max-txn-ops=64".into()], ..ClusterOptions::default() };
+    let link = synchronized(standby, 60).await?;
+    fail_over(&link, &[]).await?;
+    ensure!(names(&link.standby, VOLUMES).await?.len() == 60);
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn a_quota_that_is_only_assumed_is_a_warning() -> Result<()> {
+    let standby =
+        ClusterOptions { version: EtcdVersion::V3_5, quota_bytes: Some(8 << 30), ..ClusterOptions::default() };
+    let link = synchronized(standby, 0).await?;
+    for part in 0..22 {
+        let junk = (0..100).map(|index| (format!("/junk/{part}/{index}").into_bytes(), vec![b'x'; 1 << 20]));
+        load(&link.standby.client(), junk.collect(), 1).await?;
+    }
+    let preflight = link.run("preflight", &[]).await?;
+    ensure!(preflight.says("only assumed"), "{preflight:?}");
+    fail_over(&link, &[]).await?;
+    ensure!(role(&link.standby, &link).await? == "primary");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_resync_that_the_guard_paused_leaves_the_standby_consistent() -> Result<()> {
+    let link = synchronized(ClusterOptions::default(), 0).await?;
+    let before = link.checkpoint().await?.context("it has streamed")?;
+    link.primary
+        .etcdctl(&["del", "/registry/configmaps/team-a/settings-0000", "/registry/configmaps/team-a/settings-0015"])
+        .await?;
+    link.primary.compact(link.primary.put("/elsewhere", "x").await?).await?;
+    let daemon = link.daemon(&["--deletion-limit-count=5", "--deletion-limit-percent=5"])?;
+    await_ready(&daemon, 503, "etcd-sync accept", PATIENCE).await?;
+    let paused = link.checkpoint().await?.context("it has streamed")?;
+    ensure!((paused.phase, paused.revision) == (Phase::Streaming, before.revision), "{paused:?}");
+    let output = fail_over(&link, &[]).await?;
+    ensure!(!output.says("not consistent with any single revision"), "{output:?}");
+    ensure!(names(&link.standby, b"/registry/configmaps/").await?.len() == 40);
+    Ok(())
+}
+
+/// Flags for optional inputs, each of which is absent, missing or malformed.
+fn unusable_inputs(random: &mut Random, folder: &Path) -> Result<Vec<String>> {
+    let contents: [&[u8]; 5] = [b"", b"\xff\xfe\0\x01", b"{clusters: [", b"kind: Config\n", WITHOUT_SCHEME.as_bytes()];
+    // Each input with the flags that it needs. Nothing listens at these addresses.
+    let inputs: [(&str, &[&str]); 4] = [
+        ("workload-kubeconfig", &[]),
+        *random.pick(&[
+            ("standby-kubeconfig", &[][..]),
+            ("standby-api-token-file", &["--standby-api-server=https://127.0.0.1:1"]),
+        ]),
+        ("monitor-token-file", &["--monitor=http://127.0.0.1:1"]),
+        (
+            "dns-tsig-key-file",
+            &[
+                "--domain=global.example.test",
+                "--dns-address=10.0.0.2",
+                "--dns-server=127.0.0.1:1",
+                "--dns-resolver=127.0.0.1:1",
+            ],
+        ),
+    ];
+    let mut flags = Vec::new();
+    for (name, needed) in inputs {
+        let file = folder.join(name);
+        match random.range(0..5) {
+            0 => continue,
+            1 => {}
+            2 => std::fs::create_dir(&file)?,
+            _ => std::fs::write(&file, random.pick(&contents))?,
+        }
+        flags.push(format!("--{name}={}", file.display()));
+        flags.extend(needed.iter().map(|&flag| flag.to_owned()));
+    }
+    Ok(flags)
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Dead(usize),
+    Hung(usize),
+    CutOff,
+}
+
+#[tokio::test]
+async fn random_conditions_never_stop_it() -> Result<()> {
+    let mut random = Random::new(soak::seed()?);
+    for round in 0..soak::rounds(3, 24) {
+        let limits = [
+            format!("--max-txn-ops={}", random.pick(&[16, 32, 64, 128])),
+            format!("--max-request-bytes={}", random.pick(&[64 << 10, 256 << 10, 1536 << 10])),
+        ];
+        let volumes = random.range(1..100);
+        let mut link =
+            synchronized(ClusterOptions { extra_args: limits.to_vec(), ..three_with_tls() }, volumes).await?;
+        // This one cannot be activated safely.
+        put(&link.standby, (volume("pv-000", "", None).0, volume("own", "own-disk", None).1)).await?;
+        let (member, folder) = (random.range(0..3), tempfile::tempdir()?);
+        let fault = [Fault::Dead(member), Fault::Hung(member), Fault::CutOff][round % 3];
+        let mut flags = unusable_inputs(&mut random, folder.path())?;
+        println!("round {round}: {fault:?}, {volumes} volumes, {limits:?}, {flags:?}");
+        match fault {
+            Fault::Dead(member) => link.standby.kill_member(member)?,
+            Fault::Hung(member) => link.standby.pause_member(member)?,
+            Fault::CutOff => link.standby.isolate_first_member().await?,
+        }
+        link.primary.kill_all()?;
+        flags.extend(EMERGENCY.map(str::to_owned));
+        let journal = if random.one_in(2) { folder.path() } else { Path::new("/proc/nowhere") };
+        let output = run(&link, "failover", journal, &flags.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+
+        link.standby.kill_member(if matches!(fault, Fault::CutOff) { 0 } else { member })?;
+        ensure!(role(&link.standby, &link).await? == "primary", "{output:?}");
+        ensure!(names(&link.standby, VOLUMES).await?.len() == volumes, "{output:?}");
+        ensure!(names(&link.standby, &link.keys.waiting_prefix).await? == ["pv-000"], "{output:?}");
+        ensure!(output.says("pv-000") && output.says("a volume of its own under that name"), "{output:?}");
+    }
+    Ok(())
+}

@@ -1,0 +1,179 @@
+//! Resource profiles: the built-in ones for add-ons, the operator's own, and a new one on an existing link.
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::Link;
+use serde_json::{Value, json};
+
+use crate::waiting::field;
+
+const WIDGET: &str = "/registry/acme.io/widgets/apps/a";
+const DEPENDENT: &str = "/registry/configmaps/apps/of-a";
+
+async fn link() -> Result<Link> {
+    Link::start(ClusterOptions::default(), ClusterOptions::default()).await
+}
+
+fn object(api_version: &str, kind: &str, uid: &str) -> Value {
+    json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": "a", "uid": uid}})
+}
+
+async fn has(cluster: &Cluster, key: &str, value: impl AsRef<[u8]>) -> Result<bool> {
+    Ok(cluster.get(key).await?.is_some_and(|kv| kv.value == value.as_ref()))
+}
+
+async fn profiles_in_plan(link: &Link, flags: &[&str]) -> Result<Value> {
+    let output = link.run("plan", &[flags, &["-o", "json"]].concat()).await?;
+    Ok(serde_json::from_str::<Value>(&output.stdout).with_context(|| format!("{output:?}"))?["profiles"].take())
+}
+
+#[tokio::test]
+async fn each_cluster_keeps_its_own_allocations_and_credentials() -> Result<()> {
+    let link = link().await?;
+    let own = [
+        ("/registry/crd.projectcalico.org/ipamblocks/10-244-7-0-26", "crd.projectcalico.org/v1", "IPAMBlock"),
+        ("/registry/cilium.io/ciliumidentities/4711", "cilium.io/v2", "CiliumIdentity"),
+        ("/openshift.io/oauth/clients/console", "oauth.openshift.io/v1", "OAuthClient"),
+    ];
+    for (key, api_version, kind) in own {
+        link.primary.put(key, object(api_version, kind, "primary").to_string()).await?;
+        link.standby.put(key, object(api_version, kind, "standby").to_string()).await?;
+    }
+    link.primary.put(DEPENDENT, "x").await?;
+    let daemon = link.daemon(&["--prefix=/registry/", "--prefix=/openshift.io/"])?;
+    link.await_caught_up(PATIENCE).await.with_context(|| daemon.tail())?;
+    for (key, api_version, kind) in own {
+        ensure!(has(&link.standby, key, object(api_version, kind, "standby").to_string()).await?, "{key}");
+    }
+    Ok(())
+}
+
+/// A Route as OpenShift stores it.
+fn route(host: &str, status: &str) -> Vec<u8> {
+    let type_meta = [field(1, b"route.openshift.io/v1"), field(2, b"Route")].concat();
+    let metadata = [field(1, b"web"), field(3, b"apps"), field(5, b"uid-web")].concat();
+    let object = [field(1, &metadata), field(2, &field(1, host.as_bytes())), field(3, &field(1, status.as_bytes()))];
+    [&b"k8s\0"[..], &field(1, &type_meta), &field(2, &object.concat())].concat()
+}
+
+#[tokio::test]
+async fn the_status_of_a_route_is_the_standbys_own() -> Result<()> {
+    let (link, key) = (link().await?, "/openshift.io/routes/apps/web");
+    link.primary.put(key, route("web", "primary")).await?;
+    let _daemon = link.daemon(&["--prefix=/openshift.io/"])?;
+    link.await_caught_up(PATIENCE).await?;
+    link.standby.put(key, route("web", "standby")).await?;
+    // The repair of this edit restores the last value that was not damaged.
+    link.standby.put(key, route("edited", "standby")).await?;
+    let is_repaired = || async { Ok(!has(&link.standby, key, route("edited", "standby")).await?) };
+    await_true("the edit is repaired", PATIENCE, is_repaired).await?;
+    ensure!(has(&link.standby, key, route("web", "standby")).await?, "the status was reverted");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_snapshot_waits_for_the_promotion() -> Result<()> {
+    let (link, key) = (link().await?, "/registry/snapshot.storage.k8s.io/volumesnapshotcontents/a");
+    let content = object("snapshot.storage.k8s.io/v1", "VolumeSnapshotContent", "a").to_string();
+    link.primary.put(key, &content).await?;
+    let _daemon = link.daemon(&[])?;
+    link.await_equal(PATIENCE).await?;
+    ensure!(link.standby.get(key).await?.is_none(), "it is live");
+    link.primary.kill_all()?;
+    let folder = tempfile::tempdir()?;
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let output = link.run("failover", &["--yes", "--accept-unchecked", &journal]).await?;
+    ensure!(has(&link.standby, key, content).await?, "{output:?}");
+    Ok(())
+}
+
+/// A link with live copies of a Widget and of its dependent, and no synchronizer.
+async fn with_live_widget() -> Result<Link> {
+    let link = link().await?;
+    let names = json!({"kind": "Widget", "plural": "widgets"});
+    let mut crd = object("apiextensions.k8s.io/v1beta1", "CustomResourceDefinition", "crd");
+    crd["spec"] = json!({"group": "acme.io", "scope": "Namespaced", "names": names, "version": "v1"});
+    let mut dependent = object("v1", "ConfigMap", "of-a");
+    dependent["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": "acme.io/v1", "kind": "Widget", "name": "a", "uid": "a"}]);
+    link.primary
+        .put("/registry/apiextensions.k8s.io/customresourcedefinitions/widgets.acme.io", crd.to_string())
+        .await?;
+    link.primary.put(WIDGET, object("acme.io/v1", "Widget", "a").to_string()).await?;
+    link.primary.put(DEPENDENT, dependent.to_string()).await?;
+    let daemon = link.daemon(&[])?;
+    link.await_equal(PATIENCE).await?;
+    ensure!(daemon.terminate(PATIENCE).await?.success());
+    Ok(link)
+}
+
+/// Writes a profiles file as an editor on Windows saves it, and returns its flag.
+fn profiles_file(folder: &tempfile::TempDir, entry: &str) -> Result<String> {
+    let file = folder.path().join("profiles.yaml");
+    std::fs::write(&file, format!("\u{feff}# Ours\r\n- {entry}\r\n"))?;
+    Ok(format!("--profiles-file={}", file.display()))
+}
+
+#[tokio::test]
+async fn a_kind_without_a_profile_is_named_until_the_operator_adds_one() -> Result<()> {
+    let (link, folder) = (with_live_widget().await?, tempfile::tempdir()?);
+    ensure!(profiles_in_plan(&link, &[]).await?["without_profile"] == json!({"widgets.acme.io": 1}));
+    let preflight = link.run("preflight", &[]).await?;
+    ensure!(preflight.says("widgets.acme.io have no profile"), "{preflight:?}");
+
+    let flag = profiles_file(&folder, "{resources: ['*.acme.io'], class: acts-outside}")?;
+    ensure!(profiles_in_plan(&link, &[&flag]).await?["without_profile"] == json!({}));
+    let preflight = link.run("preflight", &[&flag]).await?;
+    ensure!(preflight.says("1 widgets.acme.io act on the standby too"), "{preflight:?}");
+
+    let refused = link.run("plan", &[&profiles_file(&folder, "{resources: [Widget], class: local}")?]).await?;
+    ensure!(refused.code == Some(2) && refused.says("entry 1") && refused.says("as kubectl does"), "{refused:?}");
+    Ok(())
+}
+
+/// Gives the Widgets a class, changes the Widget on the primary, and checks that both copies stay and that `plan` lists them. Returns
+/// whether the change has arrived.
+async fn copies_stay(link: &Link, flag: &str, list: &str) -> Result<bool> {
+    let listed = profiles_in_plan(link, &[flag]).await?;
+    let copies = &listed[list]["widgets.acme.io"];
+    ensure!(
+        copies["objects"]["keys"] == json!([WIDGET]) && copies["dependents"]["keys"] == json!([DEPENDENT]),
+        "{listed}"
+    );
+    let mut changed = object("acme.io/v1", "Widget", "a");
+    changed["spec"] = json!({"size": 2});
+    link.primary.put(WIDGET, changed.to_string()).await?;
+    // A resync is the moment at which keys are deleted.
+    link.primary.compact(link.primary.put("/elsewhere", "x").await?).await?;
+    let daemon = link.daemon(&[flag])?;
+    link.await_caught_up(PATIENCE).await.with_context(|| daemon.tail())?;
+    ensure!(daemon.terminate(PATIENCE).await?.success());
+    for key in [WIDGET, DEPENDENT] {
+        ensure!(link.standby.get(key).await?.is_some(), "{key} was deleted");
+    }
+    has(&link.standby, WIDGET, changed.to_string()).await
+}
+
+#[tokio::test]
+async fn a_kind_that_becomes_local_is_no_longer_written_and_keeps_its_copies() -> Result<()> {
+    let (link, folder) = (with_live_widget().await?, tempfile::tempdir()?);
+    let flag = profiles_file(&folder, "{resources: [widgets.acme.io], class: local}")?;
+    ensure!(!copies_stay(&link, &flag, "now_local").await?, "it is still written");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_kind_that_starts_to_wait_stays_live_until_the_operator_approves() -> Result<()> {
+    let (link, folder) = (with_live_widget().await?, tempfile::tempdir()?);
+    let flag = profiles_file(&folder, "{resources: [widgets.acme.io], class: wait}")?;
+    ensure!(copies_stay(&link, &flag, "stays_live").await?, "the live copy is stale");
+
+    let _daemon = link.daemon(&[&flag, "--defer=widgets.acme.io"])?;
+    let waits = || async {
+        let entry = link.standby.get(link.keys.waiting_entry(WIDGET.as_bytes())).await?;
+        Ok(entry.is_some() && link.standby.get(WIDGET).await?.is_none())
+    };
+    await_true("it waits", PATIENCE, waits).await
+}
