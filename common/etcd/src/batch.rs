@@ -1,25 +1,11 @@
 //! Writes many items in transactions that fit the server's limits.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
 use common_etcd_core::request::{Op, Txn, TxnReply};
 
 use crate::cluster::Etcd;
 use crate::error::{Error, WriteError};
-
-/// The size of transactions that a cluster is believed to accept. It starts at etcd's defaults and shrinks with each refusal.
-#[derive(Debug)]
-pub(crate) struct TxnLimits {
-    ops: AtomicUsize,
-    bytes: AtomicUsize,
-}
-
-impl Default for TxnLimits {
-    fn default() -> Self {
-        // etcd allows 1.5 MiB, which includes the compares and the framing.
-        TxnLimits { ops: AtomicUsize::new(128), bytes: AtomicUsize::new(1_200 * 1024) }
-    }
-}
 
 impl Etcd {
     /// Writes as many of the first `items` as fit into one transaction, and returns those items and the outcome. `build` makes the

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use crate::attempts::Attempts;
 use crate::auth::Authenticator;
-use crate::batch::TxnLimits;
 use crate::compression::Wire;
 use crate::connection::{Connection, Dialer, Method, Token};
 use crate::endpoint::{self, Address};
@@ -22,6 +21,7 @@ use crate::pool::{Member, Pool};
 use crate::proto::{Answer, ResponseHeader};
 use crate::timeouts::{self, Timeouts};
 use crate::tls;
+use crate::txn_limits::TxnLimits;
 use crate::watch_health::Heads;
 
 /// One etcd cluster. Cheap to clone; all clones share their connections.

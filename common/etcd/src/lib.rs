@@ -46,6 +46,7 @@ mod status;
 mod tcp;
 mod timeouts;
 mod tls;
+mod txn_limits;
 mod verify;
 mod version;
 mod watch;

@@ -22,7 +22,7 @@ impl ApiServers {
     /// Nothing is sent yet.
     pub async fn standby_cluster(&self) -> Result<Option<Cluster>, Error> {
         match (&self.standby_kubeconfig, &self.standby) {
-            (Some(file), _) => Cluster::from_kubeconfig("standby", file).await.map(Some),
+            (Some(file), _) => Cluster::from_kubeconfig_with_timeout("standby".into(), file).await.map(Some),
             (None, Some(server)) => Cluster::from_server("standby", server).map(Some),
             (None, None) => Ok(None),
         }

@@ -2,5 +2,6 @@
 
 pub mod check;
 pub mod conflicts;
+mod group;
 pub mod plan;
 pub mod profiled;

@@ -16,6 +16,7 @@ use etcd_sync_core::walk::{Chunk, Joined, join};
 use serde::Serialize;
 
 use crate::conflicts::{Conflicts, Fate, Kind, Limits, Names, Report, ServedVersions, View};
+pub use crate::group::Group;
 use crate::profiled::{Collector, Profiled};
 
 /// What becomes of a key.
@@ -40,25 +41,6 @@ pub enum Outcome {
     AskHistory,
     /// Not in scope on the primary: not copied.
     Filtered,
-}
-
-/// Keys of one outcome and reason.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Group {
-    /// How many.
-    pub count: u64,
-    /// The first of them, as [`printable`] shows them.
-    pub keys: Vec<String>,
-}
-
-impl Group {
-    /// Counts a key, and keeps it if it is among the first `keys_max`.
-    pub(crate) fn add(&mut self, keys_max: usize, key: impl FnOnce() -> String) {
-        self.count += 1;
-        if self.keys.len() < keys_max {
-            self.keys.push(key());
-        }
-    }
 }
 
 /// The plan so far.

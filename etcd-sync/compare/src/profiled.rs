@@ -10,7 +10,7 @@ use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_core::scope::profile::Class;
 use serde::Serialize;
 
-use crate::plan::Group;
+use crate::group::Group;
 
 /// Groups of the API server itself that are stored like custom resources.
 const BUILT_IN_GROUPS: [&str; 2] = ["apiextensions.k8s.io", "apiregistration.k8s.io"];

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use etcd_sync_compare::conflicts::Kind;
 use etcd_sync_core::scope::EXCLUDED_NAMESPACES;
-use etcd_sync_core::scope::policy::{ADD_ON, Line, builtin_lines};
+use etcd_sync_core::scope::policy::{ADD_ON, Line};
+use etcd_sync_core::scope::profiles::local_lines;
 
 const BEGIN: &str = "<!-- generated, do not edit -->\n";
 const END: &str = "<!-- end of what is generated -->\n";
@@ -14,7 +15,7 @@ const UPDATE: &str = "UPDATE_DOCS";
 
 #[test]
 fn the_scope_page_shows_the_policy() {
-    let lines: Vec<_> = builtin_lines().into_iter().filter(|line| line.reason != ADD_ON).collect();
+    let lines: Vec<_> = local_lines(&[]).into_iter().filter(|line| line.reason != ADD_ON).collect();
     assert_shows("scope.md", "core/src/scope/profiles.yaml", &policy_table(&lines));
 }
 

@@ -81,7 +81,7 @@ impl Daemon {
             look.set_replaced(Replaced::Recreated(checkpoint.applied()));
         }
         let (mut values, mut bytes) = (Vec::new(), 0);
-        let collect = |kv: &KeyValue, loss: Loss| {
+        let mut collect = |kv: &KeyValue, loss: Loss| {
             ensure!(
                 !terms.only_if_restored || loss == Loss::Replaced,
                 "{} is still deleted on the primary",
@@ -101,7 +101,10 @@ impl Daemon {
             );
             Ok(())
         };
-        look.losses(collect).await?;
+        look.losses(&mut collect).await?;
+        if terms.only_if_restored {
+            look.waiting_losses(collect).await?;
+        }
         Ok(values)
     }
 }

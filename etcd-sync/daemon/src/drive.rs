@@ -192,13 +192,13 @@ impl Driver<'_> {
                     if now >= ring_due {
                         ring_due = now + RING_INTERVAL;
                         let primary = self.primary.clone();
-                        answers.spawn(async move { Answer::Outside(ring(&primary).await) });
+                        answers.spawn(async move { Answer::Outside(ring(&primary).await.map(Outcome::Ended)) });
                         if session.checkpoint().phase == Phase::Streaming {
                             if matches!(self.skew.encryption.renewed(self.encryption_config), Ok(Some(_))) {
                                 return Outcome::Ended(Ended::Again { force_copy: false, why: "the encryption configuration has changed" });
                             }
                             let upgraded = upgraded(self.skew.clone(), self.api_servers.clone(), session.skew().clone());
-                            answers.spawn(async move { Answer::Outside(upgraded.await) });
+                            answers.spawn(async move { Answer::Outside(upgraded.await.map(Outcome::Ended)) });
                         }
                     }
                     if session.checkpoint().phase == Phase::Streaming

@@ -225,6 +225,9 @@ impl State {
             (Role::Leader, Some(Phase::Streaming)) => match lag {
                 None => Err("catching up with the primary".into()),
                 Some(lag) if lag > most => Err(format!("{} s behind the primary", lag.as_secs())),
+                Some(_) if self.paused_kinds.withholds() => {
+                    Err(self.paused_kinds.lines().collect::<Vec<_>>().join("; "))
+                }
                 Some(_) => self.intact(),
             },
             (Role::Leader, Some(phase)) => {

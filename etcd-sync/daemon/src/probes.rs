@@ -11,8 +11,6 @@ use etcd_sync_session::{Ended, Refusal};
 use etcd_sync_store::link::skew::SkewReader;
 use tracing::debug;
 
-use crate::drive::Outcome;
-
 /// Finds out what the session must know before it gets values: their data keys from a KMS, and which definitions must not be written.
 pub(super) async fn prepare(skew: &SkewReader, side: Side, values: &[KeyValue]) -> Result<Paused, Error> {
     skew.encryption.unwrap_keys(values).await;
@@ -20,20 +18,20 @@ pub(super) async fn prepare(skew: &SkewReader, side: Side, values: &[KeyValue]) 
 }
 
 /// Whether a pause has ended or changed, or the standby's API server tells at last what it serves.
-pub(super) async fn upgraded(reader: SkewReader, servers: ApiServers, known: Skew) -> Option<Outcome> {
+pub(super) async fn upgraded(reader: SkewReader, servers: ApiServers, known: Skew) -> Option<Ended> {
     if known.paused.is_empty() && known.served.is_some() {
         return None;
     }
     let now = reader.renewed(&known, built_in(&servers).await).await.ok()?;
     let again = Ended::Again { force_copy: false, why: "the versions that the standby takes have changed" };
-    (now != known).then_some(Outcome::Ended(again))
+    (now != known).then_some(again)
 }
 
 /// Whether the primary has become a standby itself since the session began.
-pub(super) async fn ring(primary: &Etcd) -> Option<Outcome> {
+pub(super) async fn ring(primary: &Etcd) -> Option<Ended> {
     match standby_links(primary).await {
         Ok(links) if links.is_empty() => None,
-        Ok(links) => Some(Outcome::Ended(Ended::Refused(Refusal::PrimaryIsStandby { links: links.join(", ") }))),
+        Ok(links) => Some(Ended::Refused(Refusal::PrimaryIsStandby { links: links.join(", ") })),
         Err(error) => {
             debug!(%error, "the primary's links cannot be read just now");
             None

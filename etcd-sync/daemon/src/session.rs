@@ -1,5 +1,6 @@
 //! One session of a leader: its facts are gathered and judged, then it is driven to its end.
 
+use etcd_sync_core::link::paused::Pause;
 use std::sync::Arc;
 
 use common_etcd::Etcd;
@@ -119,6 +120,9 @@ impl Daemon {
         };
         // An API server that is being upgraded does not answer for a while.
         start.skew.served = self.served.clone();
+        if self.session.accept_undecryptable {
+            start.skew.paused.0.retain(|_, pause| !matches!(pause, Pause::Unreadable { .. }));
+        }
         let renewed = async { self.skew_reader().renewed(&start.skew, built_in(&self.api_servers).await).await };
         start.skew = tokio::select! {
             () = stop.requested() => return Err(Outcome::Stopped),

@@ -12,7 +12,7 @@ use etcd_sync_core::scope::content::{CRDS, Kinds, NAMESPACES};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_planner::accept::{Going, Judge, Loss, Replaced};
 use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::{Record, edited_keys, local_keys};
+use etcd_sync_store::link::record::{Record, edited_keys, local_keys, waiting_values};
 
 /// A comparison that finds what would be lost.
 pub struct Look<'a> {
@@ -103,6 +103,23 @@ impl<'a> Look<'a> {
             Ok(())
         })
         .await
+    }
+
+    /// The same for the values that wait for the promotion, under the keys that they would get.
+    ///
+    /// # Errors
+    /// Why one of the clusters cannot be read, or what `each` gave.
+    pub async fn waiting_losses(&self, mut each: impl FnMut(&KeyValue, Loss) -> Result<()>) -> Result<()> {
+        for waiting in waiting_values(&self.pair.standby, &self.pair.keys).await? {
+            let primary = self.pair.primary.get(&waiting.key).await?.0;
+            self.encryption.unwrap_keys(primary.as_slice()).await;
+            let loss =
+                if primary.is_some() { self.judge.judge(&waiting, primary.as_ref()) } else { Some(Loss::Deleted) };
+            if let Some(loss) = loss {
+                each(&waiting, loss)?;
+            }
+        }
+        Ok(())
     }
 
     /// Both sides in lockstep at their newest revisions, the standby first.

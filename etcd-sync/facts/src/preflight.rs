@@ -1,5 +1,6 @@
 //! Gathers what the preflight judges. Only reads, on both sides.
 
+use etcd_sync_core::scope::readable::check_entry;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -139,6 +140,7 @@ pub async fn facts_of_standby(pair: Pair<'_>, allow_unproved_encryption: bool) -
         prefixes,
         standby_api,
         standby_members,
+        status_denied: standby.denies_status().then_some(Side::Standby).into_iter().collect(),
         waiting_bytes: waiting_bytes(standby, keys).await?,
         ..Facts::default()
     })
@@ -202,7 +204,13 @@ pub(super) fn sample(prefix: &str, kv: &KeyValue, own: bool, encryption: &Encryp
         (None, _) => Decrypts::NotTried,
         (Some(_), Err(locked)) => closed(&locked),
         (Some(config), Ok(_)) if seal.is_none() => plain(config, prefix, kv, api_version.as_deref()),
-        (Some(_), Ok(_)) => Decrypts::Yes,
+        (Some(_), Ok(plain)) => {
+            let name = kv.key.strip_prefix(prefix.as_bytes()).and_then(ObjectKey::parse);
+            let checked = name
+                .zip(header(&plain).ok())
+                .map(|(name, header)| check_entry(&encryption.keyring, &name, &header, kv));
+            checked.and_then(Result::err).map_or(Decrypts::Yes, |why| closed(&why))
+        }
     };
     let api_version = api_version.filter(|_| is_built_in(resource));
     let key_use = encryption.keyring.key_use(&kv.key, &kv.value);

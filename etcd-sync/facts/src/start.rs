@@ -60,7 +60,7 @@ pub async fn gather(
     let is_local = |kv: &KeyValue| local_keys.contains(&kv.key);
     // A copy lets them wait.
     let has_volumes = has_mirrored_volumes(standby, scope, checkpoint.as_ref(), is_local).await?;
-    let live_kinds = live_kinds(Sides { primary, standby }, &keys, scope, |key| local_keys.contains(key)).await?;
+    let live_kinds = live_kinds(Sides { primary, standby }, &keys, scope).await?;
     let witness = async {
         match checkpoint.as_ref().and_then(|checkpoint| checkpoint.witness.as_ref()) {
             Some(witness) => ask_witness(primary, witness).await,

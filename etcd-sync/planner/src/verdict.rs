@@ -374,7 +374,7 @@ mod tests {
         let keeping = |role: &KeyValue, copied| {
             verdict(&[]).keeping(&keys, role, &kv("c", 50), Some(&kv("", copied))).map(|txn| txn.compares.len())
         };
-        assert_eq!(keeping(&kv(ROLE_STANDBY, 3), 40), Some(4));
+        assert_eq!(keeping(&kv(ROLE_STANDBY, 3), 40), Some(3));
         assert_eq!(keeping(&kv(ROLE_STANDBY, 3), 41), None, "something was copied since");
         assert_eq!(keeping(&kv(ROLE_STANDBY, 41), 40), None);
         assert_eq!(keeping(&kv("primary", 3), 40), None);

@@ -22,6 +22,7 @@ use super::clock::Now;
 use super::copy::Copying;
 use super::output::ReadFor;
 use super::planning::Planning;
+use super::refusal::Encrypted;
 use super::shared::Shared;
 use super::start::{Beginning, Carried, SessionConfig, Start, open};
 use super::stream::Streaming;
@@ -102,12 +103,11 @@ impl Session {
                 Stage::Streaming(Box::new(streaming))
             }
             Beginning::Copy { begin, never_synchronized, backlog, is_consistent, .. } => {
+                refuse_unreadable(shared.schema.skew.paused.0.values())?;
                 if let Some(revisions) = backlog {
                     shared.out.note(Note::LongBacklog { changes: catch_up.changes(revisions), keys });
                 }
                 shared.out.note(Note::CopyBegan { first: begin.phase == Phase::FirstSync });
-                // A copy reads every value again, and stops the whole link at one that the standby cannot read.
-                shared.schema.skew.paused.0.retain(|_, pause| !matches!(pause, Pause::Unreadable { .. }));
                 let opening =
                     Opening { begin, copied_revision, unfinished: Unfinished { lost, audit, brake: counted } };
                 if is_consistent {
@@ -416,4 +416,15 @@ impl Stage {
             Stage::Streaming(_) => "streaming",
         }
     }
+}
+
+/// A copy would stop halfway at a value that the standby cannot read, and leave it inconsistent.
+fn refuse_unreadable<'a>(pauses: impl Iterator<Item = &'a Pause>) -> Result<(), Refusal> {
+    for pause in pauses {
+        if let Pause::Unreadable { key, problem } = pause {
+            let encrypted = Encrypted { key: key.clone().into(), revision: 0 };
+            return Err(Refusal::Undecryptable { key: key.clone(), why: problem.clone(), encrypted });
+        }
+    }
+    Ok(())
 }

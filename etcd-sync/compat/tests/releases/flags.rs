@@ -93,7 +93,7 @@ async fn none_lifts_the_default_namespaces_except_those_of_kubernetes() -> Resul
 async fn renamed_flags_work_in_every_layer() -> Result<()> {
     let link = empty_link().await?;
     link.primary.put("/registry/configmaps/apps/one", "value").await?;
-    let _daemon = Build::current()?.caught_up(&link, &[]).await?;
+    let daemon = Build::current()?.caught_up(&link, &[]).await?;
     let switchover = [vec!["switchover".to_owned()], link.flags(&["--dry-run", "--output=json"])].concat();
     let skips_mark = |output: &Output| {
         let plan = json(output)?["run"]["plan"].to_string();
@@ -106,6 +106,8 @@ async fn renamed_flags_work_in_every_layer() -> Result<()> {
         ensure!(skips_mark(&output)?, "{output:?}");
     }
 
+    // It would withhold the Secret, which fails the same check.
+    daemon.kill()?;
     link.primary.put("/registry/secrets/apps/one", "k8s:enc:aescbc:v1:key1:0123456789abcdef0123456789abcdef").await?;
     let preflight = [vec!["preflight".to_owned()], link.flags(&[])].concat();
     let fails = |output: &Output| {

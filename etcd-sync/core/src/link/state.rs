@@ -350,10 +350,10 @@ mod tests {
 
     #[test]
     fn another_format_and_garbage_are_told_apart() {
-        let newer = String::from_utf8(checkpoint().encode().to_vec()).unwrap().replace("\"format\":1", "\"format\":3");
+        let newer = String::from_utf8(checkpoint().encode().to_vec()).unwrap().replace("\"format\":1", "\"format\":4");
         assert_eq!(
             Checkpoint::decode(newer.as_bytes()),
-            Err(BadRecord::OtherFormat { what: "checkpoint", found: 3, known: 2 })
+            Err(BadRecord::OtherFormat { what: "checkpoint", found: 4, known: 3 })
         );
         assert!(matches!(Checkpoint::decode(b"rubbish"), Err(BadRecord::Unreadable { .. })));
     }

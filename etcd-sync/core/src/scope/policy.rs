@@ -35,11 +35,6 @@ pub enum PatternError {
     Everything,
 }
 
-/// The lines that ship with the program, in the order in which they apply.
-pub fn builtin_lines() -> Vec<Line> {
-    super::profiles::local_lines(&[])
-}
-
 /// `lines` without `removals` and followed by `additions`. The error is a removal that matches no line.
 pub(super) fn lines_with(mut lines: Vec<Line>, additions: &[String], removals: &[String]) -> Result<Vec<Line>, String> {
     let has = |lines: &[Line], pattern: &String| lines.iter().any(|line| line.pattern == *pattern);
@@ -230,7 +225,7 @@ mod tests {
 
     #[test]
     fn the_shipped_lines_are_well_formed() {
-        let lines = builtin_lines();
+        let lines = crate::scope::profiles::local_lines(&[]);
         let mut seen = HashSet::new();
         for line in &lines {
             Pattern::compile(&line.pattern).unwrap_or_else(|error| panic!("{}: {error}", line.pattern));

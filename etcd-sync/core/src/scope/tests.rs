@@ -116,7 +116,7 @@ fn with_rules(rules: &[&str]) -> Scope {
 
 #[test]
 fn every_line_of_the_policy_decides_its_keys_and_yields_to_who_names_them() {
-    for line in policy::builtin_lines() {
+    for line in profiles::local_lines(&[]) {
         let key = format!("/registry/{}", line.pattern.replace("**", "x").replace('*', "x"));
         let excluded =
             namespace_of(&key.as_bytes()[10..]).is_some_and(|name| find(scope().excluded_namespaces(), name).is_some());

@@ -1,5 +1,6 @@
 //! The two etcds.
 
+use etcd_sync_core::link::side::Side;
 use std::collections::BTreeSet;
 
 use etcd_sync_core::link::overlap::Overlap;
@@ -113,6 +114,10 @@ pub fn alarms(facts: &Facts) -> Vec<Finding> {
         ));
     }
     if alarms.is_empty() {
+        if facts.status_denied.contains(&Side::Standby) {
+            let evidence = "it is not known whether the standby's etcd has raised an alarm";
+            findings.push(Finding::warn(Check::Alarms, evidence, "run etcdctl alarm list there as root"));
+        }
         if findings.is_empty() {
             findings.push(Finding::pass(Check::Alarms, "the standby's etcd has raised no alarm"));
         }

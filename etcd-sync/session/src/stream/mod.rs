@@ -6,6 +6,7 @@ mod children;
 mod namesakes;
 mod send;
 
+use etcd_sync_core::scope::content;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -196,7 +197,8 @@ impl Streaming {
                     Some(Write::Put { key: kv.key, value: kv.value })
                 }
                 Change::Wait(kv) => {
-                    self.brake.on_put(&shared.loss_policy(), &kv, None);
+                    let header = content::header(&shared.ctx.config.keyring, &kv);
+                    self.brake.on_put(&shared.loss_policy(), &kv, header.as_ref());
                     Some(wait(kv))
                 }
                 Change::Delete(key) => Some(Write::Delete { key }),

@@ -69,7 +69,7 @@ pub async fn run(config: Config, options: PlanConfig) -> Result<Outcome> {
     // The standby is read after each page of the primary, at the newest revision: a plan is for people, not for fences.
     let reading = WalkOptions { prefetch: true, ..WalkOptions::new(Side::Primary) };
     let sides = Sides { primary: &pair.primary, standby: &pair.standby };
-    let live = live_kinds(sides, &pair.keys, &config.scope, |key| local.contains(key)).await?;
+    let live = live_kinds(sides, &pair.keys, &config.scope).await?;
     let scope = &Arc::new(config.scope.keeping_live(&live));
     // What a KMS holds was asked for when the preflight looked at samples.
     let open = |kv: &KeyValue| encryption.keyring.decrypt(&kv.key, &kv.value).ok();

@@ -37,8 +37,13 @@ pub async fn run(config: Config, options: PreflightConfig) -> Result<Outcome> {
     }
     let dns = Dns::new(&options.dns)?;
     let encryption = config.encryption()?;
-    let context =
-        Context { config: &config, encryption: &encryption, readiness: &options.readiness, dns: dns.as_ref() };
+    let context = Context {
+        config: &config,
+        standby: None,
+        encryption: &encryption,
+        readiness: &options.readiness,
+        dns: dns.as_ref(),
+    };
     let readiness = look(&context, options.purpose).await?;
     match options.output {
         TableOutput::Table => print(&readiness.text()),

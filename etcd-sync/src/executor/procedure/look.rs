@@ -10,7 +10,13 @@ use crate::executor::readiness::{self, For, Readiness};
 /// # Errors
 /// The flags or the files they name cannot be used.
 pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
-    let Context { config, procedure, encryption, dns, .. } = context;
-    let context = readiness::Context { config, encryption, readiness: &procedure.readiness, dns: *dns };
+    let Context { config, procedure, pair, encryption, dns, .. } = context;
+    let context = readiness::Context {
+        config,
+        standby: Some(&pair.standby),
+        encryption,
+        readiness: &procedure.readiness,
+        dns: *dns,
+    };
     readiness::look(&context, purpose).await
 }

@@ -30,6 +30,9 @@ use crate::executor::reconnect::retry_broken;
 /// A cluster that takes longer for a few small reads is away.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 
+/// The client gives up on a member that hangs within this time, and tries the next.
+const HUNG_MEMBER: Duration = Duration::from_secs(10);
+
 /// Looking at values of every resource takes some rounds, each as long as the way is.
 const FIT_LIMIT: Duration = Duration::from_secs(10);
 
@@ -70,8 +73,9 @@ pub struct Fit {
 impl Etcds {
     /// Asks both.
     pub async fn ask(pair: &Pair, purpose: For) -> Etcds {
+        let limit = if pair.standby.addresses().len() > 1 { ANSWER_LIMIT + HUNG_MEMBER } else { ANSWER_LIMIT };
         let (standby, primary) = tokio::join!(
-            within(ANSWER_LIMIT, retry_broken(|| standby(pair))),
+            within(limit, retry_broken(|| standby(pair))),
             within(ANSWER_LIMIT, retry_broken(|| primary(pair, purpose)))
         );
         Etcds { standby, primary }

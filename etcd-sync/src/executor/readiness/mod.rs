@@ -13,6 +13,7 @@ mod server;
 use std::time::Duration;
 
 use anyhow::Result;
+use common_etcd::Etcd;
 use common_kms::Encryption;
 use common_kube::{Cluster, Error as ClusterError};
 use common_runtime::clock::now_ms;
@@ -37,6 +38,8 @@ use crate::executor::dns::Dns;
 pub struct Context<'a> {
     /// Both clusters.
     pub config: &'a Config,
+    /// A client of the standby that already knows a member that works.
+    pub standby: Option<&'a Etcd>,
     /// What decrypts encrypted values.
     pub encryption: &'a Encryption,
     /// The limits.
@@ -70,8 +73,11 @@ pub struct Readiness {
 /// # Errors
 /// The flags or the files they name cannot be used.
 pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
-    let Context { config, encryption, readiness, dns } = context;
-    let pair = config.pair()?;
+    let Context { config, standby, encryption, readiness, dns } = context;
+    let mut pair = config.pair()?;
+    if let Some(standby) = standby {
+        pair.standby = Etcd::clone(standby);
+    }
     let clusters =
         Clusters { primary: config.api_servers.primary_cluster(), standby: config.api_servers.standby_cluster().await };
     let (etcds, servers, api_servers, machines, dns) = tokio::join!(

@@ -62,6 +62,6 @@ pub async fn outside(
     Ok(OutsideFact {
         acting: found.counts(),
         without_profile: unknown.into_iter().collect(),
-        live: live_kinds(Sides { primary, standby }, keys, scope, |_| false).await?,
+        live: live_kinds(Sides { primary, standby }, keys, scope).await?,
     })
 }

@@ -8,7 +8,7 @@ use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::directory::directory_of;
 use etcd_sync_core::scope::{Scope, content};
@@ -17,16 +17,11 @@ use futures_util::future::try_join_all;
 /// Keys read at once.
 const PAGE: i64 = 5_000;
 
-/// Returns their names. `is_local` reads the ledger of local keys.
+/// Returns their names.
 ///
 /// # Errors
 /// Why a cluster cannot be read.
-pub async fn live_kinds(
-    sides: Sides<&Etcd>,
-    keys: &StateKeys,
-    scope: &Scope,
-    is_local: impl Fn(&Bytes) -> bool,
-) -> Result<Vec<String>, Error> {
+pub async fn live_kinds(sides: Sides<&Etcd>, keys: &StateKeys, scope: &Scope) -> Result<Vec<String>, Error> {
     let mut ranges = Vec::new();
     for name in scope.profiles().waiting() {
         let directory = directory_of(name).filter(|directory| !scope.defers(directory.as_bytes()));
@@ -35,12 +30,12 @@ pub async fn live_kinds(
     let on_standby = try_join_all(ranges.iter().map(|(_, range)| keys_in(sides.standby, range))).await?;
     let mut live = BTreeSet::new();
     for ((name, range), mut candidates) in ranges.iter().zip(on_standby) {
-        candidates.retain(|key| scope.in_scope(key) && !is_local(key));
+        candidates.retain(|key| scope.in_scope(key));
         if candidates.is_empty() {
             continue;
         }
         for key in keys_in(sides.primary, range).await?.intersection(&candidates) {
-            if is_copy(&sides, keys, key).await? {
+            if is_copy(&sides, keys, scope, key).await? {
                 live.insert((*name).to_owned());
                 break;
             }
@@ -58,11 +53,22 @@ async fn keys_in(etcd: &Etcd, range: &KeyRange) -> Result<BTreeSet<Bytes>, Error
     Ok(keys)
 }
 
-/// Whether both sides have the same object, and no value waits for it. Encrypted objects count as the same, which keeps them.
-async fn is_copy(sides: &Sides<&Etcd>, keys: &StateKeys, key: &Bytes) -> Result<bool, Error> {
-    let entry = keys.waiting_entry(key);
-    let ((primary, _), (standby, _), (waiting, _)) =
-        tokio::try_join!(sides.primary.get(key), sides.standby.get(key), sides.standby.get(&entry))?;
+/// Whether the standby's object is a copy: the link has written it, or the primary has the same object.
+async fn is_copy(sides: &Sides<&Etcd>, keys: &StateKeys, scope: &Scope, key: &Bytes) -> Result<bool, Error> {
+    let wanted = [key.clone(), keys.waiting_entry(key), keys.local_entry(key), keys.checkpoint.clone()];
+    let ((primary, _), reply) = tokio::try_join!(sides.primary.get(key), sides.standby.get_all(wanted))?;
+    let (Some(primary), [Some(standby), None, None, checkpoint]) = (primary, &reply.gets[..]) else { return Ok(false) };
+    let checkpoint = checkpoint.as_ref().and_then(|kv| Checkpoint::decode(&kv.value).ok());
+    let checkpoint = checkpoint.filter(|checkpoint| checkpoint.phase != Phase::FirstSync);
+    // Up to `seen`, every key that others created is in the ledger.
+    if checkpoint.as_ref().is_some_and(|record| scope.matches(&record.scope) && standby.create_revision <= record.seen)
+    {
+        return Ok(true);
+    }
     let uid = |kv: &KeyValue| content::header(&Keyring::none(), kv).map(|header| header.uid);
-    Ok(waiting.is_none() && primary.zip(standby).is_some_and(|(primary, standby)| uid(&primary) == uid(&standby)))
+    Ok(match uid(&primary).zip(uid(standby)) {
+        Some((primary, standby)) => primary == standby,
+        // Encrypted. On an existing link it is kept.
+        None => checkpoint.is_some() || primary.value == standby.value,
+    })
 }

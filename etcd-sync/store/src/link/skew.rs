@@ -54,7 +54,7 @@ impl SkewReader {
                 Pause::Unserved { stored } if served.as_ref().is_some_and(|served| served.reads(resource, stored)) => {
                     None
                 }
-                Pause::Unreadable { key, .. } => self.has_unreadable(resource, key).await?.then(|| pause.clone()),
+                Pause::Unreadable { key, .. } => self.unreadable(resource, key).await?,
                 Pause::Unserved { .. } => self.has_objects(resource).await?.then(|| pause.clone()),
                 Pause::NewerDefinition { .. } | Pause::DroppedVersion { .. } => self
                     .definition_now(resource, pause)
@@ -137,25 +137,26 @@ impl SkewReader {
         Ok(None)
     }
 
-    /// Whether the primary has a value of a resource that the standby cannot read. `known` is tried first.
-    async fn has_unreadable(&self, resource: &str, known: &str) -> Result<bool, Error> {
-        let is_unreadable = |kv: &KeyValue| {
-            self.scope.decide_kv(kv) == Decision::InScope
-                && check_readable(&self.scope, &self.encryption.keyring, kv).is_err()
+    /// The pause for a value of a resource that the standby cannot read, if the primary has one. `known` is tried first.
+    async fn unreadable(&self, resource: &str, known: &str) -> Result<Option<Pause>, Error> {
+        let pause_for = |kv: &KeyValue| {
+            let why = check_readable(&self.scope, &self.encryption.keyring, kv).err()?;
+            let is_wanted = self.scope.decide_kv(kv) == Decision::InScope;
+            is_wanted.then(|| Pause::Unreadable { key: printable(&kv.key), problem: why.to_string() })
         };
-        if self.get(&self.pair.primary, known.as_bytes()).await?.as_ref().is_some_and(is_unreadable) {
-            return Ok(true);
+        if let Some(pause) = self.get(&self.pair.primary, known.as_bytes()).await?.as_ref().and_then(pause_for) {
+            return Ok(Some(pause));
         }
         for request in self.objects(resource, false) {
             let mut pages = self.pair.primary.pages(request);
             while let Some(page) = pages.next().await? {
                 self.encryption.unwrap_keys(&page.kvs).await;
-                if page.kvs.iter().any(is_unreadable) {
-                    return Ok(true);
+                if let Some(pause) = page.kvs.iter().find_map(pause_for) {
+                    return Ok(Some(pause));
                 }
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Whether the primary has anything of a resource in scope.

@@ -165,11 +165,14 @@ async fn a_backlog_in_one_huge_message_is_copied() -> Result<()> {
 async fn status_fails_while_a_backlog_makes_no_progress() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     link.primary.put(&config_keys(1)[0], "first").await?;
-    let daemon = link.daemon(&["--leader-ttl=5m"])?;
+    let daemon = link.daemon(&["--leader-ttl=60s"])?;
     link.await_equal(PATIENCE).await?;
     daemon.pause()?;
     link.primary.put(&config_keys(1)[0], "second").await?;
+    let lease = format!("{:x}", link.candidates().await?[0].lease);
     let status_is = async |code, text: &str| {
+        // The leader stays elected, as one whose stream alone is stuck.
+        link.standby.etcdctl(&["lease", "keep-alive", "--once", &lease]).await?;
         let output = link.run("status", &[]).await?;
         if output.code == Some(code) && output.says(text) {
             return Ok(None);

@@ -306,3 +306,26 @@ async fn it_releases_by_itself_only_when_everything_exists_again() -> Result<()>
     ensure!(preflight.says("has saved 121 values") && !preflight.says("Everything passed"), "{preflight:?}");
     Ok(())
 }
+
+#[tokio::test]
+async fn objects_that_wait_count_and_keep_it_from_releasing() -> Result<()> {
+    let crd = "/registry/apiextensions.k8s.io/customresourcedefinitions/volumes.longhorn.io";
+    let volumes = objects("longhorn.io/volumes", "a", 30);
+    let (link, daemon) = streaming(&[vec![crd.to_owned()], volumes.clone()].concat()).await?;
+    mark(&link, crd).await?;
+    await_brake(&link, &daemon, "this standby has 30 objects of it").await?;
+    link.primary.etcdctl(&["del", "--prefix", "/registry/"]).await?;
+    put_all(&link, &[&[crd.to_owned()], &volumes[..29]].concat()).await?;
+    ensure!(
+        daemon.wait_line("the brake is released", Duration::from_secs(12)).await.is_err(),
+        "one volume is still missing"
+    );
+
+    put_all(&link, &volumes[29..]).await?;
+    daemon.wait_line("the brake is released", PATIENCE).await?;
+    await_goes_on(&link).await.with_context(|| daemon.tail())?;
+    for volume in &volumes {
+        mark(&link, volume).await?;
+    }
+    await_brake(&link, &daemon, "all 30 volumes.longhorn.io").await.map(drop)
+}

@@ -170,6 +170,12 @@ async fn a_kind_that_starts_to_wait_stays_live_until_the_operator_approves() -> 
     let flag = profiles_file(&folder, "{resources: [widgets.acme.io], class: wait}")?;
     ensure!(copies_stay(&link, &flag, "stays_live").await?, "the live copy is stale");
 
+    // A restore on the primary gives the object another UID.
+    link.primary.put(WIDGET, object("acme.io/v1", "Widget", "restored").to_string()).await?;
+    let daemon = link.daemon(&[&flag])?;
+    link.await_equal(PATIENCE).await?;
+    ensure!(daemon.terminate(PATIENCE).await?.success() && link.standby.get(WIDGET).await?.is_some());
+
     let _daemon = link.daemon(&[&flag, "--defer=widgets.acme.io"])?;
     let waits = || async {
         let entry = link.standby.get(link.keys.waiting_entry(WIDGET.as_bytes())).await?;

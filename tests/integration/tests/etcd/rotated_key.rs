@@ -1,5 +1,6 @@
 //! The API servers' keys are rotated while the synchronizer runs, and its file follows later: it waits quietly, and goes on by itself.
 
+use etcd_sync_core::link::state::Phase;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use tempfile::TempDir;
 const SEVERAL_TRIES: Duration = Duration::from_secs(12);
 
 const LOCKED: &str = "cannot be decrypted";
+const WITHHELD: &str = "no change of secrets reaches the standby";
 
 /// The key of this number, for tests only.
 fn secret(number: u8) -> [u8; 32] {
@@ -188,12 +190,11 @@ async fn a_value_that_is_to_be_put_back_waits_for_its_key_likewise() -> Result<(
     let daemon = fixture.daemon()?;
     await_ready(&daemon, 200, "", PATIENCE).await?;
     link.standby.delete(name("old")).await?;
-    await_ready(&daemon, 503, LOCKED, PATIENCE).await?;
+    await_ready(&daemon, 503, WITHHELD, PATIENCE).await?;
     let lines = daemon.mark();
     if let Ok(line) = daemon.wait_line_from(lines, "Start Sync update", SEVERAL_TRIES).await {
         anyhow::bail!("it began again: {line}");
     }
-    ensure!(pauses(&daemon) == 1, "{}", daemon.tail());
     fixture.write_config(&[2, 1])?;
     await_true("it is put back", PATIENCE, || async { Ok(link.difference().await?.is_empty()) }).await?;
     await_ready(&daemon, 200, "", PATIENCE).await
@@ -231,7 +232,7 @@ async fn a_new_key_pauses_only_its_resource_until_the_file_has_it() -> Result<()
     let link = &fixture.link;
     for command in ["status", "check"] {
         let output = link.run(command, &[&fixture.flag()]).await?;
-        ensure!(output.code == Some(1) && output.says("no change of secrets reaches the standby"), "{output:?}");
+        ensure!(output.code == Some(1) && output.says(WITHHELD), "{output:?}");
     }
     fixture.write_config(&[2, 1])?;
     let is_equal = || async { Ok(link.difference().await?.is_empty() && link.standby.get(DEPENDENT).await?.is_some()) };
@@ -240,6 +241,22 @@ async fn a_new_key_pauses_only_its_resource_until_the_file_has_it() -> Result<()
     let status = link.run("status", &[]).await?;
     ensure!(status.code == Some(0), "{status:?}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_resync_does_not_begin_while_a_resource_is_withheld() -> Result<()> {
+    let (fixture, daemon) = withholding().await?;
+    let link = &fixture.link;
+    ensure!(daemon.terminate(PATIENCE).await?.success());
+    link.primary.put("/elsewhere", "x").await?;
+    link.primary.compact(link.primary.put("/elsewhere", "y").await?).await?;
+    let daemon = fixture.daemon()?;
+    await_ready(&daemon, 503, LOCKED, PATIENCE).await?;
+    ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming));
+    ensure!(daemon.terminate(PATIENCE).await?.success());
+
+    let _daemon = link.daemon(&["--allow-unproved-encryption"])?;
+    link.await_equal(PATIENCE).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

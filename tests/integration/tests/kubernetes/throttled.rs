@@ -45,8 +45,13 @@ fn one_seat(port: u16) -> [Value; 4] {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rejected_list_is_sent_again() -> Result<()> {
     let etcd = Cluster::start(ClusterOptions::default()).await?;
-    let plane =
-        ControlPlane::start("standby", &etcd, PlaneOptions { controllers: false, ..Default::default() }).await?;
+    let apiserver_args = vec!["--enable-priority-and-fairness=true".to_owned()];
+    let plane = ControlPlane::start(
+        "standby",
+        &etcd,
+        PlaneOptions { controllers: false, apiserver_args, ..Default::default() },
+    )
+    .await?;
     let webhook = TcpListener::bind("127.0.0.1:0")?;
     for object in one_seat(webhook.local_addr()?.port()) {
         plane.api().create(&object).await?;

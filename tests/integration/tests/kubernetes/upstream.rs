@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use etcd_sync_core::link::band::BAND;
 use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::PATIENCE;
@@ -27,6 +28,15 @@ async fn a_failover_has_no_steps_or_advice_of_the_platform() -> Result<()> {
     let bind = Bind::start(std::slice::from_ref(&key), &[zone]).await?;
     key.write(&folder.path().join("key"))?;
     pair.primary.api().create(&crd("Widget", "Namespaced")).await?;
+    // Otherwise clients would have to be restarted, on any platform.
+    let snapshot = folder.path().join("snapshot.db");
+    pair.standby.kill_apiserver()?;
+    pair.link.standby.snapshot_save(&snapshot).await?;
+    pair.link
+        .standby
+        .restore_in_place_with(&snapshot, &[&format!("--bump-revision={BAND}"), "--mark-compacted"])
+        .await?;
+    pair.standby.start_apiserver().await?;
     let _daemon = pair.sync(&[]).await?;
     pair.primary.kill_apiserver()?;
     pair.link.primary.kill_all()?;

@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::kube::objects::{APPS, config_map, namespace, secret};
 use etcd_sync_harness::kube::{KubePair, PairOptions, path};
+use etcd_sync_harness::link::await_ready;
 
 fn configuration(resources: &str) -> Option<String> {
     let providers =
@@ -33,9 +34,10 @@ async fn a_value_that_the_standby_cannot_read_is_never_written() -> Result<()> {
     standby.need(&path(&streamed)?).await?;
     ensure!(standby.get(&path(&withheld)?).await?.is_none());
     pair.standby.kubectl(&["get", "configmaps", "-A"]).await?;
-    for (command, flags) in [("check", &["--deep", &flag][..]), ("preflight", &[&flag])] {
+    await_ready(&daemon, 503, "no change of configmaps", PATIENCE).await?;
+    for (command, flags, code) in [("check", &["--deep", &flag][..], 1), ("preflight", &[&flag], 2)] {
         let output = pair.link.run(command, flags).await?;
-        ensure!(output.code == Some(1) && output.says("does not list for this resource"), "{output:?}");
+        ensure!(output.code == Some(code) && output.says("does not list for this resource"), "{output:?}");
     }
     Ok(())
 }

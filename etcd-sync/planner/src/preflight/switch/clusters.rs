@@ -1,9 +1,10 @@
 //! What is around the etcds: API servers, clocks, Machines, ports.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common_text::{age, count, first};
-use etcd_sync_core::link::paused::Pause;
+use etcd_sync_core::link::paused::{Pause, Paused};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
 
@@ -25,15 +26,25 @@ const RUNNING: &str = "Running";
 const FRESH_MS: u64 = 30_000;
 
 /// What the standby has passed over. A definition of its own is no loss.
-pub fn paused_kinds(facts: &Facts) -> Option<Finding> {
-    let paused = &facts.standby.as_ref().ok()?.paused_kinds;
-    let evidence = format!("{} paused: {}", count(paused.0.len() as u64, "kind"), paused.lines().next()?);
-    if let Some((resource, pause)) = paused.0.iter().find(|(_, pause)| matches!(pause, Pause::Unreadable { .. })) {
-        let fix = "give the standby the key; to switch without these changes, give --accept encryption";
-        return Some(Finding::fail(Check::Encryption, pause.line(resource), fix));
+pub fn paused_kinds(facts: &Facts) -> Vec<Finding> {
+    let Ok(standby) = &facts.standby else { return Vec::new() };
+    let (withheld, others): (BTreeMap<_, _>, _) =
+        standby.paused_kinds.0.clone().into_iter().partition(|(_, pause)| matches!(pause, Pause::Unreadable { .. }));
+    let fix = "give the standby the key; to switch without these changes, give --accept encryption";
+    let mut findings: Vec<Finding> =
+        withheld.iter().map(|(resource, pause)| Finding::fail(Check::Encryption, pause.line(resource), fix)).collect();
+    let paused = Paused(others);
+    if let Some(line) = paused.lines().next() {
+        let evidence = format!("{} paused: {line}", count(paused.0.len() as u64, "kind"));
+        let level = if paused.lacks_objects() { Level::Fail } else { Level::Warn };
+        findings.push(Finding::new(
+            Check::ApiVersions,
+            level,
+            evidence,
+            Some("`etcd-sync status` names each".to_owned()),
+        ));
     }
-    let level = if paused.lacks_objects() { Level::Fail } else { Level::Warn };
-    Some(Finding::new(Check::ApiVersions, level, evidence, Some("`etcd-sync status` names each".to_owned())))
+    findings
 }
 
 /// Whether the API servers are ready.
@@ -42,6 +53,8 @@ pub fn api_servers(facts: &Facts) -> Vec<Finding> {
     let (mut findings, mut ready) = (Vec::new(), Vec::new());
     for (side, fact) in facts.api_servers.each() {
         let kubernetes = if side == Side::Primary { facts.kubernetes.primary } else { facts.kubernetes.standby };
+        // An emergency does not wait for an address or a file that only later steps need.
+        let level = if facts.purpose == For::Failover { Level::Warn } else { severity(side) };
         match fact {
             ApiServerFact::NotAsked(_) if !kubernetes => {}
             ApiServerFact::NotAsked(flag) => {
@@ -49,14 +62,12 @@ pub fn api_servers(facts: &Facts) -> Vec<Finding> {
                 findings.push(Finding::warn(check, evidence, format!("give {flag}, and its token and authorities")));
             }
             ApiServerFact::Unusable { why, fix } => {
-                // An emergency does not wait for a file that only later steps need.
-                let level = if facts.purpose == For::Failover { Level::Warn } else { severity(side) };
                 let evidence = format!("the {side}'s API server was not asked ({why})");
                 findings.push(Finding::new(check, level, evidence, Some(fix.clone())));
             }
             ApiServerFact::Failed { why, fix } => {
                 let evidence = format!("the {side}'s API server does not answer ({why})");
-                findings.push(Finding::new(check, severity(side), evidence, Some(fix.clone())));
+                findings.push(Finding::new(check, level, evidence, Some(fix.clone())));
             }
             ApiServerFact::Answered { url, unready: Some(says) } => {
                 let evidence = format!("the {side}'s API server {url} is not ready: {says}");

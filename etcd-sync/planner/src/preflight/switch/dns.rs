@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use super::{DnsFact, Facts};
+use super::{DnsFact, Facts, For};
 use crate::dns::{Answer, Kind, Records, Said, list};
-use crate::preflight::{Check, Finding};
+use crate::preflight::{Check, Finding, Level};
 
 /// Seconds that an answer may be remembered without a warning.
 const TTL_WARN_S: u32 = 300;
@@ -18,7 +18,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     let (mut findings, mut good) = (Vec::new(), None);
     for answer in &dns.answers {
         match &answer.said {
-            Said::Failed(why) => findings.push(silent(dns, answer, why)),
+            Said::Failed(why) => findings.push(silent(facts.purpose, dns, answer, why)),
             Said::Records(records) => {
                 findings.extend(answered(dns, answer, records));
                 good = good.or_else(|| (!records.addresses.is_empty()).then_some(records));
@@ -40,13 +40,14 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-fn silent(dns: &DnsFact, answer: &Answer, why: &str) -> Finding {
+fn silent(purpose: For, dns: &DnsFact, answer: &Answer, why: &str) -> Finding {
     let evidence = format!("{} {} does not say where {} points ({why})", who(answer), answer.server, dns.target.name);
     match answer.kind {
-        Kind::Authoritative => Finding::fail(
+        Kind::Authoritative => Finding::new(
             Check::Dns,
+            if purpose == For::Failover { Level::Warn } else { Level::Fail },
             evidence,
-            "the change goes to this server: see that it answers, or correct --dns-authoritative",
+            Some("the change goes to this server: see that it answers, or correct --dns-authoritative".to_owned()),
         ),
         Kind::Resolver => {
             Finding::warn(Check::Dns, evidence, "see that it answers, or name others with --dns-resolver")

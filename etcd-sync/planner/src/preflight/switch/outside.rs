@@ -8,17 +8,6 @@ use crate::preflight::{Check, Finding};
 /// Resources named in each list; `plan` names all.
 const NAMED_MAX: usize = 10;
 
-/// What the resource profiles say about the synchronized objects.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct OutsideFact {
-    /// How many objects of each resource act on the standby too.
-    pub acting: Vec<(String, u64)>,
-    /// Custom resources that have no profile.
-    pub without_profile: Vec<String>,
-    /// Resources that should wait, but have live copies.
-    pub live: Vec<String>,
-}
-
 pub(super) fn judge(facts: &Facts) -> Finding {
     let fact = match &facts.outside {
         Ok(fact) => fact,

@@ -1,9 +1,15 @@
 use super::*;
+use crate::dns::{Answer, Target};
 use crate::dns::{Kind, Records, Said};
 use crate::fixture;
 use crate::preflight::{Level, text, worst};
+use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::band::BAND;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::link::state::PrimaryContact;
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 const NOW_S: i64 = 1_800_000_000;
 

@@ -1,9 +1,12 @@
 //! What the brake asks the standby, and what the answers mean.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, prefix_end, successor};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object;
 use etcd_sync_core::scope::Scope;
 
@@ -51,11 +54,15 @@ impl Container {
 
 impl Brake {
     /// Begins to count the contents of the first container that waits.
-    pub(super) fn count_next_container(&mut self, scope: &Scope) {
+    pub(super) fn count_next_container(&mut self, scope: &Scope, waiting: &Waiting) {
         let Some(container) = self.containers.front_mut().filter(|one| matches!(one.progress, Progress::New)) else {
             return;
         };
         container.progress = Progress::Asked;
+        // A resource whose objects all wait has no key of its own on the standby.
+        for range in scope.ranges() {
+            waiting.within(range).for_each(|(key, _)| self.counted.learn(scope, key));
+        }
         if container.is_mark {
             let request = ReadRange::single(container.key.clone(), false, 0);
             self.queries.push_back(Query { about: About::Container, request });
@@ -192,8 +199,11 @@ impl Brake {
     fn on_contents(&mut self, policy: &LossPolicy<'_>, range: KeyRange, page: &Page) -> Result<(), Ended> {
         // Of two that wait and overlap, the first one counts what lies in both.
         let waits = |container: &[u8]| self.containers.iter().any(|one| one.going == container);
-        let stay: Vec<&Bytes> =
-            page.kvs.iter().map(|kv| &kv.key).filter(|key| self.stays(policy, key, waits)).collect();
+        let covered =
+            KeyRange { end: page.rest(range.clone()).map_or(range.end.clone(), |rest| rest.start), ..range.clone() };
+        let keys_here =
+            page.kvs.iter().map(|kv| &kv.key).chain(policy.standby.waiting.within(&covered).map(|(key, _)| key));
+        let stay: BTreeSet<&Bytes> = keys_here.filter(|key| self.stays(policy, key, waits)).collect();
         let Some(Container { key, going, revision, progress: Progress::Counting(due, mut contents), is_mark }) =
             self.containers.pop_front()
         else {

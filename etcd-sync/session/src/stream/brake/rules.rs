@@ -18,7 +18,7 @@ impl Brake {
     pub(super) fn judge(&mut self, shared: &mut Shared) -> Result<(), Ended> {
         self.is_new = false;
         self.counted.window.expire(shared.ctx.now.ms, &shared.ctx.scope);
-        self.count_next_container(&shared.ctx.scope);
+        self.count_next_container(&shared.ctx.scope, &shared.standby.waiting);
         self.judge_number(&shared.loss_policy())?;
         // With so many keys the number comes first: it names all of them.
         if self.size.answers_due == 0 {

@@ -41,14 +41,23 @@ async fn fail_over(link: &Link, more: &[&str]) -> Result<Output> {
     Ok(output)
 }
 
-fn three_with_tls() -> ClusterOptions {
-    ClusterOptions { tls: true, ..ClusterOptions::three() }
+/// Without TLS a hung member accepts connections, so it takes longest to give up on it.
+#[tokio::test]
+async fn a_hung_first_member_does_not_stop_it() -> Result<()> {
+    let link = synchronized(ClusterOptions::three(), 0).await?;
+    link.standby.pause_member(0)?;
+    fail_over(&link, &[]).await?;
+    link.standby.kill_member(0)?;
+    ensure!(role(&link.standby, &link).await? == "primary");
+    Ok(())
 }
 
 #[tokio::test]
 async fn every_command_reads_past_a_member_that_is_cut_off() -> Result<()> {
-    let mut link = synchronized(three_with_tls(), 0).await?;
+    let mut link = synchronized(ClusterOptions { tls: true, ..ClusterOptions::three() }, 0).await?;
     link.standby.isolate_first_member().await?;
+    let daemon = link.daemon(&[])?;
+    daemon.wait_line("Start Sync update", PATIENCE).await?;
     let commands = [
         ("status", &[][..]),
         ("check", &[]),
@@ -136,6 +145,7 @@ fn unusable_inputs(random: &mut Random, folder: &Path) -> Result<Vec<String>> {
             &[
                 "--domain=global.example.test",
                 "--dns-address=10.0.0.2",
+                "--dns-zone=example.test",
                 "--dns-server=127.0.0.1:1",
                 "--dns-resolver=127.0.0.1:1",
             ],
@@ -172,12 +182,13 @@ async fn random_conditions_never_stop_it() -> Result<()> {
             format!("--max-request-bytes={}", random.pick(&[64 << 10, 256 << 10, 1536 << 10])),
         ];
         let volumes = random.range(1..100);
-        let mut link =
-            synchronized(ClusterOptions { extra_args: limits.to_vec(), ..three_with_tls() }, volumes).await?;
-        // This one cannot be activated safely.
-        put(&link.standby, (volume("pv-000", "", None).0, volume("own", "own-disk", None).1)).await?;
         let (member, folder) = (random.range(0..3), tempfile::tempdir()?);
         let fault = [Fault::Dead(member), Fault::Hung(member), Fault::CutOff][round % 3];
+        let tls = matches!(fault, Fault::CutOff) || random.one_in(2);
+        let standby = ClusterOptions { extra_args: limits.to_vec(), tls, ..ClusterOptions::three() };
+        let mut link = synchronized(standby, volumes).await?;
+        // This one cannot be activated safely.
+        put(&link.standby, (volume("pv-000", "", None).0, volume("own", "own-disk", None).1)).await?;
         let mut flags = unusable_inputs(&mut random, folder.path())?;
         println!("round {round}: {fault:?}, {volumes} volumes, {limits:?}, {flags:?}");
         match fault {

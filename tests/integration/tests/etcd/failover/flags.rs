@@ -37,7 +37,6 @@ impl DnsFixture {
         vec![
             "--yes".to_owned(),
             "--accept-unchecked".to_owned(),
-            "--accept=dns".to_owned(),
             "--domain=global.example.test".to_owned(),
             format!("--dns-address={address}"),
             "--dns-ttl=1".to_owned(),

@@ -1,0 +1,22 @@
+//! Keys that are counted, with the first of them as examples.
+
+use serde::Serialize;
+
+/// Keys of one outcome and reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Group {
+    /// How many.
+    pub count: u64,
+    /// The first of them, as `printable` shows them.
+    pub keys: Vec<String>,
+}
+
+impl Group {
+    /// Counts a key, and keeps it if it is among the first `keys_max`.
+    pub(crate) fn add(&mut self, keys_max: usize, key: impl FnOnce() -> String) {
+        self.count += 1;
+        if self.keys.len() < keys_max {
+            self.keys.push(key());
+        }
+    }
+}

@@ -1,0 +1,164 @@
+use etcd_sync_core::link::foreign::Touch;
+use etcd_sync_core::link::question::Topic;
+
+use super::*;
+use crate::fixture::checkpoint;
+
+fn streaming() -> Status {
+    Status {
+        link: "main".into(),
+        others: vec![],
+        role: Role::Standby,
+        role_text: Some("standby".into()),
+        checkpoint: Some(Checkpoint { revision: 153, at_ms: 1_000, ..checkpoint() }),
+        promotion: None,
+        candidates: vec![
+            Candidate { holder: "pod-a".into(), epoch: 7 },
+            Candidate { holder: "pod-b".into(), epoch: 9 },
+        ],
+        condition: None,
+        question: None,
+        acceptance: None,
+        read_back: None,
+        paused_kinds: Paused::default(),
+        stalled: false,
+        verdict: None,
+        saved: 0,
+        damage: BTreeMap::new(),
+        waiting: 0,
+        copied: Some(json!({ "done": 3, "total": 8 })),
+        primary: Ok(Head { cluster: "c1".into(), revision: 160 }),
+        contact_ms: Some(2_000),
+        standby_revision: 40,
+        now_ms: 2_500,
+    }
+}
+
+#[test]
+fn the_table_of_a_streaming_link() {
+    let status = streaming();
+    assert!(status.is_replicating());
+    let expected = "\
+Link             main
+Role             standby
+Leader           pod-a (epoch 7)
+Standing by      pod-b
+Phase            streaming
+Checkpoint       primary revision 153
+Last written     1.5 s ago
+Primary cluster  c1
+Primary now      revision 160, 7 ahead of the checkpoint
+Revisions        standby 40, primary 160: programs that watch the platform go on with old data after a switch, and must be restarted then
+";
+    assert_eq!(status.table(), expected);
+    let two = Status { others: vec!["prod (/other/)".into()], ..status.clone() }.table();
+    assert!(two.contains("\nOther links      prod (/other/)\n"), "{two}");
+    let json = status.json();
+    assert_eq!((&json["lagRevisions"], &json["candidates"]), (&json!(7), &json!(["pod-b"])));
+}
+
+#[test]
+fn a_silent_primary_is_no_replication() {
+    let away = Status { primary: Err("refused".into()), ..streaming() };
+    assert!(away.is_replicating(), "the synchronizer has seen it just now");
+    let silent = Status { now_ms: 62_000, ..away };
+    assert!(!silent.is_replicating());
+    assert!(silent.table().contains("SILENT           nobody has seen the primary for 1m"), "{}", silent.table());
+}
+
+#[test]
+fn the_table_of_a_paused_copy() {
+    let copying = Checkpoint { phase: Phase::FirstSync, revision: 0, offset: 2, ..checkpoint() };
+    let paused = Condition { paused: "no space".into(), since_ms: 500, holder: "pod-a".into() };
+    let status =
+        Status { checkpoint: Some(copying), condition: Some(paused), primary: Err("no answer".into()), ..streaming() };
+    assert!(!status.is_replicating());
+    let table = status.table();
+    for row in [
+        "PAUSED           no space (for 2.0 s, reported by pod-a)\n",
+        "Phase            first-sync (3 of 8 keys)\n",
+        "Checkpoint       primary revision 0, 2 changes into it\n",
+        "Primary now      not known: no answer\n",
+    ] {
+        assert!(table.contains(row), "{table}");
+    }
+    assert_eq!(status.json()["lagRevisions"], Value::Null);
+}
+
+#[test]
+fn what_is_asked_and_what_is_saved() {
+    let question = Question {
+        format: Question::FORMAT,
+        topic: Topic::OtherHistory,
+        evidence: "e".into(),
+        primary: "c1".into(),
+        losses: None,
+        asked_ms: 500,
+        holder: "pod-a".into(),
+    };
+    let acceptance = Acceptance {
+        format: Acceptance::FORMAT,
+        losses_max: None,
+        resync: false,
+        topic: Topic::OtherHistory,
+        evidence: "e".into(),
+        primary: "c1".into(),
+        primary_raft: None,
+        groups: vec![],
+        earlier: vec![],
+        given_ms: 1_500,
+        by: "me".into(),
+    };
+    let asked = Status { question: Some(question.clone()), saved: 1, ..streaming() };
+    for row in [
+        "ASKED            other-history, for 2.0 s: run `etcd-sync accept`, it shows what would be lost and asks\n",
+        "Saved values     1, saved before they were taken away: see `etcd-sync restore --saved`\n",
+    ] {
+        assert!(asked.table().contains(row), "{}", asked.table());
+    }
+    let json = asked.json();
+    assert_eq!((&json["question"]["topic"], &json["saved"]), (&json!("other-history"), &json!(1)));
+    let answered = Status { acceptance: Some(acceptance.clone()), ..asked.clone() };
+    assert!(answered.table().contains("other-history, for 2.0 s: accepted by me 1.0 s ago"), "{}", answered.table());
+    for other in
+        [Acceptance { evidence: "f".into(), ..acceptance.clone() }, Acceptance { primary: "c2".into(), ..acceptance }]
+    {
+        let table = Status { acceptance: Some(other), ..asked.clone() }.table();
+        assert!(table.contains("run `etcd-sync accept`"), "{table}");
+    }
+}
+
+#[test]
+fn what_others_did_on_the_standby_is_named() {
+    let damage = |touch, contested| Damage { touch, since_ms: 0, times: 0, contested, manager: None };
+    let mut keys: BTreeMap<String, Damage> =
+        (0..5).map(|n| (format!("/registry/configmaps/a/{n}"), damage(Touch::Deleted, false))).collect();
+    let contested = Damage { manager: Some("relabeler".into()), ..damage(Touch::Edited, true) };
+    keys.insert("/registry/deployments/a/web".into(), contested);
+    let status = Status { damage: keys, ..streaming() };
+    let table = status.table();
+    assert!(table.contains("/registry/configmaps/a/2 (deleted), and 2 others\n"), "{table}");
+    assert!(table.contains("and left: /registry/deployments/a/web (edited, by relabeler)\n"), "{table}");
+    assert_eq!(status.json()["damage"]["/registry/configmaps/a/0"]["touch"], "deleted");
+}
+
+#[test]
+fn the_table_where_nothing_has_run() {
+    let nothing = Status {
+        role: Role::None,
+        role_text: None,
+        checkpoint: None,
+        candidates: Vec::new(),
+        copied: None,
+        ..streaming()
+    };
+    assert!(!nothing.is_replicating());
+    let expected = "\
+Link         main
+Role         none yet: nothing has run
+Leader       none: no synchronizer is running
+Phase        nothing was ever synchronized
+Primary now  revision 160
+";
+    assert_eq!(nothing.table(), expected);
+}
