@@ -196,7 +196,7 @@ async fn nothing_proves(count: usize) -> Result<()> {
     put_all(&link.primary, &["/registry/configmaps/apps/new"]).await?;
     link.primary.compact(link.primary.revision().await?).await?;
 
-    let daemon = link.daemon(&["--deletion-limit-count=100000"])?;
+    let daemon = link.daemon(&["--deletion-limit-count=100000", "--deletion-limit-percent=100"])?;
     let asks = count > SAVED_KEYS_MAX as usize;
     if asks {
         await_ready(&daemon, 503, "nothing proves that the primary's history", PATIENCE).await?;

@@ -255,8 +255,10 @@ async fn a_resync_does_not_begin_while_a_resource_is_withheld() -> Result<()> {
     ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming));
     ensure!(daemon.terminate(PATIENCE).await?.success());
 
-    let _daemon = link.daemon(&["--allow-unproved-encryption"])?;
-    link.await_equal(PATIENCE).await
+    // The standby's API server gets the key, and the operator runs the synchronizer without the file.
+    link.standby.put("/registry/secrets/kube-system/own", encrypted(2, "own")?).await?;
+    let daemon = link.daemon(&["--allow-unproved-encryption"])?;
+    link.await_equal(PATIENCE).await.with_context(|| daemon.tail())
 }
 
 #[tokio::test(flavor = "multi_thread")]

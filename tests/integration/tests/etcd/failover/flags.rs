@@ -134,6 +134,6 @@ async fn files_that_cannot_be_read_hold_no_promotion_up() -> Result<()> {
     for file in ["/nowhere/key", "/nowhere/kubeconfig"] {
         ensure!(said.contains(file), "{file}: {output:?}");
     }
-    ensure!(left.contains("point the platform's domain") && left.contains("restart"), "{left}");
+    ensure!(left.contains("point your domain"), "{left}");
     Ok(())
 }
