@@ -131,7 +131,7 @@ require-dist:
 
 .PHONY: net
 net: ## BIND and HAProxy, whose servers the tests run, and network tools
-	@scripts/require named nslookup nsupdate haproxy ip curl jq
+	@scripts/require named nslookup nsupdate haproxy ip curl jq openssl
 
 .PHONY: web
 web: tests/e2e-web/node_modules/.package-lock.json ## Chromium and its driver, for the dashboard's test

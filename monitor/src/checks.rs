@@ -110,6 +110,7 @@ impl Checks {
         let pace = Arc::new(Pace::new(config.keys_per_second, config.bytes_per_second));
         let following = Following::start(Arc::clone(&config), pair.clone());
         let cuts = watch::Sender::default();
+        let keeper = Keeper::default();
         let lane = |way| {
             let (ending, ended) = watch::channel((0, None));
             let turns = watch::Sender::default();
@@ -123,7 +124,7 @@ impl Checks {
                 cuts: cuts.clone(),
                 turns: turns.clone(),
             };
-            tokio::spawn(lane.work(ending));
+            tokio::spawn(lane.work(keeper.clone(), ending));
             Calls { turns, ended }
         };
         let lanes = [Way::Changes, Way::Keys, Way::Values].map(lane);
@@ -223,8 +224,8 @@ impl Calls {
 }
 
 impl Lane {
-    async fn work(self, ending: watch::Sender<(u64, Option<Checked>)>) {
-        let (mut verdict, mut keeper) = (None, Keeper::default());
+    async fn work(self, keeper: Keeper, ending: watch::Sender<(u64, Option<Checked>)>) {
+        let mut verdict = None;
         let mut turns = self.turns.subscribe();
         while turns.wait_for(|turns| turns.wanted > turns.begun).await.is_ok() {
             self.turns.send_modify(|turns| turns.begun += 1);

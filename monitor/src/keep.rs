@@ -1,5 +1,8 @@
 //! Keeps the last verdict in the standby's etcd, so that it outlives the monitor. It is the only key that the monitor writes.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use anyhow::{Context, Result};
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::printable;
@@ -8,19 +11,19 @@ use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use tracing::warn;
 
-/// Writes verdicts.
-#[derive(Default)]
+/// Writes verdicts. Clones share their state, so that a failure is logged once.
+#[derive(Clone, Default)]
 pub struct Keeper {
     /// The last one could not be written, which was said.
-    failed: bool,
+    failed: Arc<AtomicBool>,
 }
 
 impl Keeper {
     /// Writes what a comparison of keys has found, where it tells something new or the one on record gets old.
-    pub async fn keep(&mut self, pair: &Pair, report: &Report, ended_ms: u64) {
+    pub async fn keep(&self, pair: &Pair, report: &Report, ended_ms: u64) {
         let kept = keep(pair, report, ended_ms).await;
         if let Err(error) = &kept
-            && !self.failed
+            && !self.failed.swap(true, Ordering::Relaxed)
         {
             warn!(
                 error = format!("{error:#}"),
@@ -29,21 +32,26 @@ impl Keeper {
                  (docs/security.md)"
             );
         }
-        self.failed = kept.is_err();
+        // A verdict that was skipped says nothing about the permission.
+        if matches!(kept, Ok(true)) {
+            self.failed.store(false, Ordering::Relaxed);
+        }
     }
 }
 
-async fn keep(pair: &Pair, report: &Report, ended_ms: u64) -> Result<()> {
+/// Returns whether a write was sent.
+async fn keep(pair: &Pair, report: &Report, ended_ms: u64) -> Result<bool> {
     let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-    let Some((checkpoint, at)) = record.checkpoint.as_ref().zip(record.checkpoint()?) else { return Ok(()) };
-    let Some(role) = &record.role else { return Ok(()) };
+    let Some((checkpoint, at)) = record.checkpoint.as_ref().zip(record.checkpoint()?) else { return Ok(false) };
+    let Some(role) = &record.role else { return Ok(false) };
     let verdict = Verdict::of(report, &at.primary, ended_ms);
     if !verdict.is_due(Verdict::in_force(record.verdict.as_ref(), Some(role), Some(&at)).as_ref()) {
-        return Ok(());
+        return Ok(false);
     }
     // What has changed since it was compared is compared again soon.
     if let Some(txn) = verdict.keeping(&pair.keys, role, checkpoint, record.copied.as_ref()) {
         pair.standby.txn(txn).await?;
+        return Ok(true);
     }
-    Ok(())
+    Ok(false)
 }

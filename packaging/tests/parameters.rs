@@ -24,9 +24,20 @@ A flag may be given in four places; the first one that has it wins:
 
 What confirms a plan (`--yes`, `--accept…`, `--despite-live-primary`, `--discard`, `--abandon`) counts on the command line only.
 
-Durations are written `90s`, `5m`, `1h30m`.
+Durations are written `90s`, `5m`, `1h30m`. In sizes, `8G`, `8Gi`, `8GB` and `8GiB` are the same power of 1024. An unknown `ETCD_SYNC_…` variable gets
+a warning, and a key without a value is not set.
 
-The files of `--config` and `--rules-file` may have up to 16 MiB, and a token file up to 64 KiB.
+Text files may have any line ends and a byte order mark, in UTF-8 or UTF-16. Larger input than this is refused:
+
+| Input | Limit |
+|---|---|
+| `--config`, `--rules-file`, `--profiles-file`, `--encryption-config` | 1 MiB |
+| Certificates, keys and kubeconfigs | 16 MiB |
+| Tokens, passwords and TSIG keys | 64 KiB |
+| YAML | 64 levels, 250,000 values |
+| Rules; values of one flag in a file or variable | 1,000 |
+| Resources, keys and kinds in profiles | 2,000 |
+| A file of saved keys | 256 GiB, 16 MiB a line |
 ";
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use common_runtime::input::read_password;
 use tokio::sync::Mutex;
 use tonic::metadata::AsciiMetadataValue;
 
@@ -36,7 +37,7 @@ impl Authenticator {
 
     /// Whether the password can be read now.
     pub(crate) fn check_file(&self) -> Result<(), Error> {
-        std::fs::read_to_string(&self.auth.password_file).map(drop).map_err(|error| self.unreadable(&error))
+        read_password(&self.auth.password_file).map(drop).map_err(|error| self.unreadable(&error))
     }
 
     /// The token in use; a new one over `connection` when there is none.
@@ -94,10 +95,9 @@ impl Authenticator {
     }
 
     async fn password(&self) -> Result<String, Error> {
-        let path = &self.auth.password_file;
-        let text = tokio::fs::read_to_string(path).await.map_err(|error| self.unreadable(&error))?;
-        let text = text.strip_suffix('\n').unwrap_or(&text);
-        Ok(text.strip_suffix('\r').unwrap_or(text).to_owned())
+        let path = self.auth.password_file.clone();
+        let read = tokio::task::spawn_blocking(move || read_password(&path)).await;
+        read.unwrap_or_else(|failed| Err(failed.into())).map_err(|error| self.unreadable(&error))
     }
 
     fn unreadable(&self, error: &std::io::Error) -> Error {

@@ -132,7 +132,7 @@ pub enum Error {
     },
     /// The user lacks a permission.
     #[error(
-        "the {labels} etcd at {endpoint} denies {call} to the user of {program}; grant its role {permissions}",
+        "the {labels} etcd at {endpoint} denies {call}{keys} to the user of {program}; grant its role {permissions}",
         program = .labels.program,
         permissions = .labels.permissions
     )]
@@ -143,6 +143,8 @@ pub enum Error {
         endpoint: String,
         /// The call.
         call: &'static str,
+        /// The keys of the call, to be read after its name; empty if it has none.
+        keys: String,
     },
     /// The requested revision was compacted away.
     #[error("the requested revision is already compacted on the {labels} etcd: read again at a newer revision")]

@@ -197,7 +197,7 @@ pub(crate) fn of_server(at: At<'_>, code: Code, message: &str) -> Error {
     } else if UNAUTHENTICATED.iter().any(|text| says(text)) || code == Code::Unauthenticated {
         Error::Unauthenticated { labels, endpoint, problem }
     } else if says("etcdserver: permission denied") || code == Code::PermissionDenied {
-        Error::PermissionDenied { labels, endpoint, call }
+        Error::PermissionDenied { labels, endpoint, call, keys: String::new() }
     } else {
         of_code(at, code, problem)
     }

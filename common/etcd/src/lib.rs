@@ -21,6 +21,7 @@
 //! # }
 //! ```
 
+mod accounts;
 mod alert;
 mod attempts;
 mod auth;
@@ -29,6 +30,7 @@ mod cluster;
 mod compression;
 mod connection;
 mod convert;
+mod denial;
 pub mod election;
 mod endpoint;
 mod error;
@@ -51,6 +53,7 @@ mod verify;
 mod version;
 mod watch;
 mod watch_health;
+mod watch_merge;
 mod watch_stream;
 mod write;
 

@@ -22,6 +22,8 @@ macro_rules! answers {
     };
 }
 
+pub(crate) use answers;
+
 answers!(
     RangeResponse,
     TxnResponse,

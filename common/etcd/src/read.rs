@@ -138,7 +138,14 @@ impl Etcd {
 
     async fn range(&self, method: Method, request: RangeRequest) -> Result<RangeResponse, Error> {
         let timeouts = Timeouts::while_receiving(self.inner.request_timeout);
-        let answer: RangeResponse = self.inner.call(method, request, timeouts).await?;
+        let (start, end) = (request.key.clone(), request.range_end.clone());
+        let answer: RangeResponse = self.inner.call(method, request, timeouts).await.map_err(|error| {
+            error.on_keys(&match &end[..] {
+                [] => KeyRange::single(start),
+                [0] => KeyRange::all().from(start),
+                _ => KeyRange { start, end },
+            })
+        })?;
         self.inner.note_head(answer.header.as_ref());
         Ok(answer)
     }

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use common_runtime::pem::{self, PemError};
 use rustls::client::ResolvesClientCert;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore, SignatureScheme};
 use x509_parser::parse_x509_certificate;
@@ -105,10 +105,11 @@ impl Settings {
             Some((cert, key)) => {
                 let chain = self.certificates(CERT, self.labels.cert_file, cert, &mut hasher)?;
                 flaw = chain.first().and_then(Flaw::of);
-                let private = self.private_key(key, &mut hasher)?;
-                builder
-                    .with_client_auth_cert(chain, private)
-                    .map_err(|error| self.bad(KEY, self.labels.key_file, key, error))?
+                let private = self.read(KEY, self.labels.key_file, key, &mut hasher)?;
+                let identity = pem::identity(chain, &private);
+                builder.with_client_cert_resolver(
+                    identity.map_err(|error| self.bad(KEY, self.labels.key_file, key, error))?,
+                )
             }
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
@@ -118,7 +119,7 @@ impl Settings {
     fn roots(&self, hasher: &mut DefaultHasher) -> Result<RootCertStore, Error> {
         let mut roots = RootCertStore::empty();
         for certificate in self.certificates(CA, self.labels.ca_file, &self.ca, hasher)? {
-            roots.add(certificate).map_err(|error| self.bad(CA, self.labels.ca_file, &self.ca, error))?;
+            roots.add(certificate).map_err(|_| self.bad(CA, self.labels.ca_file, &self.ca, PemError::Damaged))?;
         }
         Ok(roots)
     }
@@ -130,24 +131,20 @@ impl Settings {
         path: &Path,
         hasher: &mut DefaultHasher,
     ) -> Result<Vec<CertificateDer<'static>>, Error> {
-        let bytes = std::fs::read(path).map_err(|error| self.bad(what, setting, path, error))?;
-        bytes.hash(hasher);
-        let certificates: Vec<_> = CertificateDer::pem_slice_iter(&bytes)
-            .collect::<Result<_, _>>()
-            .map_err(|error| self.bad(what, setting, path, format!("not PEM: {error}")))?;
-        if certificates.is_empty() {
-            return Err(self.bad(what, setting, path, "it holds no certificate; expected -----BEGIN CERTIFICATE-----"));
-        }
-        Ok(certificates)
+        pem::certificates(&self.read(what, setting, path, hasher)?)
+            .map_err(|error| self.bad(what, setting, path, error))
     }
 
-    fn private_key(&self, path: &Path, hasher: &mut DefaultHasher) -> Result<PrivateKeyDer<'static>, Error> {
-        let bytes = std::fs::read(path).map_err(|error| self.bad(KEY, self.labels.key_file, path, error))?;
-        bytes.hash(hasher);
-        PrivateKeyDer::from_pem_slice(&bytes).map_err(|error| {
-            let expected = "expected an unencrypted PKCS#8, PKCS#1 or SEC1 key in PEM form";
-            self.bad(KEY, self.labels.key_file, path, format!("{error}; {expected}"))
-        })
+    fn read(
+        &self,
+        what: &'static str,
+        setting: &'static str,
+        path: &Path,
+        hasher: &mut DefaultHasher,
+    ) -> Result<String, Error> {
+        let text = pem::read(path).map_err(|error| self.bad(what, setting, path, error))?;
+        text.hash(hasher);
+        Ok(text)
     }
 
     fn bad(&self, what: &'static str, setting: &'static str, path: &Path, problem: impl ToString) -> Error {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use common_etcd_core::kv::{KeyRange, Revision};
+use futures_util::future::try_join_all;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tonic::Code;
@@ -10,12 +11,13 @@ use tonic::Code;
 use crate::cluster::Etcd;
 use crate::connection::Connection;
 use crate::convert::bounds;
-use crate::error::WatchError;
+use crate::error::{Error, WatchError};
 use crate::fault::{At, Fault, of_server};
 use crate::pool::Member;
 use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::watch_health::WatchHealth;
+use crate::watch_merge::Merge;
 use crate::watch_stream::{WATCH, WatchMessage, WatchStream};
 
 /// Answers that wait for a slow reader. With fragments an answer is at most 2 MiB, unless one event alone is longer.
@@ -51,7 +53,7 @@ impl Drop for Watch {
 impl Etcd {
     /// Watches a range from `start_revision` on (included; 0 is "from now"). Returns when etcd has created the watch.
     /// Progress is requested every second; a watch that has caught up and reports none is over ([`WatchError::Silent`]), and so is
-    /// that of a member that has stopped applying ([`Error::Stalled`](crate::Error::Stalled)).
+    /// that of a member that has stopped applying ([`Error::Stalled`]).
     ///
     /// # Errors
     /// Why no member took the watch. A start revision that is already compacted shows as the first message.
@@ -65,6 +67,39 @@ impl Etcd {
     /// As [`Etcd::watch`].
     pub async fn watch_with_previous(&self, range: KeyRange, start_revision: Revision) -> Result<Watch, WatchError> {
         self.open_watch(range, start_revision, true).await
+    }
+
+    /// Watches several disjoint ranges, with previous values. It watches one range that spans them, and so delivers the changes between them
+    /// too. If the user may not read those, it merges one watch for each range, which delays a change by up to a second and does not keep
+    /// the order within a revision.
+    ///
+    /// # Errors
+    /// As [`Etcd::watch`].
+    pub async fn watch_ranges(&self, ranges: &[KeyRange], start_revision: Revision) -> Result<Watch, WatchError> {
+        let span = ranges.iter().cloned().reduce(KeyRange::span).unwrap_or_else(KeyRange::all);
+        match Box::pin(self.watch_with_previous(span, start_revision)).await {
+            Err(WatchError::Client(Error::PermissionDenied { .. })) if ranges.len() > 1 => {}
+            opened => return opened,
+        }
+        let start = if start_revision == 0 { self.identity().await?.revision + 1 } else { start_revision };
+        let mut watches =
+            try_join_all(ranges.iter().map(|range| self.watch_with_previous(range.clone(), start))).await?;
+        let (sender, messages) = mpsc::channel(BUFFERED_ANSWERS);
+        let task = tokio::spawn(async move {
+            let mut merge = Merge::new(watches.len());
+            loop {
+                let slowest = merge.slowest();
+                let due = match watches[slowest].next().await {
+                    Ok(message) => merge.add(slowest, message),
+                    Err(error) => return drop(sender.send(Err(error)).await),
+                };
+                for message in due {
+                    // Dropping the watch aborts this task.
+                    let _ = sender.send(Ok(message)).await;
+                }
+            }
+        });
+        Ok(Watch { messages, task })
     }
 
     async fn open_watch(&self, range: KeyRange, start_revision: Revision, prev_kv: bool) -> Result<Watch, WatchError> {
@@ -85,7 +120,7 @@ impl Etcd {
                     let task = tokio::spawn(stream.run(sender));
                     return Ok(Watch { messages, task });
                 }
-                Err(fault) => attempts.failed(&member, fault)?,
+                Err(fault) => attempts.failed(&member, fault).map_err(|error| error.on_keys(&range))?,
             }
         }
         Err(attempts.error().into())

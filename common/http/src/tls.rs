@@ -5,10 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use common_runtime::pem::{self, PemError};
 use common_text::causes;
 use rustls::ServerConfig;
-use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tracing::{info, warn};
 
 /// How long the files are taken to be as they were.
@@ -28,18 +27,9 @@ pub enum TlsError {
     /// A file cannot be read.
     #[error("cannot read {}", .0.display())]
     Unreadable(PathBuf, #[source] std::io::Error),
-    /// The certificate file is malformed.
-    #[error("{} is not a PEM file", .0.display())]
-    NotPem(PathBuf, #[source] pem::Error),
-    /// The certificate file has no certificate.
-    #[error("{} has no certificate: expected -----BEGIN CERTIFICATE-----", .0.display())]
-    NoCertificate(PathBuf),
-    /// The key file has no usable key.
-    #[error("{} has no unencrypted PKCS#8, PKCS#1 or SEC1 key in PEM form", .0.display())]
-    NoKey(PathBuf, #[source] pem::Error),
-    /// The key does not belong to the certificate.
-    #[error("{} and {} do not fit together", .0.display(), .1.display())]
-    Mismatch(PathBuf, PathBuf, #[source] rustls::Error),
+    /// A file has no usable certificate or key.
+    #[error("{} cannot be used", .0.display())]
+    Unusable(PathBuf, #[source] PemError),
     /// The TLS library refuses its own defaults.
     #[error(transparent)]
     Library(#[from] rustls::Error),
@@ -93,31 +83,25 @@ impl ServerCertificate {
 }
 
 /// Certificate and key, as they lie there.
-fn read(cert: &Path, key: &Path) -> Result<[Vec<u8>; 2], TlsError> {
-    let read = |file: &Path| std::fs::read(file).map_err(|source| TlsError::Unreadable(file.to_owned(), source));
+fn read(cert: &Path, key: &Path) -> Result<[String; 2], TlsError> {
+    let read = |file: &Path| pem::read(file).map_err(|source| TlsError::Unreadable(file.to_owned(), source));
     Ok([read(cert)?, read(key)?])
 }
 
-fn fingerprint(found: &Result<[Vec<u8>; 2], TlsError>) -> u64 {
+fn fingerprint(found: &Result<[String; 2], TlsError>) -> u64 {
     let mut hasher = DefaultHasher::new();
     found.as_ref().map_err(ToString::to_string).hash(&mut hasher);
     hasher.finish()
 }
 
-fn config([chain, private]: &[Vec<u8>; 2], cert: &Path, key: &Path) -> Result<Arc<ServerConfig>, TlsError> {
-    let chain: Vec<_> = CertificateDer::pem_slice_iter(chain)
-        .collect::<Result<_, _>>()
-        .map_err(|source| TlsError::NotPem(cert.to_owned(), source))?;
-    if chain.is_empty() {
-        return Err(TlsError::NoCertificate(cert.to_owned()));
-    }
-    let private = PrivateKeyDer::from_pem_slice(private).map_err(|source| TlsError::NoKey(key.to_owned(), source))?;
+fn config([chain, private]: &[String; 2], cert: &Path, key: &Path) -> Result<Arc<ServerConfig>, TlsError> {
+    let chain = pem::certificates(chain).map_err(|source| TlsError::Unusable(cert.to_owned(), source))?;
+    let identity = pem::identity(chain, private).map_err(|source| TlsError::Unusable(key.to_owned(), source))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
-        .with_single_cert(chain, private)
-        .map_err(|source| TlsError::Mismatch(key.to_owned(), cert.to_owned(), source))?;
+        .with_cert_resolver(identity);
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(config))
 }
@@ -148,10 +132,10 @@ mod tests {
         assert!(!renewed());
         std::fs::write(&cert, make().cert.pem()).unwrap();
         assert!(!renewed());
-        assert!(load().unwrap_err().to_string().contains("do not fit together"));
+        assert!(causes(&load().unwrap_err()).contains("does not belong to the certificate"));
         std::fs::write(&cert, "secret words").unwrap();
-        let error = format!("{:#}", load().unwrap_err());
-        assert!(error.contains("has no certificate") && !error.contains("secret"), "{error}");
+        let error = causes(&load().unwrap_err());
+        assert!(error.contains("holds no certificate") && !error.contains("secret"), "{error}");
         write(&make());
         assert!(renewed() && !renewed());
     }

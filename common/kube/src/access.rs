@@ -72,16 +72,14 @@ impl Access {
 impl KubeconfigFile {
     pub(crate) fn new(file: &Path, config: &Config) -> KubeconfigFile {
         let auth = &config.auth_info;
-        // As the client itself: what is written there goes before what is named.
         let inline = auth.client_certificate_data.as_ref();
         let inline = inline.map(|text| STANDARD.decode(text.trim()).map_err(|error| error.to_string()));
-        let named = || Some(std::fs::read(auth.client_certificate.as_ref()?).map_err(|error| error.to_string()));
         KubeconfigFile {
             file: file.to_owned(),
             url: config.cluster_url.to_string().trim_end_matches('/').to_owned(),
             server_name: config.tls_server_name.clone(),
             authorities: config.root_cert.clone().unwrap_or_default(),
-            client: inline.or_else(named),
+            client: inline,
         }
     }
 }

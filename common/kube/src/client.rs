@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use common_runtime::input::{TOKEN_BYTES_MAX, read_text};
 use common_text::causes;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client, Config};
 
 use crate::access::ApiServer;
+use crate::credentials::{use_authorities, use_token};
 use crate::error::{ClientError, Error, request};
 
 /// A server that does not answer must not block the program's other work.
@@ -22,25 +22,18 @@ const ROOTS: &str = "kube-root-ca.crt";
 /// # Errors
 /// A file that cannot be read or used.
 pub fn client(server: &ApiServer) -> Result<Client, ClientError> {
-    Ok(crate::retry::client(config(server)?).map_err(Box::new)?)
+    crate::retry::client(config(server)?)
 }
 
 fn config(server: &ApiServer) -> Result<Config, ClientError> {
     let mut config = Config::new(server.url.parse()?);
-    config.root_cert_file = ca_file(server);
-    // Else the system's authorities are looked for as well, and an image of this program alone has none.
-    config.root_cert = config.root_cert_file.as_ref().map(|_| Vec::new());
+    if let Some(file) = ca_file(server) {
+        use_authorities(&mut config, &file)?;
+    }
     // A pod may run before its Secret with the token is there: asked without one, the server says what it lacks.
     let given = server.token_file.as_ref().filter(|file| server.flag.is_none() || file.exists());
     if let Some(file) = given {
-        let token =
-            read_text(file, TOKEN_BYTES_MAX).map_err(|source| ClientError::TokenUnreadable(file.clone(), source))?;
-        // What was made by hand may end with a line feed, which no header takes; only others are renewed, so read again.
-        match token.trim() {
-            "" => return Err(ClientError::TokenEmpty(file.clone())),
-            whole if whole.len() == token.len() => config.auth_info.token_file = Some(file.display().to_string()),
-            trimmed => config.auth_info.token = Some(trimmed.to_owned().into()),
-        }
+        use_token(&mut config.auth_info, file)?;
     }
     config.connect_timeout = Some(TIMEOUT);
     Ok(config)
@@ -64,8 +57,7 @@ pub async fn fetch_ca_certificates(name: &str, server: &ApiServer, namespace: &s
     }
     let mut config = config(server).map_err(bad)?;
     config.accept_invalid_certs = true;
-    let api: Api<ConfigMap> =
-        Api::namespaced(crate::retry::client(config).map_err(|error| bad(Box::new(error).into()))?, namespace);
+    let api: Api<ConfigMap> = Api::namespaced(crate::retry::client(config).map_err(bad)?, namespace);
     let found = request(name, &format!("read the ConfigMap {namespace}/{ROOTS}"), api.get(ROOTS)).await?;
     Ok(found.data.and_then(|mut data| data.remove("ca.crt")).map(String::into_bytes))
 }

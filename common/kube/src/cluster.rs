@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
-use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
+use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
@@ -45,7 +45,7 @@ impl Cluster {
     pub async fn from_kubeconfig(name: impl Into<String>, file: &Path) -> Result<Cluster, Error> {
         let bad =
             |source: Box<dyn std::error::Error + Send + Sync>| Error::Kubeconfig { file: file.to_owned(), source };
-        let kubeconfig = Kubeconfig::read_from(file).map_err(|error| bad(without_content(error)))?;
+        let kubeconfig = crate::kubeconfig::read(file).map_err(bad)?;
         let named_proxy = named_proxy(&kubeconfig);
         let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
         let mut config = config.map_err(|error| bad(error.into()))?;
@@ -109,13 +109,6 @@ fn with_scheme(config: &Config) -> Result<Uri, &'static str> {
         _ => None,
     }
     .ok_or("its `server` is not a URL like https://10.0.0.1:6443")
-}
-
-/// Of a file that cannot be parsed the place only: the parser quotes its lines, and they may hold a token.
-fn without_content(error: KubeconfigError) -> Box<dyn std::error::Error + Send + Sync> {
-    let KubeconfigError::Parse(error) = error else { return error.into() };
-    let place = error.location().map(|at| format!(" (line {}, column {})", at.line(), at.column()));
-    format!("it is no kubeconfig{}", place.unwrap_or_default()).into()
 }
 
 /// `HTTPS_PROXY` as kubectl takes it: not for this machine, nor for what `NO_PROXY` names.

@@ -17,10 +17,18 @@ pub enum ClientError {
     Url(#[from] http::uri::InvalidUri),
     /// The token file cannot be read.
     #[error("cannot read {}", .0.display())]
-    TokenUnreadable(PathBuf, #[source] std::io::Error),
+    Unreadable(PathBuf, #[source] std::io::Error),
     /// The token file is empty.
     #[error("{} is empty, a token was expected", .0.display())]
     TokenEmpty(PathBuf),
+    /// This combination is not supported.
+    #[error(
+        "its client certificate is X.509 version 1, which does not work through a proxy: sign it again with `openssl x509 -req -extfile FILE`"
+    )]
+    Version1WithProxy,
+    /// A certificate or key cannot be used. The first field names it.
+    #[error("{0} cannot be used")]
+    Pem(String, #[source] common_runtime::pem::PemError),
     /// The certificates cannot be used.
     #[error(transparent)]
     Kube(#[from] Box<kube::Error>),

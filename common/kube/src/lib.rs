@@ -14,11 +14,14 @@
 mod access;
 mod client;
 mod cluster;
+mod credentials;
 pub mod discovery;
 mod error;
+mod kubeconfig;
 pub mod lease;
 pub mod paging;
 mod retry;
+mod version_1;
 
 pub use access::{Access, ApiServer, KubeconfigFile};
 pub use client::{ca_file, client, fetch_ca_certificates};

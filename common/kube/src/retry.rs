@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use http::header::RETRY_AFTER;
 use http::{Request, Response, StatusCode};
-use kube::client::{Body, ClientBuilder};
+use kube::client::{Body, ClientBuilder, ConfigExt};
 use kube::{Client, Config};
 use tokio::time::{Sleep, sleep};
-use tower::BoxError;
 use tower::buffer::BufferLayer;
 use tower::retry::{Policy, RetryLayer};
+use tower::{BoxError, ServiceBuilder};
+
+use crate::error::ClientError;
+use crate::version_1;
 
 /// As in client-go.
 const RETRIES_MAX: u32 = 10;
@@ -21,10 +24,22 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 const QUEUE: usize = 1_024;
 
 /// Builds the client. kube's own retries are off: they also wait minutes for a server that is only unavailable.
-pub(crate) fn client(mut config: Config) -> Result<Client, kube::Error> {
+pub(crate) fn client(mut config: Config) -> Result<Client, ClientError> {
     config.default_retry = false;
-    let builder = ClientBuilder::try_from(config)?.with_layer(&BufferLayer::new(QUEUE));
-    Ok(builder.with_layer(&RetryLayer::new(RetryAfter { retries: 0 })).build())
+    let retry = RetryLayer::new(RetryAfter { retries: 0 });
+    let Some(transport) = version_1::transport(&config)? else {
+        let builder = ClientBuilder::try_from(config).map_err(Box::new)?;
+        return Ok(builder.with_layer(&BufferLayer::new(QUEUE)).with_layer(&retry).build());
+    };
+    let service = ServiceBuilder::new()
+        .layer(retry)
+        .layer(BufferLayer::new(QUEUE))
+        .layer(config.base_uri_layer())
+        .option_layer(config.auth_layer().map_err(Box::new)?)
+        .layer(config.extra_headers_layer().map_err(Box::new)?)
+        .map_err(BoxError::from)
+        .service(transport);
+    Ok(Client::new(service, config.default_namespace))
 }
 
 /// Retries a request that was answered with 429 and `Retry-After`. The server has not executed it.

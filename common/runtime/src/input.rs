@@ -4,11 +4,16 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// Size limit of a configuration file.
-pub const CONFIG_BYTES_MAX: u64 = 16 << 20;
+/// Size limit of a configuration file, which is also that of a ConfigMap.
+pub const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
-/// Size limit of a file with a token.
+/// Size limit of a kubeconfig or a PEM file. They may have many clusters or authorities.
+pub const BUNDLE_BYTES_MAX: u64 = 16 << 20;
+
+/// Size limit of a file with a token or a password.
 pub const TOKEN_BYTES_MAX: u64 = 64 << 10;
+
+const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Why a token file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -21,19 +26,67 @@ pub enum TokenError {
     Empty(PathBuf),
 }
 
-/// Reads a UTF-8 file.
+/// Reads a file as it is.
 ///
 /// # Errors
 /// The system's error, or [`io::ErrorKind::FileTooLarge`] after `bytes_max` bytes.
-pub fn read_text(path: &Path, bytes_max: u64) -> io::Result<String> {
+pub fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(bytes_max + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > bytes_max {
         let message = format!("it is larger than {} KiB: check that this is the right file", bytes_max >> 10);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
-    String::from_utf8(bytes)
+    Ok(bytes)
+}
+
+/// Reads a text file in UTF-8, or in UTF-16 with a byte order mark. The result has no such mark, and every line ends in a line feed.
+///
+/// # Errors
+/// As [`read_bytes`], or it has another encoding.
+pub fn read_text(path: &Path, bytes_max: u64) -> io::Result<String> {
+    decode(read_bytes(path, bytes_max)?)
         .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8 text: save it as UTF-8"))
+}
+
+/// See [`read_text`]. The error is the bytes.
+pub(crate) fn decode(bytes: Vec<u8>) -> Result<String, Vec<u8>> {
+    let utf16 = |unit: fn([u8; 2]) -> u16| {
+        let units = bytes.as_chunks().0.iter().map(|pair| unit(*pair));
+        char::decode_utf16(units).collect::<Result<String, _>>().ok()
+    };
+    let text = match bytes[..] {
+        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes).ok_or(bytes)?,
+        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes).ok_or(bytes)?,
+        _ => String::from_utf8(bytes).map_err(|error| error.into_bytes())?,
+    };
+    if !text.contains(['\r', BYTE_ORDER_MARK]) {
+        return Ok(text);
+    }
+    // Concatenated files have a mark in the middle too.
+    Ok(text.replace(BYTE_ORDER_MARK, "").replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// Reads a password, without blank lines around it. Spaces in its own line are part of it.
+///
+/// # Errors
+/// As [`read_text`].
+pub fn read_password(path: &Path) -> io::Result<String> {
+    let text = read_text(path, TOKEN_BYTES_MAX)?;
+    let mut lines = text.lines().filter(|line| !line.trim().is_empty());
+    Ok(match (lines.next(), lines.next()) {
+        (Some(only), None) => only.to_owned(),
+        _ => text.strip_suffix('\n').unwrap_or(&text).to_owned(),
+    })
+}
+
+/// The entries of a file that has one in each line, without blank lines and comments. A comment begins with `#` at the start of a word.
+pub fn entries(text: &str) -> impl Iterator<Item = &str> {
+    fn without_comment(line: &str) -> &str {
+        let begins_word = |at: &usize| line[..*at].chars().next_back().is_none_or(char::is_whitespace);
+        &line[..line.match_indices('#').map(|(at, _)| at).find(begins_word).unwrap_or(line.len())]
+    }
+    text.lines().map(|line| without_comment(line).trim()).filter(|line| !line.is_empty())
 }
 
 /// Reads a token, without the white space around it.
@@ -59,6 +112,31 @@ mod tests {
         assert_eq!(read_text(file.path(), 1024).unwrap().len(), 1024);
         let error = read_text(Path::new("/dev/zero"), 1024).unwrap_err();
         assert_eq!(error.to_string(), "it is larger than 1 KiB: check that this is the right file");
+    }
+
+    #[test]
+    fn a_password_keeps_its_spaces_and_loses_blank_lines() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for text in [" a b ", " a b \n", "\u{feff}\r\n a b \r\n\r\n", " a b \n \n"] {
+            std::fs::write(file.path(), text).unwrap();
+            assert_eq!(read_password(file.path()).unwrap(), " a b ", "{text:?}");
+        }
+    }
+
+    #[test]
+    fn comments_and_blank_lines_are_no_entries() {
+        assert_eq!(entries("# a\n\n b c # d\nkey=e#f\n").collect::<Vec<_>>(), ["b c", "key=e#f"]);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn every_encoding_and_line_end_reads_alike(lines in proptest::collection::vec("[ -~äö€]{1,20}", 0..5), end in "\r|\n|\r\n") {
+            let saved = format!("\u{feff}{}", lines.join(&end));
+            let utf16 = |bytes: fn(u16) -> [u8; 2]| saved.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+            for bytes in [saved.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+                proptest::prop_assert_eq!(decode(bytes), Ok(lines.join("\n")));
+            }
+        }
     }
 
     #[test]

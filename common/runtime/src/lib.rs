@@ -34,6 +34,7 @@ pub mod flags;
 pub mod input;
 pub mod logging;
 pub mod metrics;
+pub mod pem;
 mod program;
 pub mod progress;
 mod restart;

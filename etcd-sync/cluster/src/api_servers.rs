@@ -38,6 +38,11 @@ impl ApiServers {
         ApiServers { primary: self.standby, standby: self.primary, standby_kubeconfig: None }
     }
 
+    /// As the synchronizer reaches them: by the kubeconfig only if it has no other way, because the file may be for operators only.
+    pub fn of_daemon(&self) -> ApiServers {
+        if self.standby.is_some() { self.of_pod() } else { self.clone() }
+    }
+
     /// As a pod reaches them: a kubeconfig that a shared --config names lies on the operators' machines.
     pub fn of_pod(&self) -> ApiServers {
         ApiServers { standby_kubeconfig: None, ..self.clone() }

@@ -15,7 +15,7 @@ use etcd_sync_core::scope::{Decision, Reason, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, join};
 use serde::Serialize;
 
-use crate::conflicts::{Conflicts, Fate, Kind, Limits, Names, Report, ServedVersions, View};
+use crate::conflicts::{Conflicts, Fate, Kind, Limits, Names, Report, ServedVersions, View, is_binding};
 pub use crate::group::Group;
 use crate::profiled::{Collector, Profiled};
 
@@ -125,6 +125,15 @@ impl Plan {
             };
             let Some(KeyValue { key, .. }) = primary.as_ref().or(standby.as_ref()) else { continue };
             let theirs = if equal { ours.as_ref() } else { own.as_ref() };
+            if let (Some(kv), None, Fate::Stays) = (&primary, &standby, fate)
+                && scope
+                    .split(key)
+                    .and_then(|(_, relative)| ObjectKey::parse(relative))
+                    .is_some_and(|name| is_binding(&name))
+                && let Some(plain) = decrypt(kv)
+            {
+                self.conflicts.filtered_binding(scope, key, &plain);
+            }
             if fate == Fate::Written {
                 self.profiled.written(scope, key);
             }

@@ -100,9 +100,9 @@ pub fn parse(der: &[u8]) -> Result<Certificate, String> {
 
 /// Every certificate of a PEM file. Blocks on the disk.
 pub fn read(file: &Path) -> Vec<Result<Certificate, String>> {
-    match std::fs::read(file) {
+    match common_runtime::pem::read(file) {
         Err(error) => vec![Err(error.to_string())],
-        Ok(pem) => of_pem(&pem),
+        Ok(pem) => of_pem(pem.as_bytes()),
     }
 }
 

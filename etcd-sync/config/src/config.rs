@@ -16,6 +16,7 @@ use etcd_sync_store::link::pair::Pair;
 use crate::api_servers;
 use crate::args::GlobalArgs;
 use crate::connection::Connection;
+use crate::environment::service_host;
 use crate::profiles_file;
 use crate::rules_file::RulesFile;
 
@@ -24,6 +25,8 @@ use crate::rules_file::RulesFile;
 pub struct Config {
     /// Name of the link; its state lies below `/etcd-sync/<link>/`.
     pub link: String,
+    /// Warnings that the operator has reviewed, each as `CHECK` or `CHECK:TEXT`.
+    pub reviewed: Vec<String>,
     /// What is logged, and how.
     pub log: LogConfig,
     /// Where traces are sent.
@@ -65,16 +68,22 @@ impl Config {
             origin: scope_flags(&source).to_owned(),
             problem: source.to_string(),
         })?;
-        let rules_file = path.map(|path| RulesFile { path, flags, restart: Restart::default() });
+        let rules_file = path.map(|path| RulesFile {
+            path,
+            flags,
+            in_pod: service_host(environment).is_some(),
+            restart: Restart::default(),
+        });
         let scope = rules_file.as_ref().map_or(Ok(scope), RulesFile::scope)?;
         Ok(Config {
             link: global.link,
+            reviewed: global.reviewed,
             rules_file,
             otlp_endpoint: global.traces.otlp_endpoint,
             log: LogConfig { detail: global.detail, ..global.log.into() },
-            primary: Connection::new(Side::Primary, global.primary.into(), needs.primary)?
+            primary: Connection::new(Side::Primary, global.primary.into(), needs.primary, environment)?
                 .compressed(global.primary_compression),
-            standby: Connection::new(Side::Standby, global.standby.into(), needs.standby)?,
+            standby: Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?,
             scope: Arc::new(scope),
             encryption_config: global.kubernetes.encryption_config.clone(),
             api_servers: api_servers::api_servers(global.kubernetes, environment)?,
@@ -115,7 +124,7 @@ fn scope_flags(error: &ScopeError) -> &'static str {
         ScopeError::BadResource(_) => "--defer",
         ScopeError::BadNamespace(_) | ScopeError::Contradiction(_) => "--exclude-namespace, --include-namespace",
         ScopeError::NotExcluded { .. } | ScopeError::OwnNamespace(_) => "--include-namespace",
-        ScopeError::BadRule { .. } => "--rule",
+        ScopeError::BadRule { .. } | ScopeError::TooManyRules(_) => "--rule",
         ScopeError::BadPattern { .. } => "--cluster-local-add",
         ScopeError::UnknownPattern(_) => "--cluster-local-remove",
     }

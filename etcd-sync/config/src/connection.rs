@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use common_etcd::{Auth, Compression, Etcd, Options, TlsFiles};
-use common_runtime::config::ConfigError;
+use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_store::Side;
 
 use crate::args::{CompressionArg, ConnectionArgs};
+use crate::environment::ETCDCTL_ENDPOINTS;
 use crate::sources::SOURCES;
 
 /// How to reach one cluster.
@@ -30,10 +31,20 @@ pub struct ConnectionFiles<'a> {
 
 impl Connection {
     /// A command that does without this etcd needs no endpoints either.
-    pub(crate) fn new(side: Side, flags: ConnectionArgs, needed: bool) -> Result<Connection, ConfigError> {
+    pub(crate) fn new(
+        side: Side,
+        flags: ConnectionArgs,
+        needed: bool,
+        environment: &Environment,
+    ) -> Result<Connection, ConfigError> {
         let flag = |name: &str| format!("{side}-{name}");
         if needed && flags.endpoints.is_empty() {
-            let what = "the client URLs of the etcd members, like https://10.0.0.1:2379,https://10.0.0.2:2379";
+            let what = match environment.contains_key(ETCDCTL_ENDPOINTS) {
+                true => {
+                    "ETCDCTL_* variables are not read, because there are two clusters. Give each its own --primary-… or --standby-… flags"
+                }
+                false => "the client URLs of the etcd members, like https://10.0.0.1:2379,https://10.0.0.2:2379",
+            };
             return Err(SOURCES.missing(&flag("endpoints"), what));
         }
         let pairs = [

@@ -12,9 +12,13 @@ pub(crate) const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/service
 /// The variable of `--by`.
 const BY: &str = "ETCD_SYNC_BY";
 
+/// Not read, because it names one cluster. It only adds a hint to the error for missing endpoints.
+pub(crate) const ETCDCTL_ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
+
 /// What others set: the pod's name and namespace, how people run commands beside it, the host's name, where a pod and where kubectl find
 /// the API server of their cluster, and the user and where that user's files are.
-const AROUND: [&str; 12] = [
+const AROUND: [&str; 13] = [
+    ETCDCTL_ENDPOINTS,
     "POD_NAME",
     "POD_NAMESPACE",
     "CONSOLE",

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use common_runtime::Restart;
 use common_runtime::config::ConfigError;
-use common_runtime::input::{CONFIG_BYTES_MAX, read_text};
+use common_runtime::input::{CONFIG_BYTES_MAX, entries, read_text};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 
 /// Where it is, and the scope that it adds to.
@@ -13,6 +13,7 @@ use etcd_sync_core::scope::{Scope, ScopeConfig};
 pub struct RulesFile {
     pub(crate) path: PathBuf,
     pub(crate) flags: ScopeConfig,
+    pub(crate) in_pod: bool,
     /// Requested when the rules have changed.
     pub(crate) restart: Restart,
 }
@@ -22,15 +23,17 @@ impl RulesFile {
     pub(crate) fn scope(&self) -> Result<Scope, ConfigError> {
         let origin = format!("--rules-file {} (in the chart, the ConfigMap etcd-sync-rules)", self.path.display());
         let bad = |problem: String| ConfigError::Value { origin: origin.clone(), problem };
-        let text = match read_text(&self.path, CONFIG_BYTES_MAX) {
-            // A ConfigMap that nobody has made yet.
-            Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-            read => read.map_err(|error| bad(error.to_string()))?,
-        };
         let mut config = self.flags.clone();
-        config.rules.extend(
-            text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned),
-        );
+        match read_text(&self.path, CONFIG_BYTES_MAX) {
+            Ok(text) => config.rules.extend(entries(&text).map(str::to_owned)),
+            // The chart always names this file, and its ConfigMap is optional.
+            Err(error)
+                if error.kind() == ErrorKind::NotFound && self.in_pod && self.path.ends_with("etcd-sync/rules") => {}
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                config.absent_rules_file = Some(self.path.display().to_string())
+            }
+            Err(error) => return Err(bad(error.to_string())),
+        }
         Scope::new(&config).map_err(|error| bad(error.to_string()))
     }
 }

@@ -9,6 +9,8 @@ pub const SOURCES: Sources = Sources {
     env_prefix: "ETCD_SYNC_",
     confirmations: CONFIRMATIONS,
     shared_keys: FILE_KEYS,
+    // The commands of --dns-command and --stop-writers-command get these, and may call this program.
+    other_variables: &["RUN", "DNS_ACTION", "DNS_ADDRESSES", "DNS_NAME", "DNS_OLD_ADDRESSES", "DNS_RUN"],
     file_creator: Some("config"),
     deprecated: etcd_sync_compat::flags::DEPRECATED,
 };

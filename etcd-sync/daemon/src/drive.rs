@@ -1,6 +1,7 @@
 //! Drives one session: does what it wants done, hands it what happened, until it ends.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::election::Leadership;
@@ -28,7 +29,7 @@ use super::condition::ConditionKey;
 use super::contact::Contact;
 use super::health::Health;
 use super::notes::NoteLimit;
-use super::probes::{prepare, ring, upgraded};
+use super::probes::{note_demotion, prepare, ring, upgraded};
 use super::retry::{Asked, Commits, open, read};
 use super::room::Room;
 use super::time::clocks;
@@ -63,7 +64,7 @@ pub struct Driver<'a> {
     pub primary: &'a Etcd,
     pub standby: &'a Etcd,
     pub leadership: &'a Leadership,
-    pub health: &'a Health,
+    pub health: &'a Arc<Health>,
     pub skew: &'a SkewReader,
     pub api_servers: &'a ApiServers,
     pub encryption_config: Option<&'a Path>,
@@ -191,8 +192,11 @@ impl Driver<'_> {
                     }
                     if now >= ring_due {
                         ring_due = now + RING_INTERVAL;
-                        let primary = self.primary.clone();
-                        answers.spawn(async move { Answer::Outside(ring(&primary).await.map(Outcome::Ended)) });
+                        let (pair, health) = (self.skew.pair.clone(), Arc::clone(self.health));
+                        answers.spawn(async move {
+                            Box::pin(note_demotion(&pair, &health)).await;
+                            Answer::Outside(ring(&pair.primary).await.map(Outcome::Ended))
+                        });
                         if session.checkpoint().phase == Phase::Streaming {
                             if matches!(self.skew.encryption.renewed(self.encryption_config), Ok(Some(_))) {
                                 return Outcome::Ended(Ended::Again { force_copy: false, why: "the encryption configuration has changed" });
@@ -245,8 +249,9 @@ impl Driver<'_> {
                 *watches.wanted.get_mut(side) = number;
                 *watches.preparing.get_mut(side) = None;
                 *watches.of(side) = None;
-                let etcd = self.etcd(side).clone();
-                answers.spawn(async move { Answer::Opened(side, number, open(&etcd, side, range, from).await) });
+                let (etcd, scope) = (self.etcd(side).clone(), self.skew.scope.clone());
+                answers
+                    .spawn(async move { Answer::Opened(side, number, open(&etcd, side, range, &scope, from).await) });
             }
             Effect::Note(note) => self.notes.log(&note),
         }

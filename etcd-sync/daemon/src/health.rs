@@ -22,6 +22,8 @@ pub struct Health {
 struct State {
     role: Role,
     paused: Option<(&'static str, String)>,
+    /// Why the source is no longer the primary.
+    demoted_source: Option<String>,
     /// Users are served here, and the other cluster follows.
     serving: bool,
     phase: Option<Phase>,
@@ -115,6 +117,11 @@ impl Health {
         let mut state = self.lock();
         state.paused = None;
         std::mem::replace(&mut state.serving, true)
+    }
+
+    /// Notes why the source is no longer the primary, and returns the earlier note.
+    pub fn set_demoted_source(&self, why: Option<String>) -> Option<String> {
+        std::mem::replace(&mut self.lock().demoted_source, why)
     }
 
     /// A session begins: its counters start at zero.
@@ -239,6 +246,9 @@ impl State {
 
     /// Caught up: whether the standby also has what was written to it.
     fn intact(&self) -> Result<String, String> {
+        if let Some(why) = &self.demoted_source {
+            return Err(why.clone());
+        }
         let Stats { harmed, contested, .. } = &self.current;
         if harmed.total() > 0 {
             return Err(format!(

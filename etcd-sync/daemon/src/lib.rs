@@ -116,6 +116,8 @@ struct Daemon {
     prober: Prober,
     /// Deprecated approval flags that this term may act on.
     offer: Offer,
+    /// See [`Config::reviewed`].
+    reviewed: Vec<String>,
     /// When the clusters may next be compared to release the brake.
     brake_check_due: Instant,
 }
@@ -182,6 +184,10 @@ fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -
         brake: run.brake,
         detail: config.log.detail,
     };
+    // A link that resumes has no preflight.
+    if let Some(file) = config.scope.absent_rules_file() {
+        warn!(file, "--rules-file has no effect: the file does not exist");
+    }
     let room = Room::new(run.standby_quota_reserve);
     // All are made once here so that a bad file or endpoint ends the process at once.
     let (primary, standby) = (config.primary.etcd()?, config.standby.etcd()?);
@@ -194,7 +200,7 @@ fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -
         run,
         primary,
         standby,
-        api_servers: config.api_servers.of_pod(),
+        api_servers: config.api_servers.of_daemon(),
         lease: None,
         encryption_config: config.encryption_config.clone(),
         encryption,
@@ -209,6 +215,7 @@ fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -
         room,
         prober: Prober::default(),
         offer: Offer::default(),
+        reviewed: config.reviewed.clone(),
         brake_check_due: Instant::now(),
     })
 }

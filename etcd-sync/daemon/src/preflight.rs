@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use etcd_sync_facts::preflight::{self, Pair};
-use etcd_sync_planner::preflight::{Check, Facts, Level, judge, refusal};
+use etcd_sync_planner::preflight::{Check, Facts, Level, apply_reviews, judge, refusal};
 use tracing::{info, warn};
 
 use super::Daemon;
@@ -27,7 +27,8 @@ impl Daemon {
         let Daemon { primary, standby, scope, api_servers, encryption, keys, .. } = self;
         let pair = Pair { primary, standby, scope, api_servers, encryption, keys, first };
         self.prober.complete(pair, &mut facts).await;
-        let findings = judge(&facts);
+        let mut findings = judge(&facts);
+        apply_reviews(&mut findings, &self.reviewed);
         let warned = findings.iter().filter(|finding| finding.level == Level::Warn);
         // The versions of the members were logged when the process started.
         let warned = warned.filter(|finding| finding.check != Check::EtcdVersions);

@@ -6,10 +6,13 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::{Paused, Skew};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_facts::apiserver::built_in;
-use etcd_sync_facts::links::standby_links;
+use etcd_sync_facts::links::{demoted_source, standby_links};
 use etcd_sync_session::{Ended, Refusal};
+use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::skew::SkewReader;
-use tracing::debug;
+use tracing::{debug, warn};
+
+use crate::health::Health;
 
 /// Finds out what the session must know before it gets values: their data keys from a KMS, and which definitions must not be written.
 pub(super) async fn prepare(skew: &SkewReader, side: Side, values: &[KeyValue]) -> Result<Paused, Error> {
@@ -25,6 +28,16 @@ pub(super) async fn upgraded(reader: SkewReader, servers: ApiServers, known: Ske
     let now = reader.renewed(&known, built_in(&servers).await).await.ok()?;
     let again = Ended::Again { force_copy: false, why: "the versions that the standby takes have changed" };
     (now != known).then_some(again)
+}
+
+/// Notes and logs whether a switchover to another standby has demoted the primary. The link goes on, because that may be taken back.
+pub(super) async fn note_demotion(pair: &Pair, health: &Health) {
+    if let Ok(demoted) = demoted_source(pair).await
+        && health.set_demoted_source(demoted.clone()) != demoted
+        && let Some(why) = demoted
+    {
+        warn!("{why}");
+    }
 }
 
 /// Whether the primary has become a standby itself since the session began.

@@ -81,7 +81,7 @@ impl Reader {
                 sleep(TRIES_PAUSE).await;
             }
             let found = self.look(known.as_ref(), keys).await;
-            if self.api_servers.standby.is_none() {
+            if self.api_servers.standby.is_none() && self.api_servers.standby_kubeconfig.is_none() {
                 return;
             }
             if !found.is_good(&found.keys) {

@@ -7,6 +7,7 @@ use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_session::RequestId;
 use tokio::time::Instant;
 use tracing::warn;
@@ -57,12 +58,18 @@ pub(super) async fn read(etcd: &Etcd, request: ReadRange, is_copy: bool) -> Resu
 }
 
 /// Opens a watch, patiently. The standby's tells what its keys held before: what others change there is put back from that.
-pub(super) async fn open(etcd: &Etcd, side: Side, range: KeyRange, from: Revision) -> Result<Watch, WatchError> {
+pub(super) async fn open(
+    etcd: &Etcd,
+    side: Side,
+    range: KeyRange,
+    scope: &Scope,
+    from: Revision,
+) -> Result<Watch, WatchError> {
     let deadline = Instant::now() + OPEN_TIMEOUT;
     let open = || async {
         match side {
             Side::Primary => etcd.watch(range.clone(), from).await,
-            Side::Standby => etcd.watch_with_previous(range.clone(), from).await,
+            Side::Standby => etcd.watch_ranges(&scope.standby_ranges(), from).await,
         }
     };
     open.retry(retry::constant(OPEN_PAUSE))

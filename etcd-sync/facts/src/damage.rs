@@ -7,13 +7,13 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::foreign::Touch;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::object::Header;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_core::scope::{STATE_ROOT, Scope};
 use etcd_sync_planner::damage::{Damaged, Known, Trail};
 use etcd_sync_store::link::record::{Record, damaged_keys};
 use futures_util::FutureExt;
@@ -75,7 +75,7 @@ impl<'a> History<'a> {
     /// # Errors
     /// That part of it is compacted, or the standby cannot be read.
     pub async fn watch(&self, from: Revision) -> Result<Watch, WatchError> {
-        self.standby.watch(self.scope.covering_range().span(KeyRange::prefix(STATE_ROOT)), from).await
+        self.standby.watch_ranges(&self.scope.standby_ranges(), from).await
     }
 
     /// Follows what was not judged yet, up to the present revision.

@@ -3,10 +3,12 @@
 pub mod apiserver;
 pub mod comparison;
 pub mod damage;
+pub mod filtered;
 pub mod links;
 pub mod losses;
 pub mod names;
 pub mod preflight;
 pub mod probe;
 pub mod saved;
+mod settings;
 pub mod start;

@@ -3,13 +3,14 @@
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, from_printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::bootstrap::is_receiving;
+use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use etcd_sync_store::link::role::{link_names, role};
 
@@ -91,6 +92,23 @@ pub async fn standby_links(etcd: &Etcd) -> Result<Vec<String>, Error> {
     Ok(if names.is_empty() { vec!["none on record".to_owned()] } else { names })
 }
 
+/// Why the primary is no longer one, if a switchover to another standby has demoted it.
+///
+/// # Errors
+/// Why a cluster cannot be read.
+pub async fn demoted_source(Pair { primary, standby, .. }: &Pair) -> Result<Option<String>, Error> {
+    let Role::Demoted { token } = role(primary).await? else { return Ok(None) };
+    for name in link_names(standby, 0).await? {
+        if standby.get(&StateKeys::new(&name).journal_entry(&token)).await?.0.is_some() {
+            return Ok(None);
+        }
+    }
+    Ok(Some(format!(
+        "the source of this link is no longer the primary: a switchover has demoted it (run {token}). Unless that is a switch to this cluster by \
+         hand, give --primary-endpoints the new primary"
+    )))
+}
+
 /// The links that have run in this standby, whatever became of its role.
 ///
 /// # Errors
@@ -107,6 +125,35 @@ pub async fn ran(standby: &Etcd) -> Result<Vec<String>, Error> {
 pub async fn others(standby: &Etcd, keys: &StateKeys) -> Result<Vec<Link>, Error> {
     let links = links(standby).await?.into_iter();
     Ok(links.filter(|link| StateKeys::new(&link.name).root != keys.root).collect())
+}
+
+/// The ranges that the other links of a standby synchronize. A link that has not recorded its prefixes counts with all keys.
+///
+/// # Errors
+/// Why the standby cannot be read.
+pub async fn other_ranges(standby: &Etcd, keys: &StateKeys) -> Result<Vec<KeyRange>, Error> {
+    let range = |prefix: &String| {
+        from_printable(prefix)
+            .filter(|prefix| !prefix.is_empty())
+            .map_or(KeyRange::all(), |prefix| KeyRange::prefix(&prefix))
+    };
+    let ranges = |link: Link| match link.scope.and_then(|kv| ScopeRecord::decode(&kv.value).ok()) {
+        Some(record) => record.prefixes.iter().map(range).collect(),
+        None => vec![KeyRange::all()],
+    };
+    Ok(others(standby, keys).await?.into_iter().flat_map(ranges).collect())
+}
+
+/// The ranges of all links of a standby, disjoint. A promotion ends them all, so a switchover waits until none is written.
+///
+/// # Errors
+/// Why the standby cannot be read.
+pub async fn switched_ranges(standby: &Etcd, keys: &StateKeys, scope: &Scope) -> Result<Vec<KeyRange>, Error> {
+    let mut ranges = scope.ranges().to_vec();
+    for other in other_ranges(standby, keys).await? {
+        ranges.extend(other.without(&ranges));
+    }
+    Ok(ranges)
 }
 
 /// The election keys of all links of a cluster.

@@ -24,6 +24,7 @@ use etcd_sync_store::{ENCRYPTED, Wanted, resource};
 
 use crate::apiserver;
 use crate::links::{self, Link, overlap};
+use crate::settings;
 
 /// How long a member may take to tell its state.
 const MEMBER_PATIENCE: Duration = Duration::from_secs(1);
@@ -63,8 +64,14 @@ pub async fn facts(pair: Pair<'_>, allow_unproved_encryption: bool) -> Result<Fa
     let Pair { primary, standby, api_servers, .. } = pair;
     let etcds =
         async { tokio::try_join!(samples(pair), prefixes(pair), beside(pair), idle_rules(pair), api_services(pair)) };
-    let (etcds, signers, primary_api, standby_api, primary_members, standby_members) = tokio::join!(
-        etcds,
+    let settings = async {
+        let sides = etcd_sync_core::link::side::Sides { primary, standby };
+        tokio::try_join!(settings::idle(primary, pair.scope), settings::wide_over_kubernetes(sides, pair.scope))
+    };
+    let (etcds, settings, signers, primary_api, standby_api, primary_members, standby_members) = tokio::join!(
+        // Boxed, because an unoptimized build copies these large futures on the stack.
+        Box::pin(etcds),
+        Box::pin(settings),
         apiserver::signers(api_servers),
         apiserver::facts(api_servers.primary_cluster()),
         async { apiserver::facts(api_servers.standby_cluster().await).await },
@@ -73,7 +80,10 @@ pub async fn facts(pair: Pair<'_>, allow_unproved_encryption: bool) -> Result<Fa
     );
     let ((primary_samples, standby_samples), (prefixes, other_prefixes), (links, overlap), idle_rules, api_services) =
         etcds?;
+    let (idle_settings, wide_over_kubernetes) = settings?;
     Ok(Facts {
+        idle_settings,
+        wide_over_kubernetes,
         first: pair.first,
         encryption_config: pair.encryption.config.is_some(),
         allow_unproved_encryption,

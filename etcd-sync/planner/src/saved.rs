@@ -85,9 +85,7 @@ pub enum BadFile {
         line: u64,
     },
     /// The end is missing.
-    #[error(
-        "it is cut off after line {line}: the program that wrote it was stopped, and deleted nothing; or the copy is incomplete"
-    )]
+    #[error("it is cut off after line {line}: take a complete copy of the file")]
     CutOff {
         /// The number of the last line.
         line: u64,
@@ -140,8 +138,8 @@ impl Encoder {
 
     fn line(&mut self, content: &impl Serialize) -> Vec<u8> {
         let mut line = serde_json::to_vec(content).expect("a line has only plain fields");
+        self.hash.add_line(&line);
         line.push(b'\n');
-        self.hash.0.update(&line);
         line
     }
 }
@@ -162,30 +160,34 @@ pub enum Said {
     Head(Head),
     /// A key. Its lease is 0.
     Key(KeyValue),
+    /// A blank line.
+    Nothing,
     /// The last line; count and checksum hold.
     End,
 }
 
 impl Decoder {
-    /// Takes the next line, with the line feed behind it.
+    /// Takes the next line, with its line end. The checksum counts every line as it was written, with one line feed.
     ///
     /// # Errors
     /// Why the file cannot be used.
     pub fn line(&mut self, line: &[u8]) -> Result<Said, BadFile> {
         self.line += 1;
+        let is_terminated = line.ends_with(b"\n");
+        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii();
+        if line.is_empty() {
+            return Ok(Said::Nothing);
+        }
         let Some(hash) = &mut self.hash else {
             let head = head(line)?;
             let mut hash = Hash::new();
-            hash.0.update(line);
+            hash.add_line(line);
             self.hash = Some(hash);
             return Ok(Said::Head(head));
         };
         let number = self.line;
         if self.ended {
             return Err(BadFile::Damaged { line: number });
-        }
-        if !line.ends_with(b"\n") {
-            return Err(BadFile::CutOff { line: number });
         }
         if let Ok(End { end, sha256 }) = serde_json::from_slice(line) {
             if (end, sha256) != (self.keys, hash.clone().finish()) {
@@ -194,7 +196,10 @@ impl Decoder {
             self.ended = true;
             return Ok(Said::End);
         }
-        hash.0.update(line);
+        if !is_terminated {
+            return Err(BadFile::CutOff { line: number });
+        }
+        hash.add_line(line);
         self.keys += 1;
         key(line).map(Said::Key).ok_or(BadFile::Damaged { line: number })
     }
@@ -206,7 +211,7 @@ impl Decoder {
     pub fn finish(self) -> Result<(), BadFile> {
         match (self.ended, self.line) {
             (true, _) => Ok(()),
-            (false, 0) => Err(BadFile::NotSavedKeys),
+            (false, _) if self.hash.is_none() => Err(BadFile::NotSavedKeys),
             (false, line) => Err(BadFile::CutOff { line }),
         }
     }
@@ -235,6 +240,22 @@ pub fn file_name(what: What, link: &str, at: &str) -> String {
     format!("etcd-sync-{what}-{link}-{}.jsonl", at.replace([':', '-'], ""))
 }
 
+/// How messages and JSON name the places for saved values that are no files.
+pub const IN_ETCD: &str = "the etcd of the cluster that loses them (there: `etcd-sync restore --saved --dry-run`)";
+/// See [`IN_ETCD`].
+pub const ON_STDOUT: &str = "what was written to stdout";
+
+/// The command that restores the values at a place, ready for a shell.
+pub fn restore_command(place: &str) -> String {
+    match place {
+        IN_ETCD => "etcd-sync restore --saved".to_owned(),
+        ON_STDOUT => format!("etcd-sync restore FILE  # {ON_STDOUT}"),
+        file => {
+            format!("etcd-sync restore {}{}", if file.starts_with('-') { "./" } else { "" }, common_text::quoted(file))
+        }
+    }
+}
+
 /// A digest of a value, to know it again.
 pub fn fingerprint(value: &[u8]) -> [u8; 32] {
     let mut whole = [0; 32];
@@ -257,6 +278,11 @@ struct Hash(Context);
 impl Hash {
     fn new() -> Self {
         Hash(Context::new(&SHA256))
+    }
+
+    fn add_line(&mut self, line: &[u8]) {
+        self.0.update(line);
+        self.0.update(b"\n");
     }
 
     fn finish(self) -> String {
@@ -331,7 +357,8 @@ mod tests {
     fn whatever_is_cut_off_is_noticed() {
         let whole = file(&[kv(b"/registry/a", b"one"), kv(b"/registry/b", b"two")]);
         assert_eq!(read(&whole).map(|keys| keys.len()), Ok(2));
-        for length in 0..whole.len() {
+        // Only the last line feed may be missing.
+        for length in 0..whole.len() - 1 {
             let found = read(&whole[..length]);
             assert!(found.is_err(), "{length} of {} bytes were taken for a whole file", whole.len());
         }
@@ -355,7 +382,11 @@ mod tests {
         #[test]
         fn every_key_comes_back(keys in proptest::collection::vec((proptest::collection::vec(any::<u8>(), 1..9), proptest::collection::vec(any::<u8>(), 0..40)), 0..9)) {
             let keys: Vec<KeyValue> = keys.iter().map(|(key, value)| kv(key, value)).collect();
-            prop_assert_eq!(read(&file(&keys)), Ok(keys));
+            let text = String::from_utf8(file(&keys)).unwrap();
+            let edited = [text.trim_end().to_owned(), format!("{text}\n \n"), format!("\u{feff}{}", text.replace('\n', "\r\n"))];
+            for text in edited.iter().chain([&text]) {
+                prop_assert_eq!(read(text.as_bytes()), Ok(keys.clone()));
+            }
         }
 
         #[test]

@@ -63,7 +63,7 @@ impl SaveTo {
     /// Names a file that was settled.
     pub fn name(&self, file: &Path) -> String {
         match self.in_pod {
-            true => "the etcd of the cluster that loses them (there: `etcd-sync restore --saved --dry-run`)".to_owned(),
+            true => etcd_sync_planner::saved::IN_ETCD.to_owned(),
             false => file.display().to_string(),
         }
     }

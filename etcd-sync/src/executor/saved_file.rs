@@ -5,8 +5,10 @@ use std::io::{BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
+use common_runtime::progress::Progress;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_planner::saved::{self, Decoder, Encoder, Head, Said};
 
@@ -15,6 +17,9 @@ const MODE: u32 = 0o600;
 
 /// A longer line holds no key: etcd takes values of 1.5 MiB, and base64 makes them a third longer.
 const LINE_MAX: u64 = 16 << 20;
+
+/// Far more than any etcd holds.
+const FILE_MAX: u64 = 256 << 30;
 
 /// A file being written. It is removed again unless it was finished, or is [`Saving::kept`].
 #[derive(Debug)]
@@ -136,6 +141,9 @@ impl Saved {
     /// before this has returned: only the end of the file proves the rest.
     pub async fn open(path: &Path, mut each: impl AsyncFnMut(KeyValue, Place)) -> Result<(Saved, Head)> {
         let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+        if file.metadata().is_ok_and(|data| data.len() > FILE_MAX) {
+            bail!("{} is larger than {} GiB: check that this is the right file", path.display(), FILE_MAX >> 30);
+        }
         let mode = file.metadata().map(|data| data.permissions().mode()).unwrap_or(MODE);
         if mode & 0o077 != 0 {
             let mode = format!("{:04o}", mode & 0o7777);
@@ -145,6 +153,7 @@ impl Saved {
         let (mut decoder, mut head, mut start) = (Decoder::default(), None, 0);
         let mut reader = BufReader::new(&file);
         let mut line = Vec::new();
+        let (mut progress, mut shown, mut keys) = (Progress::new("reading the saved keys"), Instant::now(), 0);
         loop {
             line.clear();
             let read = reader.by_ref().take(LINE_MAX).read_until(b'\n', &mut line);
@@ -154,11 +163,19 @@ impl Saved {
             }
             match decoder.line(&line).with_context(unusable)? {
                 Said::Head(found) => head = Some(found),
-                Said::Key(kv) => each(kv, Place { start, length }).await,
-                Said::End => {}
+                Said::Key(kv) => {
+                    each(kv, Place { start, length }).await;
+                    keys += 1;
+                }
+                Said::Nothing | Said::End => {}
+            }
+            if shown.elapsed() >= progress.interval() {
+                progress.update(keys, head.as_ref().map_or(0, |head: &Head| head.keys));
+                shown = Instant::now();
             }
             start += length;
         }
+        progress.finish();
         decoder.finish().with_context(unusable)?;
         let head = head.with_context(unusable)?;
         Ok((Saved { path: path.to_owned(), file }, head))

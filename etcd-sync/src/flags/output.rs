@@ -8,6 +8,7 @@ use clap::ValueEnum;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum TableOutput {
     /// For people.
+    #[value(alias = "text")]
     Table,
     /// One JSON document.
     Json,

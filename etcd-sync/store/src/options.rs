@@ -5,7 +5,7 @@ use common_etcd::{Labels, Options, labels};
 use etcd_sync_core::link::side::Side;
 
 const PROGRAM: &str = "etcd-sync";
-const PERMISSIONS: &str = "the prefixes named in docs/security.md";
+const PERMISSIONS: &str = "that access with etcdctl role grant-permission (docs/security.md)";
 
 const PRIMARY: Labels = labels!("primary", flags = "--primary-", program = PROGRAM, permissions = PERMISSIONS);
 const STANDBY: Labels = labels!("standby", flags = "--standby-", program = PROGRAM, permissions = PERMISSIONS);

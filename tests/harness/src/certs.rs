@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use anyhow::{Context, Result};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    SanType, date_time_ymd,
+    PublicKeyData, SanType, SigningKey, date_time_ymd,
 };
 
 /// PEM files of one cluster.
@@ -50,13 +50,53 @@ impl Certs {
             expired_key: folder.join("expired.key"),
         };
         let authority = Authority::create(&certs.ca)?;
-        write(&certs.ca_key, &authority.issuer.key().serialize_pem())?;
+        authority.write_key(&certs.ca_key)?;
         authority.issue_at(addresses, "etcd", None, &certs.server_cert, &certs.server_key)?;
         // Not an etcd user's name: with authentication on, etcd would else take the certificate's name for a login.
         authority.issue("etcd-sync-client", None, &certs.client_cert, &certs.client_key)?;
         authority.issue_expired("etcd-sync-client", &certs.expired_cert, &certs.expired_key)?;
         Ok(certs)
     }
+}
+
+/// Runs openssl in a folder. The arguments are separated by spaces.
+pub async fn openssl(folder: &Path, args: &str) -> Result<()> {
+    let output = tokio::process::Command::new("openssl").current_dir(folder).args(args.split(' ')).output().await;
+    let output = output.context("start openssl")?;
+    anyhow::ensure!(output.status.success(), "openssl {args}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
+/// Writes `v1.crt` and `v1.key` into `folder`: an X.509 version 1 certificate, as `openssl x509 -req` made it before OpenSSL 3.2.
+pub fn issue_version_1(folder: &Path, ca: &Path, ca_key: &Path, user: &str) -> Result<()> {
+    let der = |tag: u8, parts: &[&[u8]]| {
+        let body = parts.concat();
+        let length = match body.len() {
+            short @ ..0x80 => vec![short as u8],
+            long @ ..0x100 => vec![0x81, long as u8],
+            long => vec![0x82, (long >> 8) as u8, long as u8],
+        };
+        [&[tag], &length[..], &body].concat()
+    };
+    let (key, signer) = (KeyPair::generate()?, KeyPair::from_pem(&std::fs::read_to_string(ca_key)?)?);
+    let (_, authority) = x509_parser::pem::parse_x509_pem(&std::fs::read(ca)?)?;
+    let ecdsa_with_sha256 = der(0x30, &[&der(6, &[&[0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 2]])]);
+    let common_name = der(0x30, &[&der(6, &[&[0x55, 4, 3]]), &der(0x0c, &[user.as_bytes()])]);
+    let signed = der(
+        0x30,
+        &[
+            &der(2, &[&[1]]),
+            &ecdsa_with_sha256,
+            authority.parse_x509()?.subject().as_raw(),
+            &der(0x30, &[&der(0x17, &[b"200101000000Z"]), &der(0x17, &[b"491231000000Z"])]),
+            &der(0x30, &[&der(0x31, &[&common_name])]),
+            &key.subject_public_key_info(),
+        ],
+    );
+    let certificate = der(0x30, &[&signed, &ecdsa_with_sha256, &der(3, &[&[0], &signer.sign(&signed)?])]);
+    let text = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, certificate);
+    write(&folder.join("v1.crt"), &format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n"))?;
+    write(&folder.join("v1.key"), &key.serialize_pem())
 }
 
 /// An authority that signs certificates while the test lays out its files.
@@ -66,6 +106,11 @@ pub struct Authority {
 }
 
 impl Authority {
+    /// Writes its private key, in PEM form.
+    pub fn write_key(&self, file: &Path) -> Result<()> {
+        write(file, &self.issuer.key().serialize_pem())
+    }
+
     /// Makes one and writes its certificate, in PEM form.
     pub fn create(file: &Path) -> Result<Authority> {
         let mut params = CertificateParams::new(Vec::new())?;

@@ -24,7 +24,7 @@ pub async fn run_block(page: &Path, name: &str, cluster: &Cluster, environment: 
     let path = std::env::join_paths(std::iter::once(folder).chain(std::env::split_paths(&path)))?;
     let mut shell = tokio::process::Command::new("bash");
     shell.args(["-euo", "pipefail", "-c", block]).env("PATH", path).env("ETCDCTL_ENDPOINTS", cluster.endpoint(0));
-    shell.envs(environment.iter().copied());
+    shell.envs(environment.iter().copied()).kill_on_drop(true);
     let output = shell.output().await?;
     let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{name} of {}: {said}", page.display());

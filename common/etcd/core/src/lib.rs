@@ -16,6 +16,7 @@
 //! assert!(pager.is_finished());
 //! ```
 
+pub mod accounts;
 pub mod kv;
 pub mod members;
 pub mod pager;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use common_etcd_core::kv::{Event, KeyValue};
 use common_object::encryption::{EncryptionConfig, EncryptionConfigError, Keyring};
+use common_runtime::input::{CONFIG_BYTES_MAX, read_text};
 use tracing::warn;
 use zeroize::Zeroizing;
 
@@ -133,7 +134,7 @@ impl Plugins {
 
 fn read(file: &Path) -> Result<Zeroizing<String>, EncryptionError> {
     let unreadable = |source| EncryptionError::Unreadable { file: file.to_owned(), source };
-    std::fs::read_to_string(file).map(Zeroizing::new).map_err(unreadable)
+    read_text(file, CONFIG_BYTES_MAX).map(Zeroizing::new).map_err(unreadable)
 }
 
 fn digest(text: &str) -> u64 {

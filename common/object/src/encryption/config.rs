@@ -10,6 +10,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::alphabet::STANDARD;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
+use common_text::yaml::{self, YamlError};
 use serde::Deserialize;
 use thiserror::Error;
 use zeroize::Zeroizing;
@@ -114,6 +115,9 @@ pub enum EncryptionConfigError {
         /// Counted from 1; 0 when the parser does not say.
         column: u64,
     },
+    /// Several documents, or too deep or large.
+    #[error("{0}")]
+    Shape(String),
     /// Another kind of file.
     #[error(
         "it is no EncryptionConfiguration of apiserver.config.k8s.io/v1: give the file that kube-apiserver gets as \
@@ -141,14 +145,12 @@ pub enum EncryptionConfigError {
 
 impl EncryptionConfig {
     /// Reads the file's text.
-    pub fn parse(yaml: &str) -> Result<EncryptionConfig, EncryptionConfigError> {
-        let file: File = serde_saphyr::from_str(yaml).map_err(|error| {
-            let location = error.location();
-            EncryptionConfigError::Syntax {
-                line: location.map_or(0, |location| location.line()),
-                column: location.map_or(0, |location| location.column()),
-            }
+    pub fn parse(text: &str) -> Result<EncryptionConfig, EncryptionConfigError> {
+        let file = yaml::parse::<File>(text).map_err(|error| match error {
+            YamlError::Invalid { place: (line, column), .. } => EncryptionConfigError::Syntax { line, column },
+            other => EncryptionConfigError::Shape(other.to_string()),
         })?;
+        let file = file.ok_or(EncryptionConfigError::Kind)?;
         let kind = (file.api_version.as_str(), file.kind.as_str());
         // The second pair is what an old documentation had; kube-apiserver reads it too.
         if !matches!(kind, ("apiserver.config.k8s.io/v1", "EncryptionConfiguration") | ("v1", "EncryptionConfig")) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
+use common_text::yaml;
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 
 use super::Settings;
@@ -22,13 +23,9 @@ pub fn read(file: &Path) -> Result<Settings, ConfigError> {
 /// # Errors
 /// It is not a mapping of flags; what is wrong, and where.
 pub fn parse_settings(text: &str) -> Result<Settings, String> {
-    let settings: Option<BTreeMap<String, Values>> = serde_saphyr::from_str(text).map_err(|error| problem(&error))?;
-    Ok(settings.unwrap_or_default().into_iter().map(|(key, Values(values))| (key, values)).collect())
-}
-
-/// The reader's words, without those for programmers.
-fn problem(error: &serde_saphyr::Error) -> String {
-    error.to_string().replace(", set DuplicateKeyPolicy in Options if acceptable", ": keep one of the two")
+    let settings: Option<BTreeMap<String, Option<Values>>> = yaml::parse(text).map_err(|error| error.to_string())?;
+    // A key without a value, as when all entries of its list are commented out, is not set.
+    Ok(settings.into_iter().flatten().filter_map(|(key, values)| Some((key, values?.0))).collect())
 }
 
 /// A scalar or a list of scalars.
@@ -67,8 +64,8 @@ impl<'de> Deserialize<'de> for Values {
 
             fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Values, A::Error> {
                 let mut all = Vec::new();
-                while let Some(Values(values)) = seq.next_element()? {
-                    all.extend(values);
+                while let Some(element) = seq.next_element::<Option<Values>>()? {
+                    all.extend(element.into_iter().flat_map(|Values(values)| values));
                 }
                 Ok(Values(all))
             }

@@ -4,6 +4,7 @@
 mod deprecated;
 mod error;
 mod file;
+mod lists;
 mod sources;
 
 use std::collections::BTreeMap;

@@ -11,7 +11,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command, Parser};
 
 use super::deprecated::Deprecated;
 use super::error::ConfigError;
-use super::{Environment, Settings, file};
+use super::{Environment, Settings, file, lists};
 
 /// The flag that names the file. A program that wants a file declares it as a global `Option<PathBuf>`.
 const CONFIG: &str = "config";
@@ -25,6 +25,8 @@ pub struct Sources {
     pub confirmations: &'static [&'static str],
     /// Keys of other programs that share the file. They are ignored, while an unknown key is an error.
     pub shared_keys: &'static [&'static str],
+    /// Variables with the prefix that are no flags, without the prefix. Any other unknown one gets a warning.
+    pub other_variables: &'static [&'static str],
     /// A subcommand that creates the file. It does not read the file that the environment names.
     pub file_creator: Option<&'static str>,
     /// Flags of earlier releases that still work.
@@ -34,7 +36,14 @@ pub struct Sources {
 impl Sources {
     /// The sources of a program that shares its file with no other.
     pub const fn new(env_prefix: &'static str) -> Sources {
-        Sources { env_prefix, confirmations: &[], shared_keys: &[], file_creator: None, deprecated: &[] }
+        Sources {
+            env_prefix,
+            confirmations: &[],
+            shared_keys: &[],
+            other_variables: &[],
+            file_creator: None,
+            deprecated: &[],
+        }
     }
 
     /// Reads this process's variables that have the prefix or are named in `others`.
@@ -56,7 +65,9 @@ impl Sources {
     ) -> Result<C, ConfigError> {
         let mut args: Vec<OsString> = args.into_iter().map(Into::into).collect();
         let command = self.document(C::command());
+        lists::tidy_arguments(&command, &mut args);
         let matches = command.clone().try_get_matches_from(&args)?;
+        self.warn_of_unknown_variables(&command, environment);
         // Flags are appended below. A file whose name begins with a dash is given as ./-name.
         args.retain(|arg| arg != "--");
         let file = self.file(&matches, environment);
@@ -89,7 +100,11 @@ impl Sources {
                 eprintln!("{origin} does not count: what confirms a plan is given on the command line, as --{flag}");
                 continue;
             }
-            let values: Vec<OsString> = values.iter().map(|value| with_value(flag, value)).collect();
+            if values.len() > lists::VALUES_MAX {
+                let problem = format!("it has {} values, and the limit is {}", values.len(), lists::VALUES_MAX);
+                return Err(ConfigError::Value { origin, problem });
+            }
+            let values: Vec<OsString> = values.iter().map(|value| with_value(flag, &lists::tidy(arg, value))).collect();
             validate_flag(&command, &args[0], &subcommands, &values, origin)?;
             added.extend(values);
         }
@@ -123,6 +138,26 @@ impl Sources {
             }
         });
         command.mut_subcommands(|subcommand| self.document(subcommand))
+    }
+
+    fn warn_of_unknown_variables(&self, command: &Command, environment: &Environment) {
+        let mut flags: BTreeSet<&str> = lists::all_arguments(command).into_iter().filter_map(flag).collect();
+        flags.extend(self.shared_keys.iter().copied().chain(self.deprecated.iter().map(|old| old.flag)));
+        for name in environment.keys().filter_map(|name| name.strip_prefix(self.env_prefix)) {
+            let as_flag = name.to_ascii_lowercase().replace('_', "-");
+            let is_flag = flags.contains(as_flag.as_str()) && name == name.to_ascii_uppercase();
+            // Kubernetes sets such variables for each Service in a pod's namespace.
+            let is_service_link = name.ends_with("SERVICE_HOST") || name.split('_').any(|word| word == "PORT");
+            if !is_flag && !is_service_link && !self.other_variables.contains(&name) {
+                let near =
+                    most_similar(&as_flag, &flags).map(|near| format!("; did you mean {}?", self.variable(&near)));
+                eprintln!(
+                    "warning: {}{name} is no setting and has no effect{}",
+                    self.env_prefix,
+                    near.unwrap_or_default()
+                );
+            }
+        }
     }
 
     fn file(&self, matches: &ArgMatches, environment: &Environment) -> Option<PathBuf> {

@@ -7,10 +7,15 @@ use std::time::Duration;
 pub fn duration(least: &'static str, most: &'static str) -> impl Fn(&str) -> Result<Duration, String> + Clone {
     move |text| {
         let bound = |text| humantime::parse_duration(text).expect("bounds are written in the source");
-        match humantime::parse_duration(text) {
-            Ok(value) if (bound(least)..=bound(most)).contains(&value) => Ok(value),
-            Ok(_) => Err(format!("expected a duration from {least} to {most}")),
-            Err(_) => Err(format!("expected a duration from {least} to {most}, like 500ms, 10s or 1m30s")),
+        let bounds = bound(least)..=bound(most);
+        let expected = format!("expected a duration from {least} to {most}");
+        match (humantime::parse_duration(text.trim()), text.trim().parse().map(Duration::from_secs)) {
+            (Ok(value), _) if bounds.contains(&value) => Ok(value),
+            (Ok(_), _) => Err(expected),
+            (Err(_), Ok(value)) if bounds.contains(&value) => {
+                Err(format!("{expected} with a unit, like {}s", value.as_secs()))
+            }
+            (Err(_), _) => Err(format!("{expected} with a unit, like {most}")),
         }
     }
 }
@@ -24,14 +29,22 @@ pub fn duration_or_never(least: &'static str, most: &'static str) -> impl Fn(&st
     }
 }
 
-/// A number of bytes, with or without a unit.
+/// A number of bytes, with or without a unit. `8G`, `8Gi`, `8GB` and `8 GiB` are the same power of 1024.
 pub fn bytes(text: &str) -> Result<u64, String> {
-    let upper = text.to_ascii_uppercase();
-    let units = [("K", 10), ("M", 20), ("G", 30)];
-    let (digits, shift) =
-        units.iter().find_map(|(unit, shift)| Some((upper.strip_suffix(unit)?, *shift))).unwrap_or((&upper, 0));
-    let number = digits.parse::<u64>().ok().and_then(|number| number.checked_mul(1 << shift));
-    number.ok_or_else(|| "expected a number of bytes, like 65536, 500K, 16M or 1G".to_owned())
+    let upper = text.trim().to_ascii_uppercase();
+    let digits = upper.trim_end_matches(char::is_alphabetic);
+    let unit = &upper[digits.len()..];
+    let shift = [("K", 10), ("M", 20), ("G", 30), ("T", 40), ("", 0)].into_iter().find_map(|(letter, shift)| {
+        let rest = unit.strip_prefix(letter)?;
+        (matches!(rest, "" | "B") || shift > 0 && matches!(rest, "I" | "IB")).then_some(shift)
+    });
+    let value = || {
+        let (whole, fraction) = digits.trim_end().split_once('.').unwrap_or((digits.trim_end(), "0"));
+        let part = (u128::from(fraction.parse::<u32>().ok()?) << shift?) / 10_u128.checked_pow(fraction.len() as u32)?;
+        let is_exact = shift? > 0 || fraction == "0";
+        u64::try_from((u128::from(whole.parse::<u64>().ok()?) << shift?) + part).ok().filter(|_| is_exact)
+    };
+    value().ok_or_else(|| "expected a number of bytes, like 65536, 500K, 16M or 1G".to_owned())
 }
 
 /// A whole number within bounds.
@@ -77,4 +90,41 @@ pub fn host_port(text: &str, default: u16) -> Option<(String, u16)> {
         None => !host.is_empty() && host.bytes().all(allowed),
     };
     (good && port != 0).then(|| (host.to_owned(), port))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn sizes_may_have_a_fraction_but_no_other_unit() {
+        assert_eq!(bytes("1.5Gi"), Ok(3 << 29));
+        for text in ["1.5", "8iB", "8Gb/s", "-1", "8X", "", "99999999999T"] {
+            assert!(bytes(text).is_err(), "{text}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn every_spelling_of_a_size_means_the_same(number in 0..1_u64 << 20, power in 0..4_usize, space in " ?", suffix in "|i|B|iB|b") {
+            let text = format!("{number}{space}{}{suffix}", ["K", "m", "G", "T"][power]);
+            prop_assert_eq!(bytes(&text), Ok(number << (10 * (power + 1))));
+        }
+
+        #[test]
+        fn the_example_in_an_error_is_accepted(text in "[0-9]{1,7}|\\PC{0,8}") {
+            let (parse, _) = (duration("1s", "1d"), bytes(&text));
+            if let Some((_, example)) = parse(&text).err().as_deref().and_then(|error| error.split_once("like ")) {
+                prop_assert!(parse(example).is_ok());
+            }
+        }
+
+        #[test]
+        fn a_written_duration_is_read_back(millis in 1_000..86_400_000_u64) {
+            let value = Duration::from_millis(millis);
+            prop_assert_eq!(duration("1s", "1d")(&humantime::format_duration(value).to_string()), Ok(value));
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! What to do about a difference.
 
+use common_text::quoted;
 use std::borrow::Cow;
 
 use etcd_sync_core::link::drift::Drift;
@@ -121,13 +122,4 @@ fn touch(object: ObjectKey<'_>) -> String {
     format!(
         "kubectl --context PRIMARY annotate{namespace} {resource} {name} --overwrite etcd-sync/touched=\"$(date +%s)\""
     )
-}
-
-/// A word for a shell.
-fn quoted(word: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:@%+,".contains(&byte);
-    match !word.is_empty() && word.bytes().all(plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', "'\\''")),
-    }
 }

@@ -85,7 +85,7 @@ impl Counts {
 fn resource<'a>(scope: &Scope, key: &'a [u8]) -> (&'a [u8], String) {
     let Some((prefix, relative)) = scope.split(key) else {
         let prefix = scope.prefix_of(key).unwrap_or("(none)");
-        return (&key[..prefix.len().min(key.len())], prefix.to_owned());
+        return (&key[..prefix.len().min(key.len())], if prefix.is_empty() { "(all keys)" } else { prefix }.to_owned());
     };
     let Some(resource) = resource_of(relative) else { return (b"", prefix.to_owned()) };
     let name = match ObjectKey::parse(relative) {

@@ -40,6 +40,10 @@ pub enum Kind {
     NewerDefinition,
     /// An APIService whose Service is not in scope, or the binding of an admission policy whose parameters are not.
     ReferenceAbsent,
+    /// A RoleBinding that is not in scope, for a ServiceAccount that is.
+    BindingAbsent,
+    /// A binding in scope, for a ServiceAccount that is not in scope and that the standby does not have.
+    AccountAbsent,
     /// An object with an address or a node name of the primary in it.
     NamesPrimary,
     /// A resource whose controllers act in the world outside, on both clusters.
@@ -48,7 +52,7 @@ pub enum Kind {
 
 impl Kind {
     /// All of them, in the order in which they are shown.
-    pub const ALL: [Kind; 19] = [
+    pub const ALL: [Kind; 21] = [
         Kind::OtherUid,
         Kind::OwnerAbsent,
         Kind::OwnerReferenceAbsent,
@@ -66,6 +70,8 @@ impl Kind {
         Kind::CustomVersion,
         Kind::NewerDefinition,
         Kind::ReferenceAbsent,
+        Kind::BindingAbsent,
+        Kind::AccountAbsent,
         Kind::NamesPrimary,
         Kind::ActsOutside,
     ];
@@ -90,6 +96,8 @@ impl Kind {
             Kind::CustomVersion => "stored in a version that the primary's definition does not name",
             Kind::NewerDefinition => "the standby's definition is newer",
             Kind::ReferenceAbsent => "its Service or its parameters are not synchronized",
+            Kind::BindingAbsent => "the binding of a synchronized account is not synchronized",
+            Kind::AccountAbsent => "the account of a binding is not synchronized",
             Kind::NamesPrimary => "has an address or a node name of the primary",
             Kind::ActsOutside => "acts in the world outside, on both clusters",
         }
@@ -157,6 +165,12 @@ impl Kind {
             Kind::ReferenceAbsent => {
                 "It is filtered, because the standby's API server would refuse requests with it; after a switch it is not there."
             }
+            Kind::BindingAbsent => {
+                "The account lacks these rights on the standby. An aggregated API server or a controller that needs them does not start there."
+            }
+            Kind::AccountAbsent => {
+                "The binding has no effect on the standby until somebody creates an account of that name there."
+            }
             Kind::NamesPrimary => "It is copied as it is, and after a switch it still points at the old cluster.",
             Kind::ActsOutside => {
                 "The standby's controllers do what the primary's do: Jobs run twice, machines, certificates and load balancers are \
@@ -210,6 +224,10 @@ impl Kind {
             Kind::ReferenceAbsent => {
                 "Install the same on the standby, or bring what it refers to into the scope with --rule."
             }
+            Kind::BindingAbsent => {
+                "Include the binding and its Role by name with --rule, or create them on the standby."
+            }
+            Kind::AccountAbsent => "Install the same component on the standby, or exclude the binding with --rule.",
             Kind::NamesPrimary => {
                 "Use the platform's domain in it, or exclude it with --rule and give the standby its own."
             }

@@ -5,6 +5,7 @@
 //! Fed with every key of both sides in any order, values decrypted; memory is bounded by [`Limits`]. Nothing here decides
 //! about the scope or about what is local: the caller says what becomes of each key.
 
+mod binding;
 mod bounded;
 mod identity;
 mod kind;
@@ -23,6 +24,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
+pub use self::binding::is_binding;
 pub use self::kind::Kind;
 pub use self::names::Names;
 pub use self::outside::{Outside, may_act_outside, needs_value};
@@ -59,6 +61,8 @@ pub struct Limits {
     pub volumes: usize,
     /// Objects that call webhooks.
     pub webhooks: usize,
+    /// Role bindings that cross the edge of the scope, and local accounts.
+    pub bindings: usize,
     /// Namespaces and CRDs that are being deleted.
     pub deleting: usize,
     /// Resources, each version of each.
@@ -76,6 +80,7 @@ impl Default for Limits {
             services: 50_000,
             volumes: 50_000,
             webhooks: 5_000,
+            bindings: 50_000,
             deleting: 5_000,
             versions: 5_000,
         }
@@ -118,6 +123,7 @@ pub struct Conflicts {
     services: service::Services,
     volumes: volume::Volumes,
     webhooks: webhook::Webhooks,
+    bindings: binding::Bindings,
     versions: version::Versions,
     outside: outside::Outside,
     deleting: Bounded<Bytes, Kind>,
@@ -137,6 +143,7 @@ impl Conflicts {
             services: service::Services::new(&limits),
             volumes: volume::Volumes::new(&limits),
             webhooks: webhook::Webhooks::new(&limits),
+            bindings: binding::Bindings::new(&limits),
             versions: version::Versions::new(&limits),
             outside: outside::Outside::default(),
             deleting: Bounded::new(limits.deleting),
@@ -181,6 +188,13 @@ impl Conflicts {
         }
     }
 
+    /// Takes a role binding that is filtered, and that the standby does not have.
+    pub fn filtered_binding(&mut self, scope: &Scope, key: &[u8], plain: &[u8]) {
+        if !self.bindings.add(scope, key, false, plain) {
+            self.unreadable();
+        }
+    }
+
     /// What the objects that come from now on are searched for.
     pub fn look_for(&mut self, names: Names) {
         self.names = names;
@@ -205,6 +219,7 @@ impl Conflicts {
         self.services.finish(&mut found, &mut gaps);
         self.volumes.finish(scope, &mut found, &mut gaps);
         self.webhooks.finish(scope, &self.services, &mut found, &mut gaps);
+        self.bindings.finish(&mut found, &mut gaps);
         self.finish_deleting(&mut found, &mut gaps);
         self.outside.finish(&mut found);
         self.versions.finish(served, &mut found, &mut gaps);
@@ -221,6 +236,9 @@ impl Conflicts {
         self.owners.exists(&view.header.uid);
         self.identities.local(key, &view.header.owners);
         self.versions.own(key, name, &view.header.api_version);
+        if name.group.is_none() && name.resource == "serviceaccounts" {
+            self.bindings.local_account(key);
+        }
         if name.group.is_none() && name.resource == "services" && !self.services.local(key, view.plain) {
             self.unreadable();
         }
@@ -245,6 +263,7 @@ impl Conflicts {
             (None, "validatingwebhookconfigurations" | "mutatingwebhookconfigurations") => {
                 self.webhooks.admission(scope, key, prefix, plain)
             }
+            _ if is_binding(name) => self.bindings.add(scope, key, true, plain),
             (None, "namespaces") => self.deleting(Kind::NamespaceDeleting, key, header),
             (Some("apiextensions.k8s.io"), "customresourcedefinitions") => {
                 self.deleting(Kind::CrdDeleting, key, header);

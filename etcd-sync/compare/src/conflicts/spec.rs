@@ -120,6 +120,16 @@ spec!(ServiceSpec {
 });
 spec!(ServicePort { 5 "nodePort" node_port: i64 = port });
 
+spec!(
+    /// A RoleBinding or a ClusterRoleBinding.
+    Binding { 2 "subjects" subjects: Vec<Subject> = each }
+);
+spec!(Subject {
+    1 "kind" kind: String = text,
+    3 "name" name: String = text,
+    4 "namespace" namespace: String = text,
+});
+
 spec!(PersistentVolume { 2 "spec" spec: PersistentVolumeSpec = within });
 spec!(PersistentVolumeSpec {
     4 "claimRef" claim_ref: ClaimRef = within,

@@ -7,7 +7,7 @@ mod values;
 
 use std::path::PathBuf;
 
-use common_runtime::flags::Switch;
+use common_runtime::flags::{Switch, some_text};
 use common_runtime::logging::LogArgs;
 use common_runtime::traces::TraceArgs;
 
@@ -27,6 +27,11 @@ pub struct GlobalArgs {
     /// /etcd-sync/<link>/
     #[arg(long, global = true, value_name = "NAME", default_value = "default", value_parser = link)]
     pub link: String,
+
+    /// A warning of the preflight that you have reviewed, so that it passes: the name of its check, and after a colon some text of the
+    /// warning, as in `outside:widgets.example.com`. May be repeated
+    #[arg(long, global = true, value_name = "CHECK[:TEXT]", value_parser = some_text)]
+    pub reviewed: Vec<String>,
 
     /// Format and level of the log.
     #[command(flatten)]

@@ -24,15 +24,19 @@ pub struct ScopeArgs {
     pub prefix: Vec<String>,
 
     /// A prefix of another program: the rules for Kubernetes do not apply to its keys. May be repeated
-    #[arg(long, global = true, value_name = "PREFIX", value_parser = some_text)]
+    #[arg(long, global = true, value_name = "PREFIX", value_parser = plain_prefix)]
     pub plain_prefix: Vec<String>,
+
+    /// Synchronize the whole key space of an etcd without Kubernetes, except /etcd-sync/ (docs/plain-etcd.md)
+    #[arg(long, global = true, switch = false)]
+    pub all_keys: bool,
 
     /// A rule, as in `include secrets namespace=cpaas-system name=plan-*` or `exclude key=/registry/configmaps/apps/one`. May be repeated:
     /// the first that matches a key decides, before excluded namespaces and the cluster-local policy
     #[arg(long, global = true, value_name = "RULE", value_parser = some_text)]
     pub rule: Vec<String>,
 
-    /// File with more rules, one a line, which come after those of --rule; it need not exist. The synchronizer and the monitor take a change up
+    /// File with more rules, one a line, which come after those of --rule. The synchronizer and the monitor take a change up
     /// while they run
     #[arg(long, global = true, value_name = "FILE")]
     pub rules_file: Option<PathBuf>,
@@ -73,8 +77,11 @@ impl From<ScopeArgs> for ScopeConfig {
             let stays = |name: &&str| OWN_NAMESPACES.contains(name) || excluded.iter().any(|given| given == name);
             included.extend(EXCLUDED_NAMESPACES.into_iter().filter(|name| !stays(name)).map(String::from));
         }
+        let is_wide = args.all_keys || args.plain_prefix.iter().any(|prefix| prefix == "/");
+        let is_default = args.prefix == ScopeConfig::default().prefixes;
         args.deprecated.apply(ScopeConfig {
-            prefixes: or_none(args.prefix),
+            prefixes: if is_wide && is_default { Vec::new() } else { or_none(args.prefix) },
+            all_keys: args.all_keys,
             plain_prefixes: args.plain_prefix,
             excluded_namespaces: excluded,
             included_namespaces: included,
@@ -84,6 +91,10 @@ impl From<ScopeArgs> for ScopeConfig {
             ..ScopeConfig::default()
         })
     }
+}
+
+fn plain_prefix(text: &str) -> Result<String, String> {
+    some_text(text).map_err(|error| format!("{error}; for the whole key space give --all-keys"))
 }
 
 /// An empty list needs the word `none`: an empty value may come from an unset shell variable.

@@ -25,7 +25,7 @@ impl ScopeRecord {
 
     /// The record of a scope.
     pub fn of(scope: &Scope) -> ScopeRecord {
-        let prefixes = scope.ranges().iter().map(|range| printable(&range.start)).collect();
+        let prefixes = scope.prefixes().map(|prefix| printable(prefix.as_bytes())).collect();
         ScopeRecord { format: Self::FORMAT, prefixes }
     }
 

@@ -41,6 +41,10 @@ pub struct ScopeConfig {
     pub live_volumes: bool,
     /// Resources whose objects wait for the promotion, as kubectl names them: `cronjobs.batch`.
     pub deferred: Vec<String>,
+    /// A file of rules that was named and does not exist.
+    pub absent_rules_file: Option<String>,
+    /// Synchronize the whole key space as plain keys.
+    pub all_keys: bool,
     /// The operator's resource profiles, which come before the built-in ones.
     pub profiles: Vec<Profile>,
     /// Keys to include, before all rules. They are compared literally, so they may contain spaces and stars.
@@ -69,6 +73,8 @@ impl Default for ScopeConfig {
             rules: Vec::new(),
             live_volumes: false,
             deferred: Vec::new(),
+            absent_rules_file: None,
+            all_keys: false,
             profiles: Vec::new(),
             earlier_policies: Vec::new(),
             included_keys: Vec::new(),

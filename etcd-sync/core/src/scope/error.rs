@@ -4,7 +4,7 @@ use thiserror::Error;
 
 use crate::scope::config::EXCLUDED_NAMESPACES;
 use crate::scope::policy::PatternError;
-use crate::scope::rules::RuleError;
+use crate::scope::rules::{RULES_MAX, RuleError};
 
 /// Why a [`ScopeConfig`] cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -13,7 +13,7 @@ pub enum ScopeError {
     #[error("no prefix is given: nothing would be synchronized")]
     NoPrefix,
     /// A prefix without a byte.
-    #[error("an empty prefix would include every key of the etcd, also those of this program: name the prefixes")]
+    #[error("a prefix is empty: name it, or give --all-keys for the whole key space")]
     EmptyPrefix,
     /// One prefix lies within the other, or they are equal.
     #[error("the prefixes {first:?} and {second:?} overlap: keep one of them")]
@@ -55,6 +55,9 @@ pub enum ScopeError {
         /// What is wrong with it.
         source: RuleError,
     },
+    /// More rules than the limit.
+    #[error("there are {0} rules, and the limit is {RULES_MAX}: combine them with patterns, like name=team-*")]
+    TooManyRules(usize),
     /// A malformed addition to the cluster-local policy.
     #[error("the pattern {pattern:?}: {source}")]
     BadPattern {

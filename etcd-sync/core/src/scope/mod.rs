@@ -12,6 +12,7 @@ pub mod profiles;
 pub mod readable;
 mod reason;
 pub mod rules;
+mod settings;
 
 pub use self::config::{EXCLUDED_NAMESPACES, ScopeConfig};
 pub use self::error::ScopeError;
@@ -27,7 +28,7 @@ use crate::scope::directory::directory_of;
 use crate::scope::policy::{Line, Names, Policy, lines_with};
 use crate::scope::prefixes::{Prefix, check_key, prefixes};
 use crate::scope::profiles::{Profiles, local_lines};
-use crate::scope::rules::{OWN_NAMESPACES, Rule};
+use crate::scope::rules::{OWN_NAMESPACES, RULES_MAX, Rule};
 
 /// A validated scope, made ready for deciding on hundreds of thousands of keys a second. It never changes: share it by
 /// reference or in an `Arc`.
@@ -48,6 +49,7 @@ pub struct Scope {
     wider_fingerprints: Vec<String>,
     earlier_fingerprints: Vec<String>,
     added_directories: Vec<String>,
+    absent_rules_file: Option<String>,
 }
 
 impl Scope {
@@ -102,7 +104,7 @@ impl Scope {
             let pattern = line.pattern.clone();
             policy.add(line).map_err(|source| ScopeError::BadPattern { pattern, source })?;
         }
-        let ranges = prefixes.iter().map(|prefix| KeyRange::prefix(prefix.text.as_bytes())).collect();
+        let ranges = prefixes.iter().flat_map(Prefix::ranges).collect();
         Ok(Scope {
             prefixes,
             ranges,
@@ -120,12 +122,13 @@ impl Scope {
                 Vec::new()
             },
             added_directories: config.added_directories.clone(),
+            absent_rules_file: config.absent_rules_file.clone(),
         })
     }
 
     /// What becomes of `key`, as far as the key alone tells.
     pub fn decide(&self, key: &[u8]) -> Decision<'_> {
-        let Some(prefix) = self.prefixes.iter().find(|prefix| key.starts_with(prefix.text.as_bytes())) else {
+        let Some(prefix) = self.prefixes.iter().find(|prefix| prefix.contains(key)) else {
             return Decision::Out(Reason::OutsidePrefixes);
         };
         let rule = self.rule_of(key, None).map(|index| &self.rules[index]);
@@ -188,7 +191,7 @@ impl Scope {
 
     /// The prefix a key lies below, whoever lays it out.
     pub fn prefix_of(&self, key: &[u8]) -> Option<&str> {
-        self.prefixes.iter().map(|prefix| &prefix.text[..]).find(|prefix| key.starts_with(prefix.as_bytes()))
+        self.prefixes.iter().find(|prefix| prefix.contains(key)).map(|prefix| &prefix.text[..])
     }
 
     /// The prefixes that an API server lays out.
@@ -277,7 +280,7 @@ impl Scope {
 
     /// One range over all of [`Scope::ranges`]: what to watch. It may hold keys below no prefix.
     pub fn covering_range(&self) -> KeyRange {
-        // Sorted and disjoint: the last range also ends last. A prefix is text, so none is without an end.
+        // Sorted and disjoint: the last range also ends last.
         let (first, last) = (&self.ranges[0], &self.ranges[self.ranges.len() - 1]);
         KeyRange { start: first.start.clone(), end: last.end.clone() }
     }
@@ -318,6 +321,9 @@ impl Scope {
 
 /// The literal keys, then the operator's rules.
 fn rules(config: &ScopeConfig, prefixes: &[Prefix]) -> Result<Vec<Rule>, ScopeError> {
+    if config.rules.len() > RULES_MAX {
+        return Err(ScopeError::TooManyRules(config.rules.len()));
+    }
     let excluded = sorted(&config.excluded_keys).into_iter().map(|key| Rule::literal(false, key));
     let included = sorted(&config.included_keys).into_iter().map(|key| Rule::literal(true, key));
     let literal = excluded.chain(included).map(|rule| (rule.text().to_owned(), Ok(rule)));

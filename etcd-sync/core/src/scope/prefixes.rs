@@ -1,5 +1,6 @@
 //! Which keys are read at all.
 
+use crate::etcd::kv::KeyRange;
 use crate::scope::config::ScopeConfig;
 use crate::scope::error::ScopeError;
 use crate::scope::rules::{Rule, RuleError, is_own};
@@ -8,6 +9,23 @@ use crate::scope::rules::{Rule, RuleError, is_own};
 pub(super) struct Prefix {
     pub text: String,
     pub plain: bool,
+}
+
+impl Prefix {
+    /// Whether it is `/` or the whole key space, which include our own keys and those of any API server.
+    pub fn is_wide(&self) -> bool {
+        self.plain && matches!(&self.text[..], "" | "/")
+    }
+
+    pub fn contains(&self, key: &[u8]) -> bool {
+        key.starts_with(self.text.as_bytes()) && !(self.is_wide() && key.starts_with(STATE_ROOT))
+    }
+
+    /// The keys that it contains.
+    pub fn ranges(&self) -> Vec<KeyRange> {
+        let whole = if self.text.is_empty() { KeyRange::all() } else { KeyRange::prefix(self.text.as_bytes()) };
+        whole.without(&[KeyRange::prefix(STATE_ROOT)])
+    }
 }
 
 /// Everything the synchronizer owns in an etcd lies below this prefix.
@@ -27,12 +45,13 @@ pub(super) fn prefixes(config: &ScopeConfig) -> Result<Vec<Prefix>, ScopeError> 
     }
     let kubernetes = config.prefixes.iter().map(|text| Prefix { text: with_slashes(text), plain: false });
     let plain = config.plain_prefixes.iter().map(|text| Prefix { text: text.clone(), plain: true });
-    let mut prefixes: Vec<Prefix> = kubernetes.chain(plain).collect();
+    let all = config.all_keys.then(|| Prefix { text: String::new(), plain: true });
+    let mut prefixes: Vec<Prefix> = kubernetes.chain(plain).chain(all).collect();
     if prefixes.is_empty() {
         return Err(ScopeError::NoPrefix);
     }
     prefixes.sort_by(|a, b| a.text.cmp(&b.text));
-    for prefix in &prefixes {
+    for prefix in prefixes.iter().filter(|prefix| !prefix.is_wide()) {
         for (key, why) in FORBIDDEN {
             // Below our own state everything is ours; the other key is one key.
             let below = key.as_bytes() == STATE_ROOT && prefix.text.starts_with(key);

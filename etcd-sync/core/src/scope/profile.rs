@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::scope::directory::directory_of;
 use crate::scope::policy::Policy;
 
+/// Most resources, keys and kinds in one list of entries.
+const NAMES_MAX: usize = 2_000;
+
 /// What the objects of a resource do on a standby.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -56,8 +59,15 @@ pub static BUILT_IN: LazyLock<Vec<Profile>> =
 /// # Errors
 /// What is wrong, and where.
 pub fn parse(text: &str) -> Result<Vec<Profile>, String> {
-    let profiles: Option<Vec<Profile>> = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+    let profiles: Option<Vec<Profile>> = common_text::yaml::parse(text).map_err(|error| error.to_string())?;
     let profiles = profiles.unwrap_or_default();
+    let names: usize =
+        profiles.iter().map(|profile| profile.resources.len() + profile.keys.len() + profile.kinds.len()).sum();
+    if names > NAMES_MAX {
+        return Err(format!(
+            "it names {names} resources, keys and kinds, and the limit is {NAMES_MAX}: name whole groups, like *.example.com"
+        ));
+    }
     for (index, profile) in profiles.iter().enumerate() {
         profile.validate().map_err(|problem| format!("entry {}: {problem}", index + 1))?;
     }

@@ -11,6 +11,9 @@ use crate::scope::policy::{Names, glob_matches};
 /// Each cluster has these for itself. A rule brings in only what it names there.
 pub const OWN_NAMESPACES: [&str; 3] = ["kube-node-lease", "kube-public", "kube-system"];
 
+/// Most rules of a scope. Every key is matched against each.
+pub const RULES_MAX: usize = 1_000;
+
 /// Why a rule cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RuleError {

@@ -298,13 +298,13 @@ fn prefixes_that_cannot_be_meant_are_refused() {
         Scope::new(&config).unwrap_err().to_string()
     };
     assert_eq!(error(&[], &[]), "no prefix is given: nothing would be synchronized");
-    assert!(error(&[""], &[]).starts_with("an empty prefix would include every key"));
-    assert!(error(&["/registry/"], &[""]).starts_with("an empty prefix would include every key"));
+    assert!(error(&[""], &[]).contains("--all-keys"));
+    assert!(error(&["/registry/"], &[""]).contains("--all-keys"));
     let overlap = r#"the prefixes "/registry/" and "/registry/x/" overlap: keep one of them"#;
     assert_eq!(error(&["/registry/x", "/registry/"], &[]), overlap);
     assert_eq!(error(&["/registry/"], &["/registry/x/"]), overlap);
     assert!(error(&["/registry/", "/registry"], &[]).contains("overlap"));
-    for plain in ["/", "/e", "/etcd-sync", "/etcd-sync/", "/etcd-sync/default/", "c", "compact_rev_key"] {
+    for plain in ["/e", "/etcd-sync", "/etcd-sync/", "/etcd-sync/default/", "c", "compact_rev_key"] {
         assert!(error(&[], &[plain]).contains("must never be copied"), "{plain}");
     }
     let config = ScopeConfig { plain_prefixes: strings(&["/etcd-sync2/", "compact_rev_key2"]), ..Default::default() };
@@ -394,5 +394,17 @@ proptest! {
             _ => other.rules.push("exclude another".into()),
         }
         prop_assert_ne!(Scope::new(&config).unwrap().fingerprint(), Scope::new(&other).unwrap().fingerprint());
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_rule_is_refused_or_reads_back_from_its_own_text(
+        words in proptest::collection::vec("include|exclude|secrets|\\*|\\*\\.a\\.io|(key|name|namespace|label|owner)=[a-c*/=ä]{0,5}|\\PC{0,4}", 0..5),
+        space in "[ \t]{1,3}",
+    ) {
+        if let Ok(rule) = Rule::parse(&words.join(&space)) {
+            prop_assert_eq!(Rule::parse(rule.text()), Ok(rule));
+        }
     }
 }

@@ -234,7 +234,7 @@ impl Given {
         };
         paragraph(&mut text, &said);
         if let Some(place) = self.saved_in.as_ref().filter(|_| self.next.is_some()) {
-            text.push_str(&format!("To put deleted keys back: etcd-sync restore {place}\n"));
+            text.push_str(&format!("To put deleted keys back: {}\n", crate::saved::restore_command(place)));
         }
         text
     }

@@ -84,7 +84,8 @@ impl Change<'_> {
     pub fn script(&self) -> String {
         let (options, lines) = match self.way {
             Way::Update { server, zone, key_file, .. } => {
-                let options = key_file.as_ref().map_or(String::new(), |file| format!(" -k {file}"));
+                let options =
+                    key_file.as_ref().map_or(String::new(), |file| format!(" -k {}", common_text::quoted(file)));
                 let update = self.now.and_then(|now| Update::to_target(zone, self.target, now).ok().flatten());
                 let lines = update.map_or_else(
                     || format!("server {} {}\nzone {zone}.\n{}", server.host, server.port, self.blind()),

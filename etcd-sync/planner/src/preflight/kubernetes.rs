@@ -11,6 +11,13 @@ const NAMED_MAX: usize = 5;
 /// Whether both store below the same prefix.
 pub fn prefix(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
+    for side in &facts.wide_over_kubernetes {
+        findings.push(Finding::fail(
+            Check::Prefix,
+            format!("the {side}'s etcd holds Kubernetes data, which --all-keys and --plain-prefix / would treat as plain keys"),
+            "give --prefix for Kubernetes, and --plain-prefix for each other program",
+        ));
+    }
     for fact in facts.prefixes.iter().filter(|fact| fact.primary && !fact.standby) {
         let prefix = &fact.prefix;
         findings.push(match facts.other_prefixes.is_empty() {

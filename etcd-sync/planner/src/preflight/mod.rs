@@ -4,6 +4,7 @@
 mod encryption;
 mod etcd;
 mod kubernetes;
+mod reviewed;
 mod rules;
 pub mod switch;
 #[cfg(test)]
@@ -18,6 +19,7 @@ use etcd_sync_core::object::encryption::{EncryptedBy, KeyUse};
 use serde::Serialize;
 
 pub use self::encryption::lacks_proof;
+pub use self::reviewed::apply_reviews;
 pub use self::text::{brief, text};
 
 /// Everything that is looked at. What could not be found out is left empty: nothing is judged then.
@@ -41,6 +43,10 @@ pub struct Facts {
     pub other_prefixes: Vec<String>,
     /// The rules of the scope that match nothing on the primary; `None`: there are no rules, or the primary was not asked.
     pub idle_rules: Option<Vec<String>>,
+    /// Other settings that have no effect, each with the reason.
+    pub idle_settings: Vec<String>,
+    /// The sides that hold Kubernetes data although all keys are synchronized as plain keys.
+    pub wide_over_kubernetes: Vec<Side>,
     /// The primary's API server.
     pub primary_api: ApiFact,
     /// The standby's API server.
@@ -208,6 +214,8 @@ pub enum Check {
     Prefix,
     /// Whether each of the operator's rules for the scope matches something.
     Rules,
+    /// User data that is not synchronized.
+    Filtered,
     /// Whether the standby's API server knows the versions that objects are stored in.
     ApiVersions,
     /// Whether both clusters have the same Service networks: told where they have not.
@@ -224,6 +232,8 @@ pub enum Check {
     Revisions,
     /// Whether the members of each etcd hold the same.
     Members,
+    /// etcd's own users and roles.
+    Users,
     /// Whether the API servers are ready.
     ApiServers,
     /// Whether certificates expire.
@@ -258,6 +268,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     findings.extend(kubernetes::prefix(facts));
     findings.extend(etcd::links(facts));
     findings.extend(rules::judge(facts));
+    findings.extend(rules::settings(facts));
     findings.extend(kubernetes::versions(facts));
     findings.extend(kubernetes::networks(facts));
     findings.extend(kubernetes::tokens(facts));
@@ -308,7 +319,7 @@ impl Finding {
 
 impl Check {
     /// All of them, in the order of a report.
-    pub const ALL: [Check; 24] = [
+    pub const ALL: [Check; 26] = [
         Check::Comparison,
         Check::Values,
         Check::Synchronizer,
@@ -318,6 +329,7 @@ impl Check {
         Check::Encryption,
         Check::Prefix,
         Check::Rules,
+        Check::Filtered,
         Check::ApiVersions,
         Check::Networks,
         Check::Tokens,
@@ -326,6 +338,7 @@ impl Check {
         Check::Alarms,
         Check::Revisions,
         Check::Members,
+        Check::Users,
         Check::ApiServers,
         Check::Certificates,
         Check::Clocks,
@@ -347,6 +360,7 @@ impl Check {
             Check::Encryption => "encryption",
             Check::Prefix => "prefix",
             Check::Rules => "rules",
+            Check::Filtered => "filtered",
             Check::ApiVersions => "api-versions",
             Check::Networks => "networks",
             Check::Tokens => "tokens",
@@ -355,6 +369,7 @@ impl Check {
             Check::Alarms => "alarms",
             Check::Revisions => "revisions",
             Check::Members => "members",
+            Check::Users => "users",
             Check::ApiServers => "api-servers",
             Check::Certificates => "certificates",
             Check::Clocks => "clocks",

@@ -15,6 +15,11 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     idle.iter().map(finding).collect()
 }
 
+/// Warns of each other setting that has no effect.
+pub fn settings(facts: &Facts) -> impl Iterator<Item = Finding> {
+    facts.idle_settings.iter().map(|setting| Finding::warn(Check::Rules, setting, "correct the setting, or remove it"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

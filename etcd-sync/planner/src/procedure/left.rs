@@ -80,11 +80,14 @@ impl Run {
         if self.command == Command::Failover {
             add(false, "if the old primary is back within minutes, and users are still on it: `etcd-sync undo`".into());
         }
+        let stop = match self.without_kubernetes {
+            true => "keep all writers away from it".to_owned(),
+            false => format!("stop its API servers before anybody uses it (on each node: {STOP_API_SERVER})"),
+        };
         add(
             false,
             format!(
-                "this cluster has no standby now. When the old primary is back, stop its API servers before anybody uses it (on each node: \
-                 {STOP_API_SERVER}), and make it the standby: `etcd-sync rejoin`, here"
+                "this cluster has no standby now. When the old primary is back, {stop}, and make it the standby: `etcd-sync rejoin`, here"
             ),
         );
         if !self.without_platform {

@@ -84,6 +84,11 @@ impl Run {
 
     /// Whether it is proved that nothing was lost.
     pub fn nothing_lost(&self) -> bool {
+        self.has_every_key() && self.filtered.is_empty()
+    }
+
+    /// Whether it is proved that every synchronized key has arrived.
+    fn has_every_key(&self) -> bool {
         let done = |step| matches!(self.outcome(step), Some(Outcome::Done(_)));
         self.loss.is_none() && done(Step::Compare) && done(Step::Promote)
     }
@@ -98,6 +103,9 @@ impl Run {
         let Some(loss) = &self.loss else {
             return match (self.outcome(Step::Compare), self.outcome(Step::Promote)) {
                 (Some(compared), Some(_)) if self.nothing_lost() => format!("nothing was lost: {}", compared.what()),
+                (Some(compared), Some(_)) if self.has_every_key() => {
+                    format!("{}; {}", compared.what(), self.filtered.join("; "))
+                }
                 (_, Some(Outcome::Warned(what))) => format!("something was lost, or it is not known: {what}"),
                 (Some(Outcome::Warned(what)), _) => format!("not proved: {what}"),
                 _ => "not proved".into(),

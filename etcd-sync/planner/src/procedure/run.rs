@@ -33,6 +33,12 @@ pub struct Run {
     /// Alauda Container Platform was not found, so none of its advice applies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_platform: bool,
+    /// The standby holds no Kubernetes, so no advice about API servers applies.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub without_kubernetes: bool,
+    /// The preflight's warnings about user data that is not synchronized.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub filtered: Vec<String>,
     /// Who ran it, and when; more than one when it was interrupted.
     pub attempts: Vec<Attempt>,
     /// The steps, in the order in which they were begun; more than one entry for a step that was begun again.
@@ -211,6 +217,8 @@ impl Run {
             loss,
             accepted,
             without_platform: false,
+            without_kubernetes: false,
+            filtered: Vec::new(),
             attempts,
             steps,
             state,

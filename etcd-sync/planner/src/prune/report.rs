@@ -245,7 +245,7 @@ impl Outcome {
             text.push_str(&format!("  {key}  ({})\n", fate.text()));
         }
         if let Some(file) = file {
-            text.push_str(&format!("To put them back: etcd-sync restore {file}\n"));
+            text.push_str(&format!("To put them back: {}\n", crate::saved::restore_command(file)));
         }
         text
     }

@@ -55,7 +55,7 @@ impl Revisions {
             true => format!("standby {standby}, far above the primary's {primary}: clients survive a switch"),
             false => {
                 format!(
-                    "standby {standby}, primary {primary}: programs that watch the platform go on with old data after a switch, and must be restarted then"
+                    "standby {standby}, primary {primary}: clients that resume a watch after a switch get neither changes nor an error, and must be restarted then"
                 )
             }
         }
@@ -74,7 +74,7 @@ impl Revisions {
         }
         text += "\n";
         text += &wrap(
-            "Raise the standby's revisions once, on the hosts of its etcd: its own data is restored with higher numbers. Its API server is away \
+            "Raise the standby's revisions once, on the hosts of its etcd: its own data is restored with higher numbers. The standby is away \
              meanwhile, users of the primary notice nothing, and the synchronizer goes on by itself.",
             "",
             "",

@@ -13,6 +13,8 @@ pub enum Layout {
     Kubeadm,
     /// Inside of k3s.
     K3s,
+    /// As a service of its own.
+    Systemd,
 }
 
 /// A member of the standby's etcd.
@@ -69,6 +71,9 @@ impl Layout {
                 ],
                 start: "mv /root/etcd-band/kube-apiserver.yaml /root/etcd-band/etcd.yaml /etc/kubernetes/manifests/",
             },
+            Layout::Systemd => {
+                Host { data: "/var/lib/etcd", stop: &["systemctl stop etcd"], start: "systemctl start --no-block etcd" }
+            }
             Layout::K3s => Host {
                 data: "/var/lib/rancher/k3s/server/db/etcd",
                 stop: &["systemctl stop k3s"],
@@ -99,6 +104,18 @@ pub fn steps(
     members.sort_by_key(|member| &member.name);
     let all: Vec<String> = members.iter().map(|member| member.name.clone()).collect();
     let lines = |lines: &[&str]| lines.iter().map(|&line| line.to_owned()).collect::<Vec<_>>();
+    let [stop_what, start_what, proof_what] = match layout {
+        Layout::Systemd => [
+            "stop etcd",
+            "start etcd again, without a pause between the hosts",
+            "the proof, once etcd answers: exit code 0",
+        ],
+        Layout::Kubeadm | Layout::K3s => [
+            "stop the API server and etcd",
+            "start both again, without a pause between the hosts",
+            "the proof, once the API server answers: exit code 0",
+        ],
+    };
     let mut steps = Vec::new();
     if !marked {
         let commands = lines(&["etcd-sync revisions --prepare"]);
@@ -112,7 +129,7 @@ pub fn steps(
     });
     let mut commands = vec![format!("mkdir -p -m 700 {ASIDE}")];
     commands.extend(lines(stop));
-    steps.push(Step { on: all.clone(), what: "stop the API server and etcd", commands });
+    steps.push(Step { on: all.clone(), what: stop_what, commands });
     if let Some((last, others)) = members.split_last() {
         // The last one to stop has everything.
         let mut commands = vec![format!("cp {data}/member/snap/db {ASIDE}/db")];
@@ -145,16 +162,8 @@ pub fn steps(
         );
         steps.push(Step { on: vec![member.name.clone()], what: "restore it", commands: vec![restore] });
     }
-    steps.push(Step {
-        on: all.clone(),
-        what: "start both again, without a pause between the hosts",
-        commands: lines(&[start]),
-    });
-    steps.push(Step {
-        on: vec![],
-        what: "the proof, once the API server answers: exit code 0",
-        commands: lines(&["etcd-sync revisions"]),
-    });
+    steps.push(Step { on: all.clone(), what: start_what, commands: lines(&[start]) });
+    steps.push(Step { on: vec![], what: proof_what, commands: lines(&["etcd-sync revisions"]) });
     // Not with `rm -r`: where a host was forgotten, its manifests lie there.
     let commands = vec![format!("rmdir {ASIDE} && rm -r {data}/member-before {data}/band")];
     steps.push(Step { on: all, what: "after the proof, remove the old data", commands });

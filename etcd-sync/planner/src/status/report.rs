@@ -63,6 +63,8 @@ pub struct Status {
     pub primary: Result<Head, String>,
     /// When the synchronizer saw the primary last, in Unix milliseconds.
     pub contact_ms: Option<u64>,
+    /// Why the source is no longer the primary.
+    pub demoted_source: Option<String>,
     /// The leader then reported a backlog without progress.
     pub stalled: bool,
     /// The standby's revision.
@@ -99,6 +101,7 @@ impl Status {
         leads
             && self.role == Role::Standby
             && self.silent_ms().is_none()
+            && self.demoted_source.is_none()
             && !self.is_stalled()
             && !self.paused_kinds.withholds()
     }
@@ -139,6 +142,7 @@ impl Status {
             "waiting": self.waiting,
             "checkpoint": self.checkpoint,
             "copied": self.copied,
+            "demotedSource": self.demoted_source,
             "stalled": self.is_stalled(),
             "lagRevisions": self.lag(),
             "primary": match &self.primary {
@@ -180,6 +184,7 @@ impl Status {
         if let Some(question) = &self.question {
             rows.push(("ASKED", self.asked(question)));
         }
+        rows.extend(self.demoted_source.clone().map(|why| ("DEMOTED SOURCE", why)));
         if self.is_stalled() {
             rows.push((
                 "STALLED",

@@ -194,8 +194,8 @@ fn a_bad_value_names_flag_source_and_expectation() {
     assert_eq!(error(&["run", &file.flag()], &env(&[])), format!("{}, key 'link': {link}", file.path()));
     for (flag, value, expected) in [
         ("leader-ttl <DURATION>", "1s", "expected a duration from 5s to 60s"),
-        ("leader-ttl <DURATION>", "soon", "expected a duration from 5s to 60s, like 500ms, 10s or 1m30s"),
-        ("leader-ttl <DURATION>", "10", "expected a duration from 5s to 60s, like 500ms, 10s or 1m30s"),
+        ("leader-ttl <DURATION>", "soon", "expected a duration from 5s to 60s with a unit, like 60s"),
+        ("leader-ttl <DURATION>", "10", "expected a duration from 5s to 60s with a unit, like 10s"),
         ("transactions-in-flight <N>", "65", "expected a whole number from 1 to 64"),
         ("deletion-limit-percent <PERCENT>", "-1", "expected a whole number from 0 to 100"),
         ("allow-unproved-encryption[=<BOOL>]", "maybe", "expected true or false"),
@@ -206,7 +206,7 @@ fn a_bad_value_names_flag_source_and_expectation() {
             "expected HOST or HOST:PORT, like 10.0.0.10, 10.0.0.10:6443 or [fd00::10]:6443",
         ),
         ("standby-api-server <URL>", "http://10.0.0.1:6443", "expected https://HOST:PORT"),
-        ("primary-endpoints <URL,...>", "a:1,,b:2", "expected a value that is not empty"),
+        ("primary-endpoints <URL,...>", " ", "expected a value that is not empty"),
     ] {
         let name = flag.split([' ', '[']).next().unwrap();
         let variable = SOURCES.variable(name);
@@ -287,7 +287,7 @@ fn mistakes_in_the_scope_name_their_flag() {
     assert!(
         error("--include-namespace=kube-system").starts_with("--include-namespace: kube-system is always excluded")
     );
-    assert!(error("--plain-prefix=/").starts_with("--prefix, --plain-prefix: the prefix \"/\" includes"));
+    assert!(error("--plain-prefix=/e").starts_with("--prefix, --plain-prefix: the prefix \"/e\" includes"));
 }
 
 #[test]

@@ -164,7 +164,7 @@ impl Command<'_> {
         file.finish()?;
         given.saved = saved;
         given.saved_in = Some(match to_stdout {
-            true => "what was written to stdout".to_owned(),
+            true => etcd_sync_planner::saved::ON_STDOUT.to_owned(),
             false => place.settle(&place.path, &self.pair, &is_standby(&self.pair.keys), Refusal::InPod).await?,
         });
         Ok(())

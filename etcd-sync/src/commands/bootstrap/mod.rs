@@ -12,6 +12,7 @@ use anyhow::{Context, Error, Result, bail, ensure};
 use aws_lc_rs::digest::{SHA256, digest};
 use common_runtime::Shutdown;
 use common_runtime::clock::now_ms;
+use common_runtime::input::{CONFIG_BYTES_MAX, read_bytes};
 use etcd_sync_cluster::secrets::{Content, Written, write};
 use etcd_sync_config::{Config, certificates};
 use etcd_sync_core::link::role::Role;
@@ -125,7 +126,7 @@ async fn follow(mut config: Config, options: &BootstrapConfig) -> Result<Outcome
     let mut copied = Vec::new();
     loop {
         // While it is replaced it may be missing, or empty.
-        let found = std::fs::read(&file).map(Zeroizing::new).unwrap_or_default();
+        let found = read_bytes(&file, CONFIG_BYTES_MAX).map(Zeroizing::new).unwrap_or_default();
         let found = if found.is_empty() { copied.clone() } else { digest(&SHA256, &found).as_ref().to_vec() };
         if found != copied {
             config.encryption_config = Some(file.clone());
@@ -239,7 +240,8 @@ fn lasts_longer(old: &Content, new: &BTreeMap<String, Vec<u8>>) -> bool {
 fn read(secret: &str, files: Files<'_>) -> Result<BTreeMap<String, Vec<u8>>> {
     let read = |(key, file, flag): (&str, Option<&Path>, &str)| {
         let file = file.with_context(|| format!("{flag} is missing: the Secret {secret} is made of its file"))?;
-        let bytes = std::fs::read(file).with_context(|| format!("cannot read {} ({flag})", file.display()))?;
+        let bytes =
+            read_bytes(file, CONFIG_BYTES_MAX).with_context(|| format!("cannot read {} ({flag})", file.display()))?;
         ensure!(!bytes.is_empty(), "{} ({flag}) is empty", file.display());
         Ok((key.to_owned(), bytes))
     };

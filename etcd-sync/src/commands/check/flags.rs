@@ -33,6 +33,7 @@ pub struct CheckArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum CheckOutput {
     /// The report as `/check` gives it to people.
+    #[value(alias = "table")]
     Text,
     /// One JSON document.
     Json,

@@ -132,7 +132,7 @@ impl Judge<'_> {
             return refuse(refusal);
         }
         let looked = look(context, For::Failover).await?;
-        run.accepted.stale_clients = looked.facts.stale_clients();
+        looked.note_in(run);
         // The monitor may have seen the primary later than the synchronizer.
         if let Compared::Not { last: Last::Known(known), .. } = &looked.facts.compared
             && let Some(at_ms) = known.ended_ms

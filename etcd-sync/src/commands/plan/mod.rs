@@ -16,7 +16,7 @@ use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::{Walk, WalkOptions};
 use etcd_sync_facts::{names, preflight, start};
-use etcd_sync_planner::preflight::{ApiFact, Level, judge};
+use etcd_sync_planner::preflight::{ApiFact, Level, apply_reviews, judge};
 use etcd_sync_planner::{plan, status};
 use etcd_sync_session::Refusal;
 use etcd_sync_store::link::identity;
@@ -56,7 +56,8 @@ pub async fn run(config: Config, options: PlanConfig) -> Result<Outcome> {
     }
     let looked_at = preflight::Pair::new(&config, &pair, &encryption, checkpoint.is_none());
     let facts = preflight::facts(looked_at, false).await.context("the preflight is incomplete")?;
-    let findings = judge(&facts);
+    let mut findings = judge(&facts);
+    apply_reviews(&mut findings, &config.reviewed);
     let moments = checkpoint.as_ref().map(|checkpoint| Moments {
         base: checkpoint.base,
         // As the resync itself will see it: of a wider scope nothing was looked at before.

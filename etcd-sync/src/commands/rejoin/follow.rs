@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use common_etcd::{Etcd, WatchError, WatchMessage};
 use common_runtime::retry;
-use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_planner::saved::{FORMAT, Head, What};
@@ -83,13 +83,8 @@ impl Rejoin<'_> {
     /// Follows the old primary's history from a revision on. `path` is the file of the keys saved before.
     pub fn follow(&self, path: &Path, cluster: &str, from: Revision) -> Follower {
         let (until, receiver) = watch::channel(Revision::MAX);
-        let covering = self.config.scope.covering_range();
-        // The synchronizer's marks tell its own revisions from others'.
-        let root = KeyRange::prefix(&self.pair.keys.root);
-        let end = if covering.end.is_empty() { covering.end } else { covering.end.max(root.end) };
         let work = Work {
             etcd: self.pair.standby.clone(),
-            range: KeyRange { start: covering.start.min(root.start), end },
             scope: std::sync::Arc::clone(&self.config.scope),
             keys: self.pair.keys.clone(),
             path: path.to_owned(),
@@ -114,7 +109,6 @@ impl Rejoin<'_> {
 
 struct Work {
     etcd: Etcd,
-    range: KeyRange,
     scope: std::sync::Arc<Scope>,
     keys: StateKeys,
     path: PathBuf,
@@ -164,7 +158,7 @@ impl Work {
 
     /// Reads on until everything wanted was told, or the watch ends.
     async fn watch(&mut self, until: &watch::Receiver<Revision>) -> Result<Option<WatchError>> {
-        let mut watch = match self.etcd.watch(self.range.clone(), self.told + 1).await {
+        let mut watch = match self.etcd.watch_ranges(&self.scope.standby_ranges(), self.told + 1).await {
             Ok(watch) => watch,
             Err(error) => return Ok(Some(error)),
         };

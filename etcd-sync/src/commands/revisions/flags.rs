@@ -11,9 +11,9 @@ pub struct RevisionsArgs {
     #[arg(long)]
     pub prepare: bool,
 
-    /// How the standby's etcd runs
-    #[arg(long, value_name = "NAME", default_value = "kubeadm")]
-    pub layout: EtcdLayout,
+    /// How the standby's etcd runs; default: systemd if only plain keys are synchronized, else kubeadm
+    #[arg(long, value_name = "NAME")]
+    pub layout: Option<EtcdLayout>,
 
     /// Form of the output on stdout
     #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
@@ -27,4 +27,6 @@ pub enum EtcdLayout {
     Kubeadm,
     /// Inside of k3s.
     K3s,
+    /// As the service etcd, with its data in /var/lib/etcd.
+    Systemd,
 }

@@ -10,6 +10,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::links::links;
 use etcd_sync_planner::revisions::{Layout, Member, Refusal, Revisions, marking, steps};
+use etcd_sync_store::link::holds_kubernetes;
 use etcd_sync_store::link::record::Record;
 
 use self::flags::{EtcdLayout, RevisionsArgs};
@@ -39,7 +40,14 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Outcome> {
         }
         let members = pair.standby.members().await.context("the members of the standby's etcd cannot be read")?;
         let members: Vec<Member> = members.into_iter().map(member).collect();
-        to_do = steps(layout(options.layout), &members, revisions.standby, revisions.bump(), marked).or_else(refuse)?;
+        to_do = steps(
+            layout(&config, &pair.standby, options.layout).await?,
+            &members,
+            revisions.standby,
+            revisions.bump(),
+            marked,
+        )
+        .or_else(refuse)?;
     }
     match options.output {
         TableOutput::Json => print_json(&revisions.json(&to_do, marked)),
@@ -67,9 +75,15 @@ fn member(MemberEntry { name, peer_urls, is_learner }: MemberEntry) -> Member {
     Member { name, peer_urls, votes: !is_learner }
 }
 
-fn layout(layout: EtcdLayout) -> Layout {
-    match layout {
-        EtcdLayout::Kubeadm => Layout::Kubeadm,
-        EtcdLayout::K3s => Layout::K3s,
+async fn layout(config: &Config, standby: &Etcd, given: Option<EtcdLayout>) -> Result<Layout> {
+    let mut is_plain = config.scope.plain_prefixes().next().is_some();
+    for prefix in config.scope.kubernetes_prefixes() {
+        is_plain = is_plain && !holds_kubernetes(standby, prefix.as_bytes()).await?;
     }
+    Ok(match given {
+        Some(EtcdLayout::Systemd) => Layout::Systemd,
+        None if is_plain => Layout::Systemd,
+        Some(EtcdLayout::Kubeadm) | None => Layout::Kubeadm,
+        Some(EtcdLayout::K3s) => Layout::K3s,
+    })
 }

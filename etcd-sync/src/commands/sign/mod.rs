@@ -14,7 +14,7 @@ use crate::output::{Outcome, print};
 
 /// Prints the certificate, and behind it the authority's.
 pub fn run(args: &SignArgs) -> Result<Outcome> {
-    let read = |file: &Path| std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()));
+    let read = |file: &Path| common_runtime::pem::read(file).with_context(|| format!("cannot read {}", file.display()));
     let (ca, key) = (read(&args.ca_cert)?, Zeroizing::new(read(&args.ca_key)?));
     print(&format!("{}{ca}", sign(&args.public_key, &ca, &key, SystemTime::now())?));
     Ok(Outcome::Success)

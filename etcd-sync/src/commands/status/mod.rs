@@ -10,7 +10,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::cluster_id_text;
-use etcd_sync_facts::links::{Link, others};
+use etcd_sync_facts::links::{Link, demoted_source, others};
 use etcd_sync_planner::status::{Candidate, Head, Status};
 use etcd_sync_planner::verdict::Verdict;
 use etcd_sync_store::link::record::{Record, damaged_keys, saved_keys, waiting_keys};
@@ -37,6 +37,10 @@ pub async fn run(config: Config, options: StatusConfig) -> Result<Outcome> {
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err(format!("the primary did not answer within {PRIMARY_TIMEOUT:?}")),
     };
+    let demoted_source = match &primary {
+        Ok(_) if Role::of_key(record.role.as_ref()) == Role::Standby => demoted_source(&pair).await.ok().flatten(),
+        _ => None,
+    };
     let verdict = Verdict::in_force(record.verdict.as_ref(), record.role.as_ref(), checkpoint.as_ref());
     let status = Status {
         link: config.link,
@@ -57,6 +61,7 @@ pub async fn run(config: Config, options: StatusConfig) -> Result<Outcome> {
         paused_kinds: record.paused_kinds,
         verdict,
         primary,
+        demoted_source,
         stalled: record.primary_contact.as_ref().is_some_and(|contact| contact.stalled),
         contact_ms: record.primary_contact.as_ref().map(|contact| contact.at_ms),
         standby_revision: record.revision,

@@ -28,8 +28,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Outcom
     let equipment = Equipment::new(&config, procedure).await?;
     let context = equipment.context(&config, procedure);
     let executor = context.executor(Command::Switchover);
-    executor
-        .show(&format!("SWITCHOVER of link {}: the standby becomes primary, and nothing is lost.\n\n", config.link));
+    executor.show(&format!("SWITCHOVER of link {}: the standby becomes primary.\n\n", config.link));
     if let Some(notice) = notice {
         executor.show(&format!("{}\n", common_text::wrap(&notice, "", "")));
     }
@@ -80,7 +79,7 @@ fn accept(context: &Context<'_>, options: &SwitchoverConfig, looked: &Readiness,
     }
     decide::may_switch_over(&findings, accepted, silent).or_else(refuse)?;
     run.accepted.checks.clone_from(accepted);
-    run.accepted.stale_clients = looked.facts.stale_clients();
+    looked.note_in(run);
     Ok(())
 }
 

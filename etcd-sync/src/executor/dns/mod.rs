@@ -9,13 +9,15 @@ mod update;
 mod wire;
 
 use std::collections::BTreeSet;
-use std::io::Read;
+use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use command::Action;
+use common_runtime::input::read_text;
+use common_text::quoted;
 pub use error::DnsError;
 use etcd_sync_planner::dns::{
     Answer, Change, KEY_FILE_MAX, Kind, Records, Report, Said, Target, TsigKey, Verdict, Way, seconds,
@@ -323,17 +325,15 @@ async fn ask_all(servers: Result<Vec<Server>, String>, kind: Kind, what: &str, n
 
 fn read_key(file: &Path) -> Result<TsigKey, DnsError> {
     let unreadable = |source| DnsError::KeyFileUnreadable { file: file.to_owned(), source };
-    let opened = std::fs::File::open(file).map_err(unreadable)?;
-    let mode = opened.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
+    let text = read_text(file, KEY_FILE_MAX).map(Zeroizing::new).map_err(|source| match source.kind() {
+        ErrorKind::FileTooLarge => DnsError::KeyFileLarge { file: file.to_owned() },
+        _ => unreadable(source),
+    })?;
+    let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
     // A pod reads it as its group.
     if mode & 0o007 != 0 {
-        let file = file.display();
+        let file = quoted(&file.to_string_lossy());
         warn!("{file} (--dns-tsig-key-file) may be read by others (mode {mode:04o}): chmod 600 {file}");
-    }
-    let mut text = Zeroizing::new(String::new());
-    let length = opened.take(KEY_FILE_MAX + 1).read_to_string(&mut text).map_err(unreadable)?;
-    if length as u64 > KEY_FILE_MAX {
-        return Err(DnsError::KeyFileLarge { file: file.to_owned() });
     }
     TsigKey::parse(&text).map_err(|source| DnsError::KeyFile { file: file.to_owned(), source })
 }

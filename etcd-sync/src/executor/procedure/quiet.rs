@@ -7,7 +7,7 @@ use common_etcd::{Etcd, WatchMessage};
 use common_kube::ApiServer;
 use common_runtime::retry;
 use common_text::span;
-use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision, printable};
 use etcd_sync_facts::apiserver;
 use tokio::time::{Instant, timeout_at};
 
@@ -40,13 +40,14 @@ pub struct Unquiet {
     needed: Duration,
 }
 
-/// Waits until nothing was written for long enough. `stopped`: something was done that stops the writers; `prefixes` are those of
+/// Waits until nothing was written in `ranges` for long enough, whether it is synchronized or not. `stopped`: something was done that stops the writers; `prefixes` are those of
 /// API servers. Gives the last revision, or why it is not known to be quiet.
 ///
 /// # Errors
 /// The cluster cannot be read.
 pub async fn await_quiet(
     etcd: &Etcd,
+    ranges: &[KeyRange],
     api: Option<&ApiServer>,
     prefixes: &[&str],
     stopped: bool,
@@ -66,22 +67,32 @@ pub async fn await_quiet(
             }
             Err(error) => return Err(error.into()),
         };
-        let mut watch = etcd.watch(KeyRange::all(), from + 1).await?;
+        let mut watch = etcd.watch_ranges(ranges, from + 1).await?;
         let began = Instant::now();
+        // The watch has delivered everything up to `seen`. `head` is the revision at the end of the silence.
+        let (mut seen, mut head) = (from, None);
         let written = loop {
             // One server that is silent says nothing of the others.
             let stopped = stopped && (answers(api).await == Some(false) || !lived);
             unquiet.needed = if stopped { STOPPED } else { SILENCE };
             let quiet = began + unquiet.needed;
-            match timeout_at(quiet.min(deadline), watch.next()).await {
-                Ok(Ok(WatchMessage::Events { events, .. })) => break events.last().map(|event| event.key().clone()),
-                Ok(Ok(WatchMessage::Progress { .. })) => {}
-                Ok(Err(_)) => break None,
-                // Not one revision later, whatever the watch has received.
-                Err(_) if Instant::now() >= quiet && etcd.identity().await?.revision == from => {
-                    return Ok(Quiet::At(from));
+            if head.is_none() && Instant::now() >= quiet {
+                head = Some(etcd.identity().await?.revision);
+            }
+            if let Some(head) = head.filter(|head| seen >= *head) {
+                return Ok(Quiet::At(head));
+            }
+            match timeout_at(if head.is_some() { deadline } else { quiet.min(deadline) }, watch.next()).await {
+                Ok(Ok(WatchMessage::Events { events, complete, .. })) => {
+                    let counts = |event: &&Event| ranges.iter().any(|range| range.contains(event.key()));
+                    if let Some(event) = events.iter().rfind(counts) {
+                        break Some(event.key().clone());
+                    }
+                    seen = events.last().map_or(seen, |event| event.revision() - Revision::from(!complete));
                 }
-                Err(_) => break None,
+                Ok(Ok(WatchMessage::Progress { revision })) => seen = seen.max(revision),
+                Err(_) if head.is_none() && Instant::now() >= quiet => {}
+                Ok(Err(_)) | Err(_) => break None,
             }
         };
         if let Some(key) = written {
@@ -105,7 +116,7 @@ impl Unquiet {
         let needed = self.needed.as_secs();
         match &self.last {
             Some(last) => format!(
-                "the primary is still written to after {waited} ({last}): stop its API servers, or close its etcd's port 2379"
+                "the primary is still written to after {waited} ({last}): stop its API servers and other writers, or close its etcd's port 2379"
             ),
             None => format!(
                 "the primary was not silent for {needed} s yet after {waited}, nothing was seen to be written so far: give it more \

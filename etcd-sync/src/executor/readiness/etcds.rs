@@ -4,15 +4,17 @@ use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Etcd, WatchError};
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::{KeyRange, printable};
+use etcd_sync_core::etcd::accounts::Accounts;
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_facts::links::{receiving, standby_links};
+use etcd_sync_facts::filtered::filtered;
+use etcd_sync_facts::links::{other_ranges, receiving, standby_links, switched_ranges};
 use etcd_sync_facts::preflight;
 use etcd_sync_planner::preflight::switch::{
-    Comparison, For, HistoryFact, LagFact, OutsideFact, PrimaryFact, Sides, StandbyFact,
+    Comparison, FilteredFact, For, HistoryFact, LagFact, OutsideFact, PrimaryFact, Sides, StandbyFact,
 };
 use etcd_sync_planner::preflight::{self as judged, Check, Finding, Level};
 use etcd_sync_planner::read_back;
@@ -72,11 +74,11 @@ pub struct Fit {
 
 impl Etcds {
     /// Asks both.
-    pub async fn ask(pair: &Pair, purpose: For) -> Etcds {
+    pub async fn ask(pair: &Pair, scope: &Scope, purpose: For) -> Etcds {
         let limit = if pair.standby.addresses().len() > 1 { ANSWER_LIMIT + HUNG_MEMBER } else { ANSWER_LIMIT };
         let (standby, primary) = tokio::join!(
             within(limit, retry_broken(|| standby(pair))),
-            within(ANSWER_LIMIT, retry_broken(|| primary(pair, purpose)))
+            within(ANSWER_LIMIT, retry_broken(|| primary(pair, scope, purpose)))
         );
         Etcds { standby, primary }
     }
@@ -153,6 +155,36 @@ impl Etcds {
         Sides { primary, standby }
     }
 
+    /// Counts the user data of the primary that is not synchronized.
+    pub async fn filtered(&self, pair: &Pair, scope: &Scope, limit: Duration) -> Result<FilteredFact, String> {
+        self.primary.as_ref().map_err(|_| "the primary does not answer")?;
+        self.standby.as_ref().map_err(|_| "the standby does not answer")?;
+        within(limit, async { filtered(&pair.primary, scope, &other_ranges(&pair.standby, &pair.keys).await?).await })
+            .await
+    }
+
+    /// Reads the users and roles of both.
+    pub async fn users(&self, pair: &Pair) -> Sides<Result<Accounts, String>> {
+        let read = async |etcd: &Etcd, answers: bool| {
+            let side = etcd.labels().cluster;
+            if !answers {
+                return Err(format!("the {side} does not answer"));
+            }
+            let accounts = async {
+                match etcd.accounts().await {
+                    Err(Error::PermissionDenied { .. }) => Ok(None),
+                    other => other.map(Some),
+                }
+            };
+            within(FIT_LIMIT, accounts)
+                .await?
+                .ok_or(format!("the {side}'s user lacks the root role, which is needed to list them"))
+        };
+        let (primary, standby) =
+            tokio::join!(read(&pair.primary, self.primary.is_ok()), read(&pair.standby, self.standby.is_ok()));
+        Sides { primary, standby }
+    }
+
     /// Whether the clusters fit together, as the daemon judges it before a copy. Of a primary that is silent its copies on the
     /// standby tell what they can.
     pub async fn fit(&self, context: &Context<'_>, pair: &Pair, encryption: &Encryption, purpose: For) -> Fit {
@@ -225,7 +257,7 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
     })
 }
 
-async fn primary(pair: &Pair, purpose: For) -> Result<PrimaryFact, Error> {
+async fn primary(pair: &Pair, scope: &Scope, purpose: For) -> Result<PrimaryFact, Error> {
     let (identity, role, standby_of) =
         tokio::try_join!(pair.primary.identity(), role(&pair.primary), standby_links(&pair.primary))?;
     Ok(PrimaryFact {
@@ -233,15 +265,16 @@ async fn primary(pair: &Pair, purpose: For) -> Result<PrimaryFact, Error> {
         revision: identity.revision,
         role,
         standby_of,
-        unwatchable: purpose == For::Switchover && is_watch_denied(&pair.primary).await,
+        unwatchable: if purpose == For::Switchover { watch_denial(pair, scope).await } else { None },
     })
 }
 
-/// Whether the watch that sees the last writer stop would be refused. Else it would be found out when the primary is already marked.
-async fn is_watch_denied(etcd: &Etcd) -> bool {
-    match etcd.watch(KeyRange::all(), 0).await {
-        Ok(_) => false,
-        Err(error) => matches!(error, WatchError::Client(Error::PermissionDenied { .. })),
+/// Why the watch that sees the last writer stop would be refused. Else it would be found out when the primary is already marked.
+async fn watch_denial(pair: &Pair, scope: &Scope) -> Option<String> {
+    let ranges = switched_ranges(&pair.standby, &pair.keys, scope).await.ok()?;
+    match pair.primary.watch_ranges(&ranges, 0).await {
+        Err(WatchError::Client(denied @ Error::PermissionDenied { .. })) => Some(denied.to_string()),
+        _ => None,
     }
 }
 

@@ -21,7 +21,8 @@ use common_text::causes;
 use etcd_sync_compare::check::Report;
 use etcd_sync_config::Config;
 use etcd_sync_planner::preflight::switch::{self, Compared, Comparison, Facts, Last, Sides};
-use etcd_sync_planner::preflight::{Finding, Level, brief, text, worst};
+use etcd_sync_planner::preflight::{Check, Finding, Level, apply_reviews, brief, text, worst};
+use etcd_sync_planner::procedure::Run;
 use serde_json::{Value, json};
 
 use crate::flags::readiness::ReadinessConfig;
@@ -82,22 +83,25 @@ pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
         Clusters { primary: config.api_servers.primary_cluster(), standby: config.api_servers.standby_cluster().await };
     let (etcds, servers, api_servers, machines, dns) = tokio::join!(
         async {
-            let etcds = Etcds::ask(&pair, purpose).await;
-            let (compared, lag, history, members, findings) = tokio::join!(
+            let etcds = Box::pin(Etcds::ask(&pair, &config.scope, purpose)).await;
+            let (compared, lag, history, members, findings, filtered, users) = tokio::join!(
                 compared::compared(context, &pair, encryption, &etcds),
                 etcds.lag(&pair, readiness.limits.lag),
                 etcds.history(&pair, &config.scope),
                 etcds.members(&pair, purpose),
-                etcds.fit(context, &pair, encryption, purpose),
+                Box::pin(etcds.fit(context, &pair, encryption, purpose)),
+                Box::pin(etcds.filtered(&pair, &config.scope, readiness.timeout)),
+                Box::pin(etcds.users(&pair)),
             );
-            (etcds, compared, lag, history, members, findings)
+            (etcds, compared, lag, history, members, findings, filtered, users)
         },
         server::look_at_all(config, &clusters, &pair),
         kubernetes::ready(&clusters),
         machines::machines(&clusters, config, &pair),
         domain::fact(*dns, context, purpose),
     );
-    let (etcds, (compared, report), lag, history, members, Fit { mut findings, kubernetes, outside }) = etcds;
+    let (etcds, (compared, report), lag, history, members, Fit { mut findings, kubernetes, outside }, filtered, users) =
+        etcds;
     let now_ms = now_ms();
     let mut certificates = certificates::of_files(config, &clusters, now_ms);
     certificates.extend(servers.certificates);
@@ -112,6 +116,9 @@ pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
         lag,
         history,
         members,
+        filtered,
+        users,
+        is_plain: !kubernetes.standby && config.scope.plain_prefixes().next().is_some(),
         kubernetes,
         api_servers,
         certificates,
@@ -122,12 +129,23 @@ pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
         ports: servers.ports,
     };
     findings.extend(switch::judge(&facts));
+    apply_reviews(&mut findings, &config.reviewed);
     // Stable: the findings of one check stay in their order.
     findings.sort_by_key(|finding| finding.check);
     Ok(Readiness { findings, report, facts })
 }
 
 impl Readiness {
+    /// Notes in a run what its last messages depend on.
+    pub fn note_in(&self, run: &mut Run) {
+        run.accepted.stale_clients = self.facts.stale_clients();
+        run.without_kubernetes = self.facts.is_plain;
+        let is_left = |finding: &&Finding| {
+            finding.check == Check::Filtered && finding.level == Level::Warn && !finding.is_silence
+        };
+        run.filtered = self.findings.iter().filter(is_left).map(|finding| finding.evidence.clone()).collect();
+    }
+
     /// For people.
     pub fn text(&self) -> String {
         text(&self.findings)

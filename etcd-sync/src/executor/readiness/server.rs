@@ -1,6 +1,7 @@
 //! What one connection to a server shows: whether its port is open, its certificates, and its clock. Nothing secret is sent
 //! over it, so that a certificate that nobody would trust can be looked at.
 
+use common_runtime::pem;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -14,8 +15,7 @@ use etcd_sync_store::link::pair::Pair;
 use futures_util::future::join_all;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -201,11 +201,10 @@ fn connector(server: &Server, seen: &Arc<Seen>) -> Result<(TlsConnector, ServerN
         .dangerous()
         .with_custom_certificate_verifier(Arc::clone(seen) as Arc<dyn ServerCertVerifier>);
     let client = server.client.as_ref().and_then(|(cert, key)| {
-        let chain: Vec<_> = CertificateDer::pem_file_iter(cert).ok()?.collect::<Result<_, _>>().ok()?;
-        Some((chain, PrivateKeyDer::from_pem_file(key).ok()?))
+        pem::identity(pem::certificates(&pem::read(cert).ok()?).ok()?, &pem::read(key).ok()?).ok()
     });
     let config = match client {
-        Some((chain, key)) => builder.with_client_auth_cert(chain, key).map_err(text)?,
+        Some(identity) => builder.with_client_cert_resolver(identity),
         None => builder.with_no_client_auth(),
     };
     let name = server.name.as_deref().unwrap_or(&server.host).to_owned();

@@ -9,13 +9,13 @@ use bytes::Bytes;
 use common_etcd::{Error, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
 use etcd_sync_compare::check::{Changes, ComparedAt, Report};
-use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{NAMESPACES, crd_name, namespace_key};
-use etcd_sync_core::scope::{STATE_ROOT, Scope};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use super::compare::{Base, FOLLOWED_MAX};
@@ -94,10 +94,10 @@ impl Follower {
     /// A watch cannot be opened.
     pub async fn begin(pair: Pair, scope: Arc<Scope>, base: Base, since_ms: u64) -> Result<Follower, Lost> {
         let received = Sides { primary: base.moment.primary, standby: base.moment.standby };
+        let ranges = scope.standby_ranges();
         let (primary, standby) = tokio::try_join!(
             pair.primary.watch(scope.covering_range(), received.primary + 1),
-            pair.standby
-                .watch_with_previous(scope.covering_range().span(KeyRange::prefix(STATE_ROOT)), received.standby + 1)
+            pair.standby.watch_ranges(&ranges, received.standby + 1)
         )?;
         let (watches, received_at) = (Sides { primary, standby }, Instant::now());
         let (changes, notes, doubtful, definitions) = Default::default();

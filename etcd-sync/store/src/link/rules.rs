@@ -19,10 +19,15 @@ pub async fn idle_rules(etcd: &Etcd, scope: &Scope) -> Result<Vec<String>, Error
     let rules = scope.rules();
     // What only values tell, `plan` counts.
     let mut matched: Vec<bool> = rules.iter().map(Rule::needs_content).collect();
+    let mut read = Vec::new();
     for (index, rule) in rules.iter().enumerate() {
         let mut looked_at = 0;
         for range in scope.ranges_of(rule) {
-            let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
+            // Each key is matched against all rules, so a range is read to its end only once.
+            if read.contains(&range) {
+                continue;
+            }
+            let mut pages = etcd.pages(ReadRange { range: range.clone(), limit: PAGE, keys_only: true, revision: 0 });
             while !matched[index]
                 && let Some(page) = pages.next().await?
             {
@@ -30,6 +35,7 @@ pub async fn idle_rules(etcd: &Etcd, scope: &Scope) -> Result<Vec<String>, Error
                 looked_at += page.kvs.len();
                 matched[index] |= looked_at >= KEYS_MAX;
             }
+            read.extend((!matched[index]).then_some(range));
         }
     }
     let idle = rules.iter().zip(matched).filter(|(_, matched)| !matched);

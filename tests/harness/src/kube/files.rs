@@ -32,6 +32,7 @@ impl Files {
     pub fn create(folder: &Path, options: &PlaneOptions) -> Result<Files> {
         let files = Files { folder: folder.to_owned() };
         let authority = Authority::create(&files.path("ca.crt"))?;
+        authority.write_key(&files.path("ca.key"))?;
         let server = (files.path("server.crt"), files.path("server.key"));
         authority.issue_at(&options.addresses, "kube-apiserver", None, &server.0, &server.1)?;
         for (name, user, group) in

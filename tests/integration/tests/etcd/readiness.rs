@@ -130,12 +130,14 @@ pass headroom the primary's history reaches N revisions back \
 pass role the standby has the role of one (link default), and was synchronized from this primary \
 pass encryption none of N values read is encrypted \
 pass prefix the primary holds no Kubernetes below the prefixes given \
+pass filtered no user data is filtered by its key or lease; `etcd-sync plan` also checks contents \
 pass api-versions not asked \
 pass etcd-versions nothing is known against the versions of the members \
 pass quota the primary uses N MiB, the standby N MiB of its N MiB \
 pass alarms the standby's etcd has raised no alarm \
 pass revisions no Kubernetes lies in the standby's etcd \
 pass members the primary has one member, the standby has one member \
+pass users the standby has the primary's users and roles; passwords cannot be compared \
 pass api-servers no Kubernetes lies in the etcds \
 pass certificates all N are valid; the next one to expire does so on N-N-NTN:N:NZ (in N days): --primary-cacert CA \
 pass clocks the clocks of N others agree with this machine's \

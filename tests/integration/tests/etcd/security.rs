@@ -16,11 +16,18 @@ use etcd_sync_store::Side;
 const PASSWORD: &str = "a password";
 
 /// A user with the roles that a block of the page makes. Gives the flags for it.
-async fn user(cluster: &Cluster, side: Side, block: &str, roles: &[&str], folder: &Path) -> Result<Vec<String>> {
+pub async fn user(
+    cluster: &Cluster,
+    side: Side,
+    block: &str,
+    roles: &[&str],
+    prefix: &str,
+    folder: &Path,
+) -> Result<Vec<String>> {
     let root = cluster.flags(side);
     let password = root.iter().find_map(|flag| flag.split_once("-password-file=")).context("root has a password")?.1;
     let password = std::fs::read_to_string(password)?;
-    let environment = [("ETCDCTL_USER", "root"), ("ETCDCTL_PASSWORD", password.trim())];
+    let environment = [("ETCDCTL_USER", "root"), ("ETCDCTL_PASSWORD", password.trim()), ("PREFIX", prefix)];
     docs::run_block(&docs::page("security.md"), block, cluster, &environment).await?;
     let name = format!("{block}-user");
     cluster.etcdctl(&["user", "add", &format!("{name}:{PASSWORD}")]).await?;
@@ -43,10 +50,19 @@ async fn the_rights_of_the_page_are_enough_and_no_more() -> Result<()> {
     for key in config_keys(40) {
         link.primary.put(&key, "first").await?;
     }
-    let mut flags =
-        user(&link.primary, Side::Primary, "grants-primary", &["etcd-sync-reader", "etcd-sync-demoter"], folder.path())
-            .await?;
-    flags.extend(user(&link.standby, Side::Standby, "grants-standby", &["etcd-sync-writer"], folder.path()).await?);
+    let mut flags = user(
+        &link.primary,
+        Side::Primary,
+        "grants-primary",
+        &["etcd-sync-reader", "etcd-sync-demoter"],
+        "/registry/",
+        folder.path(),
+    )
+    .await?;
+    flags.extend(
+        user(&link.standby, Side::Standby, "grants-standby", &["etcd-sync-writer"], "/registry/", folder.path())
+            .await?,
+    );
     let daemon = Daemon::start(&flags, &[])?;
     daemon.wait_line("Start Sync update", PATIENCE).await?;
     link.await_caught_up(PATIENCE).await?;
@@ -60,22 +76,7 @@ async fn the_rights_of_the_page_are_enough_and_no_more() -> Result<()> {
         let output = run_command(&args).await?;
         ensure!(output.code == Some(0), "{command}: {output:?}");
     }
-    // Who may not watch everything is told so before anything is marked.
-    link.primary.etcdctl(&["user", "add", &format!("blind:{PASSWORD}")]).await?;
-    link.primary.etcdctl(&["user", "grant-role", "blind", "etcd-sync-reader"]).await?;
-    let blind = folder.path().join("blind");
-    std::fs::write(&blind, PASSWORD)?;
-    let mut args = vec!["switchover".to_owned(), "--dry-run".to_owned()];
-    args.extend(
-        flags
-            .iter()
-            .filter(|flag| !flag.contains("primary-user=") && !flag.contains("primary-password-file="))
-            .cloned(),
-    );
-    args.extend(["--primary-user=blind".to_owned(), format!("--primary-password-file={}", blind.display())]);
-    let output = run_command(&args).await?;
-    ensure!(output.code == Some(1) && output.stdout.contains("may not watch all of its keys"), "{output:?}");
-    // A switchover marks the primary and watches all of its keys; the daemon is the same user.
+    // A switchover marks the primary; the daemon is the same user.
     let more = ["--yes", "--stop-writers-command=true"].map(str::to_owned);
     let journal = format!("--journal-folder={}", folder.path().display());
     let args = std::iter::once("switchover".to_owned()).chain(flags.clone()).chain(more).chain([journal]);
@@ -98,7 +99,9 @@ async fn the_reader_role_is_enough_where_status_needs_root() -> Result<()> {
     let primary = ClusterOptions { version: EtcdVersion::V3_6_11, auth: true, ..ClusterOptions::default() };
     let (link, folder) = (Link::start(primary, ClusterOptions::default()).await?, tempfile::tempdir()?);
     link.primary.put(&config_keys(1)[0], "first").await?;
-    let mut flags = user(&link.primary, Side::Primary, "grants-primary", &["etcd-sync-reader"], folder.path()).await?;
+    let mut flags =
+        user(&link.primary, Side::Primary, "grants-primary", &["etcd-sync-reader"], "/registry/", folder.path())
+            .await?;
     flags.extend(link.standby.flags(Side::Standby));
     let daemon = Daemon::start(&flags, &[])?;
     daemon.wait_line("Start Sync update", PATIENCE).await?;

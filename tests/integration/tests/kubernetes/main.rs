@@ -3,9 +3,11 @@
 mod clients;
 mod conflicts;
 mod crds;
+mod credentials;
 mod cut;
 mod decoding;
 mod drill;
+mod edges;
 mod elasticsearch;
 mod encryption;
 mod failback;

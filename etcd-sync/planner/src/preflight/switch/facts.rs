@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use etcd_sync_core::etcd::accounts::Accounts;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::paused::Paused;
@@ -11,6 +12,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, PrimaryContact};
 
+use super::filtered::FilteredFact;
 use crate::dns::{Answer, Target};
 
 /// What the preflight is looked at for.
@@ -75,6 +77,12 @@ pub struct Facts {
     pub machines: Sides<MachinesFact>,
     /// What acts outside the clusters on the standby too; or why that is not known.
     pub outside: Result<OutsideFact, String>,
+    /// The user data that is not synchronized, or why that is not known.
+    pub filtered: Result<FilteredFact, String>,
+    /// The users and roles of each etcd, or why they are not known.
+    pub users: Sides<Result<Accounts, String>>,
+    /// Programs other than Kubernetes keep data in scope, and the standby holds no Kubernetes.
+    pub is_plain: bool,
     /// The platform's domain; `None`: nobody told it.
     pub dns: Option<DnsFact>,
     /// The client ports of the etcds.
@@ -192,8 +200,8 @@ pub struct PrimaryFact {
     pub role: Role,
     /// The links of which it is the standby.
     pub standby_of: Vec<String>,
-    /// Our user may not watch all of its keys; only asked before a switchover.
-    pub unwatchable: bool,
+    /// Why its user may not watch for the last write of a switchover.
+    pub unwatchable: Option<String>,
 }
 
 /// How far the standby is behind.

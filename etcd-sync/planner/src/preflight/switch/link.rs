@@ -82,9 +82,12 @@ pub fn revisions(facts: &Facts) -> Vec<Finding> {
     if revisions.survives() {
         return vec![Finding::pass(check, revisions.line())];
     }
-    let level = if facts.purpose == For::Switchover { Level::Fail } else { Level::Warn };
+    let level = if facts.purpose == For::Switchover && !facts.is_plain { Level::Fail } else { Level::Warn };
     let fix = match facts.purpose {
         For::Failover => "restart these clients after the failover",
+        _ if facts.is_plain => {
+            "raise the standby's with `etcd-sync revisions`, or restart these clients after a switch"
+        }
         _ => {
             "raise the standby's with `etcd-sync revisions`: until then a switchover stops here, or is given --accept revisions, and you restart \
              these clients after it"
@@ -268,11 +271,11 @@ fn primary_role(facts: &Facts, standby: &StandbyFact, primary: &PrimaryFact) -> 
             "see `etcd-sync journal`: go on with that run; if it was given up, `etcd-sync journal --abandon` clears its mark",
         ));
     }
-    if primary.unwatchable {
+    if let Some(denied) = &primary.unwatchable {
         findings.push(Finding::fail(
             check,
-            "the primary's user may not watch all of its keys, so it cannot be seen when its writers have stopped",
-            "grant its role: etcdctl role grant-permission ROLE read \"\" --from-key=true (docs/security.md)",
+            "the primary's user may not watch all synchronized prefixes, so it cannot be seen when its writers have stopped",
+            denied,
         ));
     }
     if !primary.standby_of.is_empty() {

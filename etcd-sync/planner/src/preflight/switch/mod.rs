@@ -6,17 +6,20 @@ mod clusters;
 pub(crate) mod comparison;
 mod dns;
 mod facts;
+mod filtered;
 mod link;
 pub mod members;
 mod outside;
 #[cfg(test)]
 mod tests;
+mod users;
 
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Checkpoint;
 
 pub use self::facts::*;
+pub use self::filtered::{Cause, FilteredFact};
 use super::{Check, Finding, Level};
 use crate::revisions::Revisions;
 
@@ -34,7 +37,24 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     findings.extend(certificates::judge(facts));
     findings.extend(clusters::clocks(facts));
     findings.extend(clusters::machines(facts));
-    findings.push(outside::judge(facts));
+    findings.extend(outside::judge(facts));
+    let unknown = |check, what: &str, why: &String, fix: &str| {
+        let finding = facts.silent(check, Level::Warn, format!("it is not known {what} ({why})"), fix);
+        vec![finding]
+    };
+    findings.extend(match &facts.filtered {
+        Ok(fact) => filtered::judge(fact),
+        Err(why) => unknown(Check::Filtered, "which user data is not synchronized", why, "see `etcd-sync plan`"),
+    });
+    findings.extend(match (&facts.users.primary, &facts.users.standby) {
+        (Ok(primary), Ok(standby)) => users::judge(primary, standby),
+        (Err(why), _) | (_, Err(why)) => unknown(
+            Check::Users,
+            "whether the standby has the primary's users",
+            why,
+            "compare etcdctl user list and role list as root",
+        ),
+    });
     findings.extend(dns::judge(facts));
     findings.extend(clusters::client_port(facts));
     findings
@@ -99,7 +119,7 @@ impl Facts {
         let known = || Some(self.checkpoint()?.revision);
         let primary = self.primary.as_ref().ok().map(|primary| primary.revision).or_else(known)?;
         let standby = self.standby.as_ref().ok()?.revision;
-        self.kubernetes.standby.then_some(Revisions { primary, standby })
+        (self.kubernetes.standby || self.is_plain).then_some(Revisions { primary, standby })
     }
 
     /// Whether clients that hold watches must be restarted after the switch.

@@ -1,31 +1,45 @@
-//! What both clusters do outside themselves. Every pair has some of it, and only the operator knows whether it hurts: no reason to warn.
+//! What both clusters do outside themselves. Every pair has some of it, so only what is not known is a warning.
 
 use common_text::first;
 
 use super::Facts;
-use crate::preflight::{Check, Finding};
+use crate::preflight::{Check, Finding, Level};
 
 /// Resources named in each list; `plan` names all.
 const NAMED_MAX: usize = 10;
 
-pub(super) fn judge(facts: &Facts) -> Finding {
+pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
+    let check = Check::Outside;
     let fact = match &facts.outside {
         Ok(fact) => fact,
         Err(why) => {
-            return Finding::pass(Check::Outside, format!("it is not known what acts on both clusters ({why})"));
+            let evidence = format!("it is not known what acts on both clusters ({why})");
+            return vec![facts.silent(check, Level::Warn, evidence, "see `etcd-sync plan`")];
         }
     };
-    let acting: Vec<String> = fact.acting.iter().map(|(resource, count)| format!("{count} {resource}")).collect();
-    let lists = [
-        (&acting, "act on the standby too: see docs/waiting.md (--defer)"),
-        (&fact.live, "should wait, and stay live until you give --defer"),
-        (&fact.without_profile, "have no profile, so what they do on the standby is not known: see docs/profiles.md"),
-    ];
-    let named = lists.into_iter().filter(|(names, _)| !names.is_empty());
-    let parts: Vec<String> =
-        named.map(|(names, what)| format!("{} {what}", first(names, names.len() as u64, NAMED_MAX))).collect();
-    match parts.is_empty() {
-        true => Finding::pass(Check::Outside, "nothing that is synchronized acts outside of the clusters"),
-        false => Finding::pass(Check::Outside, parts.join("; ")),
+    let mut findings = Vec::new();
+    if !fact.acting.is_empty() {
+        let acting: Vec<String> = fact.acting.iter().map(|(resource, count)| format!("{count} {resource}")).collect();
+        let named = first(&acting, acting.len() as u64, NAMED_MAX);
+        findings.push(Finding::pass(check, format!("{named} act on the standby too: see docs/waiting.md (--defer)")));
     }
+    // One for each resource, so that a review of one does not hide a new one.
+    findings.extend(fact.live.iter().map(|resource| {
+        Finding::warn(
+            check,
+            format!("{resource} should wait, but have live copies"),
+            "see docs/profiles.md, then give --defer",
+        )
+    }));
+    findings.extend(fact.without_profile.iter().map(|resource| {
+        Finding::warn(
+            check,
+            format!("{resource} have no profile, so their effect on the standby is not known"),
+            "add one: docs/profiles.md",
+        )
+    }));
+    if findings.is_empty() {
+        findings.push(Finding::pass(check, "nothing that is synchronized acts outside of the clusters"));
+    }
+    findings
 }

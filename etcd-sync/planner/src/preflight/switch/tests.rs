@@ -83,7 +83,7 @@ fn good() -> Facts {
             revision: 48_214,
             role: Role::None,
             standby_of: Vec::new(),
-            unwatchable: false,
+            unwatchable: None,
         }),
         lag: Some(LagFact {
             revisions: 3,
@@ -107,6 +107,9 @@ fn good() -> Facts {
             standby: MachinesFact::None,
         },
         outside: Ok(OutsideFact::default()),
+        filtered: Ok(FilteredFact::default()),
+        users: Sides { primary: Ok(Default::default()), standby: Ok(Default::default()) },
+        is_plain: false,
         dns: Some(DnsFact {
             target: Target {
                 name: "acp.example.com".into(),
@@ -184,6 +187,9 @@ pass  certificates   all 2 are valid; the next one to expire does so on
 pass  clocks         the clocks of 2 others agree with this machine's
 pass  machines       all run (2 on both sides together)
 pass  outside        nothing that is synchronized acts outside of the clusters
+pass  filtered       no user data is filtered by its key or lease; `etcd-sync
+                     plan` also checks contents
+pass  users          authentication is off in both etcds
 pass  dns            acp.example.com points at 10.0.0.10, to be remembered for
                      60 s
 pass  client-port    primary 10.0.0.10:2379: open, standby 10.1.0.1:2379: open
@@ -337,8 +343,13 @@ fn each_cluster_must_be_what_it_should_be() {
         Level::Fail,
         &["itself a standby (link x)"],
     );
-    let said = ["may not watch all of its keys", "read \"\" --from-key=true"];
-    assert_found(&primary(|fact| fact.unwatchable = true), check, Level::Fail, &said);
+    let said = ["may not watch all synchronized prefixes", "of the prefix /a/"];
+    assert_found(
+        &primary(|fact| fact.unwatchable = Some("it denies a watch of the prefix /a/".into())),
+        check,
+        Level::Fail,
+        &said,
+    );
     let mut demoted = primary(|fact| fact.role = Role::Demoted { token: "r1".into() });
     assert_found(&demoted, check, Level::Fail, &["marked as demoted by another run (r1)"]);
     if let Ok(standby) = &mut demoted.standby {
@@ -431,10 +442,11 @@ fn members_that_disagree_stop_a_switch_but_not_a_failover() {
 }
 
 #[test]
-fn what_acts_on_both_clusters_is_named_and_no_warning() {
-    let told = |outside| {
+fn what_acts_on_both_clusters_is_named_and_what_is_unknown_is_a_warning() {
+    let told = |outside: Result<OutsideFact, String>| {
+        let is_known = outside.as_ref().is_ok_and(|fact| fact.without_profile.is_empty());
         let facts = with(|facts| facts.outside = outside);
-        assert_eq!(worst(&judge(&facts)), Level::Pass);
+        assert_eq!(worst(&judge(&facts)), if is_known { Level::Pass } else { Level::Warn });
         found(&facts, Check::Outside).1
     };
     let counts = ["cronjobs.batch", "services of type LoadBalancer"].map(|name| (name.to_owned(), 3));

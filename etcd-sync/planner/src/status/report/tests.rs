@@ -22,6 +22,7 @@ fn streaming() -> Status {
         read_back: None,
         paused_kinds: Paused::default(),
         stalled: false,
+        demoted_source: None,
         verdict: None,
         saved: 0,
         damage: BTreeMap::new(),
@@ -48,7 +49,7 @@ Checkpoint       primary revision 153
 Last written     1.5 s ago
 Primary cluster  c1
 Primary now      revision 160, 7 ahead of the checkpoint
-Revisions        standby 40, primary 160: programs that watch the platform go on with old data after a switch, and must be restarted then
+Revisions        standby 40, primary 160: clients that resume a watch after a switch get neither changes nor an error, and must be restarted then
 ";
     assert_eq!(status.table(), expected);
     let two = Status { others: vec!["prod (/other/)".into()], ..status.clone() }.table();

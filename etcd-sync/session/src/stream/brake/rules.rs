@@ -80,6 +80,7 @@ impl Brake {
         }
         let resource = match policy.ctx.scope.split(directory) {
             Some(_) => Group::of(&policy.ctx.scope, &[directory, &b"in/any"[..]].concat()).resource,
+            None if directory.is_empty() => "keys".to_owned(),
             None => format!("keys below {}", printable(directory)),
         };
         let what = format!(

@@ -67,7 +67,7 @@ pub async fn changes_since(
         return Ok(());
     }
     let look = async {
-        let mut watch = etcd.watch(scope.covering_range(), revision + 1).await?;
+        let mut watch = etcd.watch_ranges(scope.ranges(), revision + 1).await?;
         loop {
             match watch.next().await? {
                 WatchMessage::Progress { revision } if revision >= head => return Ok(()),

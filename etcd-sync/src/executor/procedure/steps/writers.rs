@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use common_text::wrap;
+use etcd_sync_facts::links::switched_ranges;
 use etcd_sync_planner::procedure::{Outcome, STOP_API_SERVER};
 use etcd_sync_planner::redact::redacted_command;
 use tracing::info;
@@ -34,11 +35,11 @@ pub async fn stop_writers(
         None => {
             let text = "Stop everything that writes to the primary's etcd now. On each of its control-plane nodes:";
             let rest = "or close its etcd's port 2379 to all but this command and the synchronizer. An API server may take half a minute to end.";
-            let text = format!(
-                "{}        {STOP_API_SERVER}\n{}",
-                wrap(text, "      ", "      "),
-                wrap(rest, "      ", "      ")
-            );
+            let indented = |text| wrap(text, "      ", "      ");
+            let text = match journal.run().without_kubernetes {
+                true => indented("Stop every application that writes below the synchronized prefixes now."),
+                false => format!("{}        {STOP_API_SERVER}\n{}", indented(text), indented(rest)),
+            };
             match context.procedure.output {
                 TableOutput::Table => print(&text),
                 TableOutput::Json => eprint!("{text}"),
@@ -51,13 +52,14 @@ pub async fn stop_writers(
             }
         }
     }
+    let ranges = switched_ranges(&context.pair.standby, &context.pair.keys, context.scope).await?;
     let api = context.api_servers.primary.as_ref();
     let prefixes: Vec<&str> = context.scope.kubernetes_prefixes().collect();
     info!(
         "waiting until nothing is written to the primary any more: that takes up to {} s of silence",
         SILENCE.as_secs()
     );
-    let quiet = await_quiet(&context.pair.primary, api, &prefixes, command.is_some(), limit, |last| {
+    let quiet = await_quiet(&context.pair.primary, &ranges, api, &prefixes, command.is_some(), limit, |last| {
         info!("the primary is still written to, so the wait begins again: {last}")
     })
     .await?;

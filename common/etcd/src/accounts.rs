@@ -1,0 +1,90 @@
+//! Reads the users and roles of a cluster.
+
+use bytes::Bytes;
+use common_etcd_core::accounts::{Accounts, Permission};
+use prost::Message;
+
+use crate::cluster::Etcd;
+use crate::connection::Method;
+use crate::error::Error;
+use crate::proto::{Answer, ResponseHeader};
+
+const AUTH_STATUS: Method = Method::new("/etcdserverpb.Auth/AuthStatus", "the status of its authentication");
+const USER_LIST: Method = Method::new("/etcdserverpb.Auth/UserList", "the list of its users");
+const USER_GET: Method = Method::new("/etcdserverpb.Auth/UserGet", "the roles of a user");
+const ROLE_LIST: Method = Method::new("/etcdserverpb.Auth/RoleList", "the list of its roles");
+const ROLE_GET: Method = Method::new("/etcdserverpb.Auth/RoleGet", "the permissions of a role");
+
+/// Each of these requests has a name as its first field, or no field.
+#[derive(Clone, PartialEq, Message)]
+struct NameRequest {
+    #[prost(string, tag = "1")]
+    name: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct StatusResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+    #[prost(bool, tag = "2")]
+    enabled: bool,
+}
+
+/// The answer to `UserList`, `UserGet` and `RoleList`.
+#[derive(Clone, PartialEq, Message)]
+struct NamesResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+    #[prost(string, repeated, tag = "2")]
+    names: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct RoleResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+    #[prost(message, repeated, tag = "2")]
+    grants: Vec<Grant>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Grant {
+    #[prost(int32, tag = "1")]
+    access: i32,
+    #[prost(bytes = "bytes", tag = "2")]
+    key: Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    range_end: Bytes,
+}
+
+crate::proto::answers!(StatusResponse, NamesResponse, RoleResponse);
+
+impl Etcd {
+    /// Reads the authentication status, and all users and roles if it is on.
+    ///
+    /// # Errors
+    /// [`Error::PermissionDenied`] if authentication is on and the user lacks the root role, or why no member answered.
+    pub async fn accounts(&self) -> Result<Accounts, Error> {
+        let mut accounts =
+            Accounts { is_enabled: self.ask::<StatusResponse>(AUTH_STATUS, "").await?.enabled, ..Accounts::default() };
+        if !accounts.is_enabled {
+            return Ok(accounts);
+        }
+        for user in self.ask::<NamesResponse>(USER_LIST, "").await?.names {
+            let roles = self.ask::<NamesResponse>(USER_GET, &user).await?.names;
+            accounts.users.insert(user, roles.into_iter().collect());
+        }
+        for role in self.ask::<NamesResponse>(ROLE_LIST, "").await?.names {
+            let grants = self.ask::<RoleResponse>(ROLE_GET, &role).await?.grants.into_iter();
+            accounts.roles.insert(
+                role,
+                grants.map(|Grant { access, key, range_end }| Permission { access, key, range_end }).collect(),
+            );
+        }
+        Ok(accounts)
+    }
+
+    async fn ask<A: Answer>(&self, method: Method, name: &str) -> Result<A, Error> {
+        self.inner.call(method, NameRequest { name: name.to_owned() }, self.inner.request_timeout).await
+    }
+}

@@ -1,0 +1,86 @@
+//! Merges the watches of several ranges into one stream in the order of revisions.
+
+use std::collections::VecDeque;
+
+use common_etcd_core::kv::{Event, KeyValue, Revision};
+
+use crate::watch_stream::WatchMessage;
+
+/// The changes of each watch that cannot be passed on yet, because another watch may still have earlier ones.
+#[derive(Debug)]
+pub(crate) struct Merge {
+    queues: Vec<Queue>,
+    /// Everything up to this revision was passed on.
+    passed: Revision,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    changes: VecDeque<(Event, Option<KeyValue>)>,
+    /// The watch has delivered everything up to this revision.
+    complete: Revision,
+}
+
+impl Merge {
+    pub(crate) fn new(watches: usize) -> Merge {
+        Merge { queues: (0..watches).map(|_| Queue::default()).collect(), passed: 0 }
+    }
+
+    /// The watch that is furthest behind. Reading only from it bounds the queues of the others.
+    pub(crate) fn slowest(&self) -> usize {
+        (0..self.queues.len()).min_by_key(|&index| self.queues[index].complete).unwrap_or(0)
+    }
+
+    /// Takes a message of one watch, and returns the messages that are due now.
+    pub(crate) fn add(&mut self, watch: usize, message: WatchMessage) -> Vec<WatchMessage> {
+        let queue = &mut self.queues[watch];
+        let is_progress = matches!(message, WatchMessage::Progress { .. });
+        let reached = match message {
+            WatchMessage::Progress { revision } => revision,
+            WatchMessage::Events { events, previous, complete } => {
+                let last = events.last().map_or(0, Event::revision);
+                queue.changes.extend(events.into_iter().zip(previous.into_iter().chain(std::iter::repeat(None))));
+                last - Revision::from(!complete)
+            }
+        };
+        queue.complete = queue.complete.max(reached);
+        let revision = self.queues[self.slowest()].complete;
+        let mut due = Vec::new();
+        for queue in &mut self.queues {
+            let count = queue.changes.partition_point(|(event, _)| event.revision() <= revision);
+            due.extend(queue.changes.drain(..count));
+        }
+        due.sort_by_key(|(event, _)| event.revision());
+        let (events, previous): (Vec<_>, Vec<_>) = due.into_iter().unzip();
+        let has_moved = std::mem::replace(&mut self.passed, revision) < revision;
+        let changes = (!events.is_empty()).then_some(WatchMessage::Events { events, previous, complete: true });
+        changes.into_iter().chain((has_moved || is_progress).then_some(WatchMessage::Progress { revision })).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn deletions(revisions: &[Revision], complete: bool) -> WatchMessage {
+        let events = revisions.iter().map(|&revision| Event::Delete { key: "k".into(), revision }).collect();
+        WatchMessage::Events { events, previous: vec![None; revisions.len()], complete }
+    }
+
+    #[test]
+    fn a_revision_is_passed_on_when_every_watch_has_delivered_it() {
+        let mut merge = Merge::new(2);
+        assert_eq!(merge.add(0, deletions(&[3, 5, 9], true)), []);
+        assert_eq!(merge.slowest(), 1);
+        assert_eq!(
+            merge.add(1, deletions(&[4, 5], false)),
+            [deletions(&[3, 4], true), WatchMessage::Progress { revision: 4 }]
+        );
+        assert_eq!(
+            merge.add(1, deletions(&[5], true)),
+            [deletions(&[5, 5, 5], true), WatchMessage::Progress { revision: 5 }]
+        );
+        let last = merge.add(1, WatchMessage::Progress { revision: 12 });
+        assert_eq!(last, [deletions(&[9], true), WatchMessage::Progress { revision: 9 }]);
+    }
+}

@@ -1,0 +1,39 @@
+//! The files with a client's token and authorities. kube reads a file again when it changes, but only if it is clean. Any other is read once.
+
+use std::path::Path;
+
+use common_runtime::input::{TOKEN_BYTES_MAX, read_text};
+use common_runtime::pem;
+use kube::Config;
+use kube::config::AuthInfo;
+
+use crate::error::ClientError;
+
+/// Sets the token from a file.
+pub(crate) fn use_token(user: &mut AuthInfo, file: &Path) -> Result<(), ClientError> {
+    let text = read_text(file, TOKEN_BYTES_MAX).map_err(|source| ClientError::Unreadable(file.to_owned(), source))?;
+    match text.trim() {
+        "" => return Err(ClientError::TokenEmpty(file.to_owned())),
+        token if is_clean(file, token) => user.token_file = Some(file.display().to_string()),
+        token => user.token = Some(token.to_owned().into()),
+    }
+    Ok(())
+}
+
+/// Sets the authorities from a file.
+pub(crate) fn use_authorities(config: &mut Config, file: &Path) -> Result<(), ClientError> {
+    let text = read_pem(file)?;
+    let found = pem::certificates(&text).map_err(|source| ClientError::Pem(file.display().to_string(), source))?;
+    config.root_cert_file = is_clean(file, &text).then(|| file.to_owned());
+    config.root_cert = Some(found.iter().map(|certificate| certificate.to_vec()).collect());
+    Ok(())
+}
+
+pub(crate) fn read_pem(file: &Path) -> Result<String, ClientError> {
+    pem::read(file).map_err(|source| ClientError::Unreadable(file.to_owned(), source))
+}
+
+/// Whether reading has removed nothing from a file.
+fn is_clean(file: &Path, text: &str) -> bool {
+    file.metadata().is_ok_and(|metadata| metadata.len() == text.len() as u64)
+}

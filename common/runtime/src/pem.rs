@@ -1,0 +1,82 @@
+//! Certificates and private keys in PEM files. Errors say what to do, and never contain a file's content.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use x509_parser::parse_x509_certificate;
+use x509_parser::x509::X509Version;
+
+use crate::input::{BUNDLE_BYTES_MAX, decode, read_bytes};
+
+/// Why PEM text cannot be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PemError {
+    /// It has no certificate.
+    #[error(
+        "it holds no certificate; expected -----BEGIN CERTIFICATE-----. Convert a binary file with `openssl x509 -inform der -in FILE`"
+    )]
+    NoCertificate,
+    /// It has no private key.
+    #[error("it holds no private key; expected an unencrypted PKCS#8, PKCS#1 or SEC1 key in PEM form")]
+    NoKey,
+    /// A block cannot be decoded.
+    #[error("a PEM block is cut off or damaged: copy the file again, with its BEGIN and END lines")]
+    Damaged,
+    /// The key is encrypted.
+    #[error("the key has a passphrase: write a copy without one with `openssl pkey -in FILE -out NEW_FILE`")]
+    Passphrase,
+    /// The key has a type or size that TLS cannot use.
+    #[error("this type of key is not supported: use RSA with 2048 bits or more, ECDSA or Ed25519")]
+    UnsupportedKey,
+    /// The key is not that of the certificate.
+    #[error("the key does not belong to the certificate: check that both files are from the same pair")]
+    Mismatch,
+}
+
+/// Reads a PEM file, without byte order marks and indentation.
+///
+/// # Errors
+/// It cannot be read, or is larger than [`BUNDLE_BYTES_MAX`].
+pub fn read(path: &Path) -> io::Result<String> {
+    // Text between the blocks may have any encoding.
+    let text =
+        decode(read_bytes(path, BUNDLE_BYTES_MAX)?).unwrap_or_else(|bytes| String::from_utf8_lossy(&bytes).into());
+    Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
+}
+
+/// Decodes all certificates.
+///
+/// # Errors
+/// There is none, or one is damaged.
+pub fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, PemError> {
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+    Some(found.map_err(|_| PemError::Damaged)?).filter(|found| !found.is_empty()).ok_or(PemError::NoCertificate)
+}
+
+/// Whether a certificate is X.509 version 1, as `openssl x509 -req` makes it without extensions.
+pub fn is_version_1(certificate: &CertificateDer<'_>) -> bool {
+    parse_x509_certificate(certificate).is_ok_and(|(_, parsed)| parsed.version() == X509Version::V1)
+}
+
+/// Combines a certificate chain with its private key. Unlike rustls itself, this accepts version 1 certificates, as Go does.
+///
+/// # Errors
+/// What is wrong with the key.
+pub fn identity(chain: Vec<CertificateDer<'static>>, key_pem: &str) -> Result<Arc<SingleCertAndKey>, PemError> {
+    if key_pem.contains("ENCRYPTED PRIVATE KEY-----") || key_pem.contains("Proc-Type: 4,ENCRYPTED") {
+        return Err(PemError::Passphrase);
+    }
+    let key = PrivateKeyDer::pem_slice_iter(key_pem.as_bytes()).next().ok_or(PemError::NoKey)?;
+    let key = rustls::crypto::aws_lc_rs::sign::any_supported_type(&key.map_err(|_| PemError::Damaged)?);
+    let key = key.map_err(|_| PemError::UnsupportedKey)?;
+    let (_, leaf) =
+        parse_x509_certificate(chain.first().ok_or(PemError::NoCertificate)?).map_err(|_| PemError::Damaged)?;
+    if key.public_key().is_some_and(|public| public.as_ref() != leaf.public_key().raw) {
+        return Err(PemError::Mismatch);
+    }
+    Ok(Arc::new(CertifiedKey::new(chain, key).into()))
+}

@@ -1,0 +1,62 @@
+//! Parses YAML files as people write them.
+
+use std::fmt;
+
+use serde::de::DeserializeOwned;
+use serde_saphyr::{Error, UserMessageFormatter};
+
+/// Why a text is not the expected YAML document.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum YamlError {
+    /// More than one document has content.
+    SeveralDocuments,
+    /// A limit of the parser is exceeded.
+    TooComplex,
+    /// Invalid syntax, or an unexpected value.
+    Invalid {
+        /// Line and column, counted from 1; 0 if unknown.
+        place: (u64, u64),
+        /// The cause. It may quote the file, so do not show it for a file with secrets.
+        problem: String,
+    },
+}
+
+impl fmt::Display for YamlError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            YamlError::SeveralDocuments => "it has several YAML documents: remove the line `---` between them",
+            YamlError::TooComplex => {
+                "it has more than 64 levels, 250,000 values or too many aliases: check that this is the right file"
+            }
+            YamlError::Invalid { problem, .. } => problem,
+        })
+    }
+}
+
+/// Parses the only document of a text; `None` if there is none. Empty documents, as after a final `---`, are ignored.
+///
+/// ```
+/// assert_eq!(common_text::yaml::parse::<Vec<u8>>("---\n[1, 2]\n---\n"), Ok(Some(vec![1, 2])));
+/// ```
+///
+/// # Errors
+/// See [`YamlError`].
+pub fn parse<T: DeserializeOwned>(text: &str) -> Result<Option<T>, YamlError> {
+    let documents: Vec<Option<T>> =
+        serde_saphyr::from_multiple(text).map_err(|error| convert(error.without_snippet()))?;
+    let mut documents = documents.into_iter().flatten();
+    match (documents.next(), documents.next()) {
+        (only, None) => Ok(only),
+        _ => Err(YamlError::SeveralDocuments),
+    }
+}
+
+fn convert(error: &Error) -> YamlError {
+    let mut problem = error.render_with_formatter(&UserMessageFormatter);
+    match error {
+        Error::Budget { .. } => return YamlError::TooComplex,
+        Error::DuplicateMappingKey { .. } => problem += ": keep one of the two",
+        _ => {}
+    }
+    YamlError::Invalid { place: error.location().map_or((0, 0), |at| (at.line(), at.column())), problem }
+}

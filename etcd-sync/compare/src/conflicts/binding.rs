@@ -1,0 +1,64 @@
+//! Role bindings whose ServiceAccount is on the other side of the edge of the scope.
+
+use bytes::Bytes;
+use etcd_sync_core::object::object_key::ObjectKey;
+use etcd_sync_core::scope::Scope;
+
+use super::bounded::Bounded;
+use super::report::Collected;
+use super::spec::{self, Binding};
+use super::{Kind, Limits};
+
+#[derive(Debug)]
+pub(super) struct Bindings {
+    /// By the keys of the binding and of the account: the conflict, and the account's name.
+    crossing: Bounded<(Bytes, Bytes), (Kind, String)>,
+    /// The keys of the standby's own accounts.
+    local_accounts: Bounded<Bytes, ()>,
+}
+
+/// Whether a key is that of a RoleBinding or a ClusterRoleBinding.
+pub fn is_binding(name: &ObjectKey<'_>) -> bool {
+    name.group.is_none() && matches!(name.resource, "rolebindings" | "clusterrolebindings")
+}
+
+impl Bindings {
+    pub fn new(limits: &Limits) -> Self {
+        Bindings { crossing: Bounded::new(limits.bindings), local_accounts: Bounded::new(limits.bindings) }
+    }
+
+    pub fn local_account(&mut self, key: &Bytes) {
+        self.local_accounts.entry(key.clone(), || ());
+    }
+
+    /// Takes a binding of the primary that the standby gets, or that it neither gets nor has. `false`: it cannot be read.
+    pub fn add(&mut self, scope: &Scope, key: &[u8], is_written: bool, plain: &[u8]) -> bool {
+        let Some(((prefix, relative), Binding { subjects })) = scope.split(key).zip(spec::read(plain)) else {
+            return false;
+        };
+        let own_namespace = ObjectKey::parse(relative).and_then(|name| name.namespace).unwrap_or_default();
+        for subject in subjects.iter().filter(|subject| subject.kind == "ServiceAccount") {
+            let namespace = if subject.namespace.is_empty() { own_namespace } else { &subject.namespace };
+            let name = format!("{namespace}/{}", subject.name);
+            let account = Bytes::from(format!("{prefix}serviceaccounts/{name}"));
+            if scope.in_scope(&account) != is_written {
+                let kind = if is_written { Kind::AccountAbsent } else { Kind::BindingAbsent };
+                self.crossing.entry((Bytes::copy_from_slice(key), account), || (kind, name));
+            }
+        }
+        true
+    }
+
+    pub fn finish(&self, found: &mut Collected, gaps: &mut Vec<String>) {
+        let mut crossing: Vec<_> = self.crossing.iter().collect();
+        crossing.sort();
+        for ((key, account), (kind, name)) in crossing {
+            if *kind == Kind::BindingAbsent || self.local_accounts.get(account).is_none() {
+                found.add(*kind, key, &[], format!("ServiceAccount {name}"));
+            }
+        }
+        if !self.crossing.is_complete() || !self.local_accounts.is_complete() {
+            gaps.push(format!("Bindings and accounts beyond {} were not checked.", self.crossing.max()));
+        }
+    }
+}

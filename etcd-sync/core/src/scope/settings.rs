@@ -1,0 +1,48 @@
+//! The settings of a scope, for checks that compare them with a cluster.
+
+use super::{EXCLUDED_NAMESPACES, STATE_ROOT, Scope};
+use crate::etcd::kv::KeyRange;
+
+impl Scope {
+    /// All prefixes, sorted. That of `--all-keys` is empty.
+    pub fn prefixes(&self) -> impl Iterator<Item = &str> {
+        self.prefixes.iter().map(|prefix| &prefix.text[..])
+    }
+
+    /// The prefixes of other programs than Kubernetes.
+    pub fn plain_prefixes(&self) -> impl Iterator<Item = &str> {
+        self.prefixes.iter().filter(|prefix| prefix.plain).map(|prefix| &prefix.text[..])
+    }
+
+    /// Whether a plain prefix is so wide that it would include the keys of any API server.
+    pub fn is_wide(&self) -> bool {
+        self.prefixes.iter().any(|prefix| prefix.is_wide())
+    }
+
+    /// The ranges to watch on the standby: those in scope and the link's state, sorted and disjoint.
+    pub fn standby_ranges(&self) -> Vec<KeyRange> {
+        let mut ranges = [self.ranges(), &[KeyRange::prefix(STATE_ROOT)]].concat();
+        ranges.sort_by(|a, b| a.start.cmp(&b.start));
+        ranges
+    }
+
+    /// The namespaces that the operator has excluded beside the defaults.
+    pub fn added_exclusions(&self) -> impl Iterator<Item = &str> {
+        self.excluded_namespaces.iter().map(String::as_str).filter(|name| !EXCLUDED_NAMESPACES.contains(name))
+    }
+
+    /// The directories of the resources of `--defer`, behind a Kubernetes prefix.
+    pub fn deferred_directories(&self) -> &[String] {
+        &self.deferred
+    }
+
+    /// The file of rules that was named and does not exist.
+    pub fn absent_rules_file(&self) -> Option<&str> {
+        self.absent_rules_file.as_deref()
+    }
+
+    /// Whether the cluster-local policy has a key, even if an excluded namespace decides for it first.
+    pub fn is_cluster_local(&self, key: &[u8]) -> bool {
+        self.split(key).is_some_and(|(_, relative)| self.policy.find(relative, |_| false).is_some())
+    }
+}

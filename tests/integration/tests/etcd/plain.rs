@@ -1,0 +1,197 @@
+//! Pairs of etcds without Kubernetes, and their guide.
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::{Daemon, run_command};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready};
+use etcd_sync_harness::load::{Writer, WriterOptions};
+use etcd_sync_harness::{docs, ports, tools};
+use etcd_sync_store::Side;
+
+const SHOP: [&str; 2] = ["--prefix=none", "--plain-prefix=/shop/"];
+
+async fn link(options: ClusterOptions) -> Result<Link> {
+    let link = Link::start(options.clone(), options).await?;
+    link.primary.put("/shop/price", "1").await?;
+    Ok(link)
+}
+
+fn with_auth() -> ClusterOptions {
+    ClusterOptions { auth: true, ..ClusterOptions::default() }
+}
+
+async fn await_value(cluster: &Cluster, key: &[u8], value: Option<&str>) -> Result<()> {
+    let has = || async { Ok(cluster.get(key).await?.map(|kv| kv.value).as_deref() == value.map(str::as_bytes)) };
+    await_true(&format!("{} is {value:?}", key.escape_ascii()), PATIENCE, has).await
+}
+
+#[tokio::test]
+async fn the_whole_key_space_is_mirrored_without_our_own_keys() -> Result<()> {
+    for (flag, keys) in [
+        ("--all-keys", &[&b"\x01"[..], b"/a", b"/etcd-sync0", b"vec/a", b"\xff\xff"][..]),
+        ("--plain-prefix=/", &[b"/a", b"/z"]),
+    ] {
+        let (link, ours) = (link(ClusterOptions::default()).await?, "/etcd-sync/unrelated");
+        link.primary.put(ours, "x").await?;
+        for key in keys {
+            link.primary.put(key, "copied").await?;
+        }
+        let daemon = link.daemon(&[flag])?;
+        link.await_caught_up(PATIENCE).await.with_context(|| daemon.tail())?;
+        for key in keys {
+            await_value(&link.standby, key, Some("copied")).await?;
+            link.primary.put(key, "streamed").await?;
+            await_value(&link.standby, key, Some("streamed")).await?;
+        }
+        ensure!(daemon.terminate(PATIENCE).await?.success());
+        link.primary.delete(keys[0]).await?;
+        link.primary.compact(link.primary.put(ours, "y").await?).await?;
+        let daemon = link.daemon(&[flag])?;
+        link.await_caught_up(PATIENCE).await.with_context(|| daemon.tail())?;
+        ensure!(link.standby.get(keys[0]).await?.is_none() && link.standby.get(ours).await?.is_none());
+        let check = link.run("check", &[flag, "--deep"]).await?;
+        ensure!(check.code == Some(0), "{check:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_whole_key_space_is_refused_beside_kubernetes() -> Result<()> {
+    for (side, prefix, flag) in
+        [(Side::Primary, "/registry", "--all-keys"), (Side::Standby, "/kubernetes.io", "--plain-prefix=/")]
+    {
+        let link = link(ClusterOptions::default()).await?;
+        let cluster = if side == Side::Primary { &link.primary } else { &link.standby };
+        cluster.put(format!("{prefix}/namespaces/kube-system"), "x").await?;
+        await_ready(&link.daemon(&[flag])?, 503, &format!("the {side}'s etcd holds Kubernetes data"), PATIENCE).await?;
+        ensure!(link.standby.get("/shop/price").await?.is_none());
+        let empty = link.run("plan", &["--plain-prefix="]).await?;
+        ensure!(empty.code == Some(2) && empty.says("--all-keys"), "{empty:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn preflight_compares_users_and_roles() -> Result<()> {
+    let link = link(with_auth()).await?;
+    let _daemon = link.daemon(&SHOP)?;
+    link.await_caught_up(PATIENCE).await?;
+    let steps = [
+        ("user add shop:secret", "these users exist only on the primary: shop"),
+        ("user grant-role shop shop", "these users lack a role on the standby: shop"),
+        (
+            "role grant-permission shop readwrite --prefix=true /shop/",
+            "these roles lack a permission on the standby: shop",
+        ),
+    ];
+    for cluster in [&link.primary, &link.standby] {
+        cluster.etcdctl(&["role", "add", "shop"]).await?;
+    }
+    for (command, warning) in steps {
+        let command: Vec<&str> = command.split(' ').collect();
+        link.primary.etcdctl(&command).await?;
+        let output = link.run("preflight", &SHOP).await?;
+        ensure!(output.code == Some(1) && output.says(warning), "{output:?}");
+        link.standby.etcdctl(&command).await?;
+    }
+    let output = link.run("preflight", &SHOP).await?;
+    ensure!(output.says("the standby has the primary's users and roles"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn preflight_and_revisions_both_warn_of_watches_that_would_miss_changes() -> Result<()> {
+    let link = link(ClusterOptions::default()).await?;
+    let _daemon = link.daemon(&SHOP)?;
+    link.await_caught_up(PATIENCE).await?;
+    for command in ["preflight", "revisions"] {
+        let output = link.run(command, &SHOP).await?;
+        ensure!(output.code == Some(1) && output.says("neither changes nor an error"), "{output:?}");
+        ensure!(!output.says("kubectl") && !output.says("kube-apiserver"), "{output:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_writes_below_the_prefixes_block_a_switchover() -> Result<()> {
+    let (link, folder) = (link(ClusterOptions::default()).await?, tempfile::tempdir()?);
+    let scope = [&SHOP[..], &["--plain-prefix=/cart/", "--rule=exclude key=/shop/sessions/*"]].concat();
+    let _daemon = link.daemon(&scope)?;
+    link.await_caught_up(PATIENCE).await?;
+    let write = |key: &'static str| {
+        Writer::start(
+            link.primary.client(),
+            WriterOptions { per_second: 5.0, delete_percent: 0, ..WriterOptions::new(vec![key.into()]) },
+        )
+    };
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let flags = [&scope[..], &["--yes", "--stop-writers-command=true", &journal]].concat();
+
+    let (_between, filtered) = (write("/other/key"), write("/shop/sessions/one"));
+    let output = link.run("switchover", &[&flags[..], &["--writers-timeout=10s"]].concat()).await?;
+    ensure!(output.code == Some(1) && output.says("/shop/sessions/one was written"), "{output:?}");
+    // The run is still open and may yet promote.
+    ensure!(link.primary.get(&link.keys.role).await?.is_some_and(|kv| kv.value.starts_with(b"demoted")));
+    link.run("journal", &["--abandon", &journal]).await?;
+    ensure!(link.primary.get(&link.keys.role).await?.is_none());
+
+    filtered.stop().await?;
+    let output = link.run("switchover", &flags).await?;
+    ensure!(output.is_complete(), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_grants_of_the_security_page_work_with_any_prefix() -> Result<()> {
+    let (link, folder) = (link(with_auth()).await?, tempfile::tempdir()?);
+    link.primary.put("vec/a", "1").await?;
+    let mut flags = vec!["--prefix=none".to_owned()];
+    for (cluster, side, block, roles) in [
+        (&link.primary, Side::Primary, "grants-primary", &["etcd-sync-reader", "etcd-sync-demoter"][..]),
+        (&link.standby, Side::Standby, "grants-standby", &["etcd-sync-writer"]),
+    ] {
+        flags.extend(crate::security::user(cluster, side, block, roles, "vec/", folder.path()).await?);
+    }
+    let with = |command: &[&str]| [command.iter().map(|&arg| arg.to_owned()).collect(), flags.clone()].concat();
+    let daemon = Daemon::start(&with(&["--plain-prefix=vec/"]), &[])?;
+    link.await_caught_up(PATIENCE).await.with_context(|| daemon.tail())?;
+    link.primary.put("vec/b", "2").await?;
+    await_value(&link.standby, b"vec/b", Some("2")).await?;
+    link.standby.delete("vec/a").await?;
+    await_value(&link.standby, b"vec/a", Some("1")).await?;
+
+    let denied = run_command(&with(&["plan", "--plain-prefix=/shop/"])).await?;
+    ensure!(denied.code == Some(2) && denied.says("of the prefix /shop/"), "{denied:?}");
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let output =
+        run_command(&with(&["switchover", "--plain-prefix=vec/", "--yes", "--stop-writers-command=true", &journal]))
+            .await?;
+    ensure!(output.is_complete() && output.says("lacks the root role"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_commands_of_the_guide_work() -> Result<()> {
+    let (link, folder) = (link(ClusterOptions::default()).await?, tempfile::tempdir()?);
+    let program = tools::etcd_sync()?;
+    let path = format!("{}:{}", program.parent().context("a folder")?.display(), std::env::var("PATH")?);
+    let (primary, standby, listen) =
+        (link.primary.endpoint(0), link.standby.endpoint(0), format!("127.0.0.1:{}", ports::free(1)?[0]));
+    let home = folder.path().display().to_string();
+    let environment =
+        [("PATH", &path), ("PRIMARY", &primary), ("STANDBY", &standby), ("HOME", &home), ("ETCD_SYNC_LISTEN", &listen)];
+    let (page, environment) = (docs::page("plain-etcd.md"), environment.map(|(name, value)| (name, value.as_str())));
+    let run = async |block| docs::run_block(&page, block, &link.primary, &environment).await;
+
+    run("plan").await?;
+    let rest = async {
+        link.await_caught_up(PATIENCE).await?;
+        ensure!(run("check").await?.contains("Everything passed"));
+        run("switch").await
+    };
+    let said = tokio::select! { ended = run("run") => anyhow::bail!("the synchronizer has ended: {ended:?}"), said = rest => said? };
+    ensure!(said.contains("nothing was lost"), "{said}");
+    await_value(&link.standby, b"/shop/price", Some("1")).await
+}

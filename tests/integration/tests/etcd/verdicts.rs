@@ -1,0 +1,124 @@
+//! A verdict names what it does not cover.
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::daemon::{Daemon, run_command};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_store::Side;
+
+async fn link() -> Result<Link> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    link.primary.put(&config_keys(1)[0], "first").await?;
+    Ok(link)
+}
+
+#[tokio::test]
+async fn filtered_user_data_is_named_until_it_is_reviewed() -> Result<()> {
+    let (link, folder) = (link().await?, tempfile::tempdir()?);
+    let granted = link.primary.etcdctl(&["lease", "grant", "2592000"]).await?;
+    let lease = format!("--lease={}", granted.split_whitespace().nth(1).context("the ID of the lease")?);
+    for index in 0..25 {
+        let key = format!("/app/{index}");
+        link.primary.etcdctl(&["put", &key, "x", if index < 20 { &lease } else { "--lease=0" }]).await?;
+    }
+    link.primary.put("/registry/secrets/default/mine", "x").await?;
+    link.primary.put("/other/key", "x").await?;
+    let scope = "--plain-prefix=/app/";
+    let _daemon = link.daemon(&[scope])?;
+    link.await_caught_up(PATIENCE).await?;
+
+    let output = link.run("preflight", &[scope]).await?;
+    for text in
+        ["20 keys with a lease", "1 key in the namespace default", "--include-namespace default", "such as /other/key"]
+    {
+        ensure!(output.code == Some(1) && output.says(text), "{text}: {output:?}");
+    }
+    let reviewed =
+        [scope, "--reviewed=revisions", "--reviewed=filtered:namespace default", "--reviewed=filtered:/other/"];
+    let output = link.run("preflight", &reviewed).await?;
+    ensure!(output.code == Some(1) && output.says("Read before you go on: filtered."), "{output:?}");
+    let output = link.run("preflight", &[&reviewed[..], &["--reviewed=filtered:with a lease"]].concat()).await?;
+    ensure!(output.code == Some(0) && output.says("reviewed: not synchronized: 20 keys"), "{output:?}");
+
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let output =
+        link.run("switchover", &[&reviewed[..], &["--yes", "--stop-writers-command=true", &journal]].concat()).await?;
+    let (_, end) = output.stdout.split_once("Recovery point").with_context(|| format!("{output:?}"))?;
+    ensure!(end.split_whitespace().collect::<Vec<_>>().join(" ").contains("20 keys with a lease"), "{end}");
+    ensure!(!output.says("nothing was lost") && !output.says("nothing is lost"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_setting_without_effect_is_reported() -> Result<()> {
+    let link = link().await?;
+    link.primary.put("/registry/namespaces/team-a", "x").await?;
+    let flags =
+        ["--rules-file=/nowhere/rules", "--exclude-namespace=taem-a", "--defer=widgts.acme.io", "--plain-prefix=/ap/"];
+    let daemon = link.daemon(&flags)?;
+    link.await_caught_up(PATIENCE).await?;
+    let (plan, preflight) = (link.run("plan", &flags).await?, link.run("preflight", &flags).await?);
+    for flag in flags {
+        let text = format!("{} has no effect", flag.replace('=', " "));
+        ensure!(plan.says(&text) && preflight.says(&text), "{text}: {plan:?} {preflight:?}");
+        daemon.wait_line(&text, PATIENCE).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_rule_after_a_comment_counts_with_any_line_end() -> Result<()> {
+    let (link, folder) = (link().await?, tempfile::tempdir()?);
+    let (file, secret) = (folder.path().join("rules"), "/registry/secrets/team-a/token");
+    std::fs::write(&file, "# Never copy this\rexclude secrets name=token # really\r")?;
+    link.primary.put(secret, "x").await?;
+    let _daemon = link.daemon(&[&format!("--rules-file={}", file.display())])?;
+    link.await_caught_up(PATIENCE).await?;
+    ensure!(link.standby.get(secret).await?.is_none());
+    Ok(())
+}
+
+#[tokio::test]
+async fn add_ons_that_act_outside_are_named_and_unknown_ones_are_not_called_safe() -> Result<()> {
+    let link = link().await?;
+    let known = [
+        "ec2.aws.upbound.io/instances",
+        "velero.io/schedules",
+        "argoproj.io/applications",
+        "helm.toolkit.fluxcd.io/helmreleases",
+    ];
+    for resource in known.iter().chain(&["acme.io/widgets"]) {
+        link.primary.put(format!("/registry/{resource}/team-a/one"), "{}").await?;
+    }
+    let _daemon = link.daemon(&[])?;
+    link.await_equal(PATIENCE).await?;
+    let output = link.run("preflight", &[]).await?;
+    for (group, plural) in known.iter().filter_map(|resource| resource.split_once('/')) {
+        ensure!(output.says(&format!("1 {plural}.{group}")), "{output:?}");
+    }
+    ensure!(output.code == Some(1) && output.says("widgets.acme.io have no profile"), "{output:?}");
+    let output = link.run("preflight", &["--reviewed=outside:widgets.acme.io"]).await?;
+    ensure!(output.code == Some(0), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_second_standby_says_that_its_source_was_demoted() -> Result<()> {
+    let (link, second, folder) =
+        (link().await?, Cluster::start(ClusterOptions::default()).await?, tempfile::tempdir()?);
+    let flags = [link.primary.flags(Side::Primary), second.flags(Side::Standby)].concat();
+    let (_daemon, follower) = (link.daemon(&[])?, Daemon::start(&flags, &[])?);
+    link.await_equal(PATIENCE).await?;
+    await_ready(&follower, 200, "caught up", PATIENCE).await?;
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let output = link.run("switchover", &["--yes", "--stop-writers-command=true", &journal]).await?;
+    ensure!(output.is_complete(), "{output:?}");
+
+    let text = "no longer the primary";
+    await_ready(&follower, 503, text, PATIENCE).await?;
+    follower.wait_line(text, PATIENCE).await?;
+    let status = run_command(&[vec!["status".to_owned()], flags].concat()).await?;
+    ensure!(status.code == Some(1) && status.says(text), "{status:?}");
+    Ok(())
+}
