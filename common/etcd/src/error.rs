@@ -312,21 +312,6 @@ pub enum Error {
     },
 }
 
-/// All endpoints of a client lead to another cluster than the one that it was made for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the {labels}'s endpoints lead to another cluster now ({found:x}, it was {known:x}): it was rebuilt, or restored with other members; \
-     this process ends, and the next start judges the new one from the beginning"
-)]
-pub struct Replaced {
-    /// Which cluster.
-    pub labels: &'static Labels,
-    /// The cluster id that the client began with.
-    pub known: u64,
-    /// The one found now.
-    pub found: u64,
-}
-
 impl Error {
     /// Whether the other end took the connection and closed it without a word of TLS: a load balancer with no live server behind it does that.
     pub fn is_closed_unanswered(&self) -> bool {
