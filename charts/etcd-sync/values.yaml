@@ -118,7 +118,7 @@ bootstrap:
   # only, a short-lived pod signs the client certificate there. "registry.example.com/etcd-sync:0.1.0". Empty: the same.
   primaryImage: ""
 
-# Before the release is uninstalled, a Job puts the volumes in place that wait for the promotion (docs/waiting.md), if this cluster takes
+# Before the release is uninstalled, a Job puts the volumes in place that wait for the promotion (docs/concepts.md), if this cluster takes
 # over: it promotes it if the primary is gone. While the primary serves and volumes wait, it refuses, and the uninstallation fails.
 uninstall:
   # false: no Job. What waits goes on waiting for a later installation with the same link.
@@ -202,7 +202,7 @@ console:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 1Gi}
 
-# Rehearses a switch on a schedule, and changes nothing that serves users: see docs/drills.md. Its account may list every object
+# Rehearses a switch on a schedule, and changes nothing that serves users: see docs/preflight.md. Its account may list every object
 # of this cluster, including Secrets, and run commands in the pods of one namespace.
 drill:
   enabled: false

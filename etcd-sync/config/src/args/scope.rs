@@ -41,7 +41,7 @@ pub struct ScopeArgs {
     #[arg(long, global = true, value_name = "FILE")]
     pub rules_file: Option<PathBuf>,
 
-    /// YAML file with your own resource profiles, which come before the built-in ones (docs/profiles.md). It is read at the start
+    /// YAML file with your own resource profiles, which come before the built-in ones (docs/scope.md). It is read at the start
     #[arg(long, global = true, value_name = "FILE")]
     pub profiles_file: Option<PathBuf>,
 

@@ -9,7 +9,7 @@ use etcd_sync_compare::profiled::{Copies, Profiled};
 pub(super) fn text(found: &Profiled) -> String {
     let mut text = String::new();
     if !found.without_profile.is_empty() {
-        text += "\nCustom resources without a profile. They are copied, and it is not known whether that is safe (docs/profiles.md):\n";
+        text += "\nCustom resources without a profile. They are copied, and it is not known whether that is safe (docs/scope.md):\n";
         text.extend(found.without_profile.iter().map(|(resource, count)| format!("{count:>9}  {resource}\n")));
     }
     text += &copies(
@@ -17,7 +17,7 @@ pub(super) fn text(found: &Profiled) -> String {
         &found.now_local,
     );
     text + &copies(
-        "Live copies of resources that should wait. They stay live until you give --defer (docs/waiting.md):",
+        "Live copies of resources that should wait. They stay live until you give --defer (docs/concepts.md):",
         &found.stays_live,
     )
 }

@@ -27,7 +27,7 @@ impl Action {
     }
 }
 
-/// Runs it. Its arguments and environment are part of the contract: docs/dns.md.
+/// Runs it. Its arguments and environment are part of the contract: docs/runbook.md.
 ///
 /// # Errors
 /// It cannot be started, takes too long, or fails.

@@ -1,4 +1,4 @@
-//! What comparisons take of the link between the sites, and how long they take then: measured, and written down in docs/sizing.md.
+//! What comparisons take of the link between the sites, and how long they take then: measured, and written down in docs/limits.md.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -73,7 +73,7 @@ fn duration(seconds: f64) -> String {
     }
 }
 
-/// The table of docs/sizing.md, from the bytes that a key costs without its value and with it.
+/// The table of docs/limits.md, from the bytes that a key costs without its value and with it.
 fn table(bytes: [f64; 2], pace: f64) -> Result<String> {
     let keys_per_second = default_of("check-keys-per-second KEYS")?;
     let mut table =

@@ -137,7 +137,7 @@ async fn without_the_name(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
-/// From within a pod: a token that may do what docs/drills.md says, and nothing else.
+/// From within a pod: a token that may do what docs/preflight.md says, and nothing else.
 async fn with_a_token(sites: &Sites<'_>) -> Result<()> {
     let plane = sites.b.plane;
     let role = |kind: &str, namespace: Option<&str>, rules: Value| {

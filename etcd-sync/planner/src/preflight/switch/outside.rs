@@ -21,21 +21,21 @@ pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
     if !fact.acting.is_empty() {
         let acting: Vec<String> = fact.acting.iter().map(|(resource, count)| format!("{count} {resource}")).collect();
         let named = first(&acting, acting.len() as u64, NAMED_MAX);
-        findings.push(Finding::pass(check, format!("{named} act on the standby too: see docs/waiting.md (--defer)")));
+        findings.push(Finding::pass(check, format!("{named} act on the standby too: see docs/concepts.md (--defer)")));
     }
     // One for each resource, so that a review of one does not hide a new one.
     findings.extend(fact.live.iter().map(|resource| {
         Finding::warn(
             check,
             format!("{resource} should wait, but have live copies"),
-            "see docs/profiles.md, then give --defer",
+            "see docs/scope.md, then give --defer",
         )
     }));
     findings.extend(fact.without_profile.iter().map(|resource| {
         Finding::warn(
             check,
             format!("{resource} have no profile, so their effect on the standby is not known"),
-            "add one: docs/profiles.md",
+            "add one: docs/scope.md",
         )
     }));
     if findings.is_empty() {

@@ -451,7 +451,7 @@ fn what_acts_on_both_clusters_is_named_and_what_is_unknown_is_a_warning() {
     };
     let counts = ["cronjobs.batch", "services of type LoadBalancer"].map(|name| (name.to_owned(), 3));
     let both =
-        "3 cronjobs.batch, 3 services of type LoadBalancer act on the standby too: see docs/waiting.md (--defer)";
+        "3 cronjobs.batch, 3 services of type LoadBalancer act on the standby too: see docs/concepts.md (--defer)";
     assert_eq!(told(Ok(OutsideFact { acting: counts.into(), ..OutsideFact::default() })), both);
     assert!(told(Ok(OutsideFact::default())).starts_with("nothing"));
     let unknown = OutsideFact { without_profile: vec!["widgets.example.com".into()], ..OutsideFact::default() };
