@@ -69,7 +69,7 @@ impl Authenticator {
             Err(_) => return Err(Fault { no_effect: true, ..Fault::timeout(at, timeout) }),
         };
         let token = AsciiMetadataValue::try_from(answer.token).map_err(|_| {
-            let problem = "the token it gave is not printable".to_owned();
+            let problem = "etcd returned a token that is not printable".to_owned();
             Fault::unsent(Error::Unauthenticated { labels: self.labels, endpoint: endpoint.to_owned(), problem })
         })?;
         *held = Held::Token(token.clone());

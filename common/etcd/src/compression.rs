@@ -81,7 +81,7 @@ impl Wire {
     /// A server does not know gzip.
     pub(crate) fn on_refusal(&self) {
         if !std::mem::replace(&mut self.seen().refused, true) {
-            tracing::info!("etcd does not know gzip: going on without compression");
+            tracing::info!("etcd does not support gzip: continuing without compression");
         }
     }
 

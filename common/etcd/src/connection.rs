@@ -232,7 +232,7 @@ impl Connection {
         let mut body =
             grpc.server_streaming(request, PathAndQuery::from_static(method.path), codec).await?.into_inner();
         let (head, before) = (Instant::now(), self.received().bytes());
-        let answer = body.message().await?.ok_or_else(|| Status::internal("the answer is empty"))?;
+        let answer = body.message().await?.ok_or_else(|| Status::internal("the response is empty"))?;
         body.trailers().await?;
         self.dial.wire.on_round_trip(head - sent);
         self.dial.wire.on_body(self.received().bytes() - before, head.elapsed());
@@ -259,7 +259,7 @@ impl Connection {
         let answers = grpc.streaming(request, PathAndQuery::from_static(method.path), codec).await;
         if gzip && answers.as_ref().is_err_and(|status| status.code() == Code::Unimplemented) {
             self.dial.wire.on_refusal();
-            return Err(Status::unavailable("it does not know gzip, and is asked again without"));
+            return Err(Status::unavailable("etcd does not support gzip: retrying without compression"));
         }
         answers.map(Response::into_inner).map_err(|status| self.explain(status))
     }
@@ -271,7 +271,7 @@ impl Connection {
             (Some(problem), _) => problem.clone(),
             // The alert is lost when the server closes the connection before it was read.
             (None, Some(Flaw::Expired(_) | Flaw::Missing)) if status.source().is_some() => {
-                "etcd ended the connection".to_owned()
+                "etcd closed the connection".to_owned()
             }
             (None, _) => return status,
         };

@@ -1,9 +1,24 @@
 //! Names the keys that a user was denied.
 
+use bytes::Bytes;
 use common_etcd_core::kv::{KeyRange, prefix_end, printable, successor};
+use common_etcd_core::request::{Op, Txn};
 use common_text::quoted;
 
 use crate::error::Error;
+
+/// The lowest and the highest key that a transaction writes or reads.
+pub(crate) struct KeySpan {
+    first: Bytes,
+    last: Bytes,
+}
+
+impl KeySpan {
+    pub(crate) fn of(txn: &Txn) -> Option<KeySpan> {
+        let keys = txn.success.iter().map(|(Op::Put { key, .. } | Op::Delete { key } | Op::Get { key })| key);
+        Some(KeySpan { first: keys.clone().min()?.clone(), last: keys.max()?.clone() })
+    }
+}
 
 impl Error {
     /// Adds the keys of a call to a denial.
@@ -15,6 +30,17 @@ impl Error {
                 end if end.is_empty() => format!(" of all keys from {start} on"),
                 end if *end == prefix_end(&range.start) => format!(" of the prefix {start}"),
                 end => format!(" of the range {start} {}", quoted(&printable(end))),
+            };
+        }
+        self
+    }
+
+    /// Adds the keys of a transaction to a denial. etcd does not say which of them it denies.
+    pub(crate) fn on_span(mut self, span: Option<KeySpan>) -> Error {
+        if let (Error::PermissionDenied { keys, .. }, Some(KeySpan { first, last })) = (&mut self, span) {
+            *keys = match first == last {
+                true => format!(" on the key {}", printable(&first)),
+                false => format!(" on keys from {} to {}", printable(&first), printable(&last)),
             };
         }
         self

@@ -55,7 +55,7 @@ pub(crate) fn parse(labels: &'static Labels, text: &str, with_tls_files: bool) -
         return Err(bad("it is empty"));
     }
     if text_trimmed.contains(',') {
-        return Err(bad("it holds a comma: give every endpoint on its own"));
+        return Err(bad("it contains a comma: list each endpoint separately"));
     }
     let (scheme, rest) = match text_trimmed.split_once("://") {
         Some((scheme, rest)) => (scheme.to_ascii_lowercase(), rest.to_owned()),
@@ -81,16 +81,16 @@ pub(crate) fn parse(labels: &'static Labels, text: &str, with_tls_files: bool) -
     }
     let uri: Uri =
         format!("{scheme}://{}", rest.trim_end_matches('/')).parse().map_err(|_| bad("it is not host:port"))?;
-    let authority = uri.authority().ok_or_else(|| bad("it names no host"))?;
+    let authority = uri.authority().ok_or_else(|| bad("it has no host"))?;
     if authority.as_str().contains('@') {
-        return Err(bad("it holds a user: give user and password file on their own"));
+        return Err(bad("it contains a user name: set the user and the password file separately"));
     }
     if uri.path() != "/" || uri.query().is_some() {
-        return Err(bad("it must not hold a path"));
+        return Err(bad("it must not contain a path"));
     }
     let host = authority.host();
     if host.is_empty() {
-        return Err(bad("it names no host"));
+        return Err(bad("it has no host"));
     }
     let port = match authority.as_str().strip_prefix(host) {
         Some("") => DEFAULT_PORT,

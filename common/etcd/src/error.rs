@@ -13,7 +13,7 @@ use crate::labels::Labels;
 #[non_exhaustive]
 pub enum Error {
     /// No endpoint was given.
-    #[error("no endpoint of the {labels} etcd is given: set {endpoints}", endpoints = .labels.endpoints)]
+    #[error("the {labels} etcd has no endpoints: set {endpoints}", endpoints = .labels.endpoints)]
     NoEndpoints {
         /// Which cluster.
         labels: &'static Labels,
@@ -30,7 +30,7 @@ pub enum Error {
     },
     /// An https endpoint without a CA to verify its certificate.
     #[error(
-        "the {labels} endpoint {endpoint} is https, but no CA is given to verify its certificate: set {ca_file}",
+        "the {labels} endpoint {endpoint} is https, but there is no CA to verify its certificate: set {ca_file}",
         ca_file = .labels.ca_file
     )]
     MissingCa {
@@ -89,7 +89,8 @@ pub enum Error {
     },
     /// The connection broke, or the member went away, after the request was sent.
     #[error(
-        "the connection to the {labels} etcd at {endpoint} broke during {call}: {problem}; if this goes on, check that etcd runs and whether the endpoint is http or https"
+        "the connection to the {labels} etcd at {endpoint} broke during {call}: {problem}; if this repeats, check \
+         that etcd runs and whether the endpoint is http or https"
     )]
     Broken {
         /// Which cluster.
@@ -103,8 +104,8 @@ pub enum Error {
     },
     /// The answer is HTTP, and no gRPC.
     #[error(
-        "{endpoint} of the {labels} answers {call} as a web server does, and no etcd: an API server (etcd's port is 2379), or a load balancer that \
-         does not forward plain TCP; correct {endpoints}, or the load balancer",
+        "{endpoint} of the {labels} answers {call} like a web server, not like etcd. It may be an API server (etcd's \
+         port is 2379), or a load balancer that does not forward plain TCP; correct {endpoints} or the load balancer",
         endpoints = .labels.endpoints
     )]
     NoEtcd {
@@ -197,7 +198,7 @@ pub enum Error {
         after: Duration,
     },
     /// The answer is longer than [`crate::MAX_ANSWER_BYTES`], or than the caller has allowed.
-    #[error("an answer of the {labels} etcd to {call} is too long: request fewer keys at once")]
+    #[error("the response of the {labels} etcd to {call} is too large: request fewer keys at once")]
     MessageTooLarge {
         /// Which cluster.
         labels: &'static Labels,
@@ -214,8 +215,8 @@ pub enum Error {
     },
     /// etcd refused a transaction for the number of its operations or compares.
     #[error(
-        "the {labels} etcd refuses {call}: it holds more operations than its --max-txn-ops allows; send fewer at once, or raise it (etcd's \
-         default is 128)"
+        "the {labels} etcd refuses {call}: it has more operations than its --max-txn-ops allows; send fewer at once, \
+         or raise it (etcd's default is 128)"
     )]
     TooManyOps {
         /// Which cluster.
@@ -234,7 +235,7 @@ pub enum Error {
         problem: String,
     },
     /// The lease is unknown to etcd: it ran out or was revoked.
-    #[error("the lease on the {labels} etcd ran out or was revoked; a new one has to be taken")]
+    #[error("the lease on the {labels} etcd expired or was revoked; a new lease is needed")]
     LeaseGone {
         /// Which cluster.
         labels: &'static Labels,
@@ -242,7 +243,7 @@ pub enum Error {
     /// An endpoint belongs to another cluster than the first answer did. It is not used again.
     #[error(
         "{endpoint} belongs to cluster {got:x}, but the {labels} etcd is cluster {expected:x}; correct {endpoints} \
-         so that all belong to one cluster, or restart when the cluster was rebuilt",
+         so that all belong to one cluster, or restart this program if the cluster was rebuilt",
         endpoints = .labels.endpoints
     )]
     ClusterChanged {
@@ -257,8 +258,8 @@ pub enum Error {
     },
     /// The endpoint is a learner, which serves neither watches nor linearizable reads.
     #[error(
-        "{endpoint} of the {labels} etcd is a learner, which cannot serve watches and linearizable reads: promote it (etcdctl member promote), or \
-         give the endpoints of voting members in {endpoints}",
+        "{endpoint} of the {labels} etcd is a learner, which cannot serve watches and linearizable reads: promote it \
+         (etcdctl member promote), or list the endpoints of voting members in {endpoints}",
         endpoints = .labels.endpoints
     )]
     Learner {
@@ -269,8 +270,8 @@ pub enum Error {
     },
     /// The endpoint is not a member but `etcd grpc-proxy`, or something else that stands in for one.
     #[error(
-        "{endpoint} of the {labels} etcd is a gRPC proxy (etcd grpc-proxy) and no member: it answers no question for the progress of a watch, \
-         so nobody can know whether a change is missing; give the client URLs of the members themselves in {endpoints}",
+        "{endpoint} of the {labels} etcd is a gRPC proxy (etcd grpc-proxy), not a member. It ignores watch progress \
+         requests, so missing changes cannot be detected; list the client URLs of the members in {endpoints}",
         endpoints = .labels.endpoints
     )]
     GrpcProxy {
@@ -281,8 +282,8 @@ pub enum Error {
     },
     /// A member answers, but what the rest of the cluster has agreed on does not reach it.
     #[error(
-        "the {labels} etcd at {endpoint} stands at revision {revision}, while the cluster has been at {head} for {after:?}: the member has \
-         stopped applying what is written; check its disk and its log. Another member is used"
+        "the {labels} etcd at {endpoint} is at revision {revision}, while the cluster has been at {head} for \
+         {after:?}: the member has stopped applying writes; check its disk and its log. Another member is used"
     )]
     Stalled {
         /// Which cluster.
@@ -390,7 +391,10 @@ impl WriteError {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum WatchError {
     /// The history after the watch's position is compacted: events were missed, a new read is needed.
-    #[error("the {labels} etcd compacted its history up to revision {compact_revision}, beyond the watch: read again")]
+    #[error(
+        "the {labels} etcd compacted its history up to revision {compact_revision}, past the position of the \
+         watch: the keys must be read again"
+    )]
     Compacted {
         /// Which cluster.
         labels: &'static Labels,
@@ -398,7 +402,7 @@ pub enum WatchError {
         compact_revision: Revision,
     },
     /// Neither events nor progress for a while, although we were reading.
-    #[error("the watch on the {labels} etcd at {endpoint} was silent for {after:?}: it is opened again")]
+    #[error("the watch on the {labels} etcd at {endpoint} was silent for {after:?}: reopening it")]
     Silent {
         /// Which cluster.
         labels: &'static Labels,

@@ -128,7 +128,7 @@ pub(crate) fn handshake(at: At<'_>, problem: String, flaw: Option<&Flaw>) -> Err
     let distrusted = text.contains("alert:unknownca") || text.contains("alert:badcertificate");
     let ended = text.contains("alert:certificateexpired") || text.contains("endedtheconnection") || distrusted;
     let hint = if let (Some(Flaw::Expired(end)), true) = (flaw, ended) {
-        format!("our client certificate ended on {end}: renew {cert_file}")
+        format!("the client certificate expired on {end}: renew {cert_file}")
     } else if text.contains("alert:certificaterequired")
         || text.contains("alert:handshakefailure")
         || ended && flaw == Some(&Flaw::Missing)
@@ -136,29 +136,29 @@ pub(crate) fn handshake(at: At<'_>, problem: String, flaw: Option<&Flaw>) -> Err
         format!("etcd asks for a client certificate: set {cert_file} and {key_file}")
     } else if distrusted && flaw == Some(&Flaw::SelfSigned) {
         format!(
-            "etcd does not trust our client certificate, which is signed by itself: give {cert_file} a certificate signed by etcd's \
-             --trusted-ca-file, or add this one to that file"
+            "etcd does not trust the self-signed client certificate: set {cert_file} to a certificate signed by \
+             etcd's --trusted-ca-file, or add this one to that file"
         )
     } else if text.contains("causedasendentity") {
         format!(
-            "etcd's server certificate is the certificate of a CA (CA:TRUE), as `openssl req -x509` makes it, and such a one is not \
-             accepted from a server: make a CA, sign a certificate with CA:FALSE for etcd's --cert-file with it, and give the CA in \
-             {ca_file}; or make the self-signed one with CA:FALSE"
+            "etcd's server certificate is a CA certificate (CA:TRUE, the default of `openssl req -x509`), which is \
+             not accepted from a server. Create etcd's --cert-file with CA:FALSE, and set {ca_file} to the \
+             certificate that signed it"
         )
     } else if distrusted {
-        format!("etcd does not trust our client certificate: {cert_file} must be signed by etcd's --trusted-ca-file")
+        format!("etcd does not trust the client certificate: {cert_file} must be signed by etcd's --trusted-ca-file")
     } else if text.contains("alert:certificateexpired") {
-        format!("our client certificate ran out: renew {cert_file}")
+        format!("the client certificate has expired: renew {cert_file}")
     } else if text.contains("unknownissuer") || text.contains("badsignature") {
         let api_server = matches!(endpoint.rsplit(':').next(), Some("6443" | "443" | "8443"));
-        let port = if api_server { "; this port is an API server's, and etcd's is 2379" } else { "" };
+        let port = if api_server { "; this is an API server's port, and etcd's is 2379" } else { "" };
         format!("etcd's certificate is not signed by the CA in {ca_file}{port}")
     } else if text.contains("notvalidforname") {
-        format!("etcd's certificate does not name this host: use a name it holds, or set {server_name}")
+        format!("etcd's certificate does not name this host: use one of its names, or set {server_name}")
     } else if text.contains("expired") || text.contains("notvalidyet") {
         "etcd's certificate is not valid now: renew it, and check both clocks".to_owned()
     } else if text.contains("handshakeeof") {
-        "nothing answers there: a load balancer closes connections for servers that are gone; or the endpoint is http"
+        "the connection was closed at once: the servers behind a load balancer may be down, or the endpoint is http"
             .to_owned()
     } else if text.contains("invalidcontenttype") || text.contains("corruptmessage") || text.contains("eof") {
         "the endpoint may not speak TLS: check whether it is http".to_owned()
@@ -373,7 +373,7 @@ mod tests {
         }
         for problem in ["received fatal alert: BadCertificate", "received fatal alert: UnknownCA"] {
             let text = handshake(AT, problem.to_owned(), Some(&Flaw::SelfSigned)).to_string();
-            assert!(text.contains("signed by itself") && text.contains("--standby-cert"), "{text}");
+            assert!(text.contains("self-signed") && text.contains("--standby-cert"), "{text}");
         }
     }
 }

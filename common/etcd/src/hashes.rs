@@ -63,7 +63,7 @@ impl Etcd {
             }
         }
         Ok(match agreement {
-            Agreement::Disagree { .. } => Agreement::NotAsked("they differ in one round and not in another".to_owned()),
+            Agreement::Disagree { .. } => Agreement::NotAsked("the hashes differ in some rounds only".to_owned()),
             other => other,
         })
     }
@@ -74,7 +74,7 @@ impl Inner {
     async fn member_data(&self) -> Result<Vec<MemberHash>, Error> {
         let (listed, ways) = self.ways_to_members().await?;
         if let [only] = &listed[..] {
-            let hash = HashResult::NotAsked("it is the only one".to_owned());
+            let hash = HashResult::NotAsked("it is the only member".to_owned());
             return Ok(vec![MemberHash { endpoint: name(only, None), hash }]);
         }
         let asked = join_all(ways.iter().map(async |way| (way, self.shown_revision(way).await))).await;
@@ -148,7 +148,7 @@ impl Inner {
             Ok(answer) if answer.header.unwrap_or_default().member_id != member.id => spread(),
             Ok(answer) => HashResult::Hash { hash: answer.hash, compacted: answer.compact_revision },
             Err(Fault { error: Error::PermissionDenied { .. }, .. }) => {
-                HashResult::NotAsked("etcd tells its hash only to a user with the role root".to_owned())
+                HashResult::NotAsked("only a user with the role root may read etcd's hash".to_owned())
             }
             Err(fault) => HashResult::NotAsked(fault.error.to_string()),
         }
@@ -170,8 +170,8 @@ fn why_not_reached(member: &ListedMember, listed: &[ListedMember], failed: &[(&s
     let unknown = || failed.iter().find(|(url, _)| !listed.iter().any(|member| leads_to(member, url)));
     match own.or_else(unknown) {
         Some((_, error)) => error.to_string(),
-        None => "no endpoint given leads to one member only (a load balancer or a virtual IP?): to compare them, give each member by the \
-                 URL that it advertises"
+        None => "no endpoint leads to one fixed member (is it a load balancer or a virtual IP?): to compare the \
+             members, list the URL that each one advertises"
             .to_owned(),
     }
 }

@@ -72,7 +72,7 @@ pub(crate) mod tests {
         let error = Etcd::new(Options::new(&LABELS, vec!["https://a".into()])).unwrap_err().to_string();
         assert_eq!(
             error,
-            "the source endpoint https://a:2379 is https, but no CA is given to verify its certificate: set spec.caData"
+            "the source endpoint https://a:2379 is https, but there is no CA to verify its certificate: set spec.caData"
         );
     }
 }

@@ -131,10 +131,10 @@ impl Pool {
         match (before.listed, member.listed) {
             (false, true) => tracing::warn!(
                 endpoint = member.url(),
-                "no endpoint that was given works; going on with one of the cluster's member list. Correct the endpoints \
-                 before the next start, which knows only those given"
+                "no configured endpoint works; continuing with one from the cluster's member list. Correct the \
+                 endpoints before the next start, which uses only the configured ones"
             ),
-            (true, false) => tracing::info!(endpoint = member.url(), "an endpoint that was given works again"),
+            (true, false) => tracing::info!(endpoint = member.url(), "a configured endpoint works again"),
             _ => {}
         }
     }

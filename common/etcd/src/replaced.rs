@@ -5,8 +5,8 @@ use crate::labels::Labels;
 /// All endpoints of a client lead to another cluster than the one that it was made for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the {labels}'s endpoints lead to another cluster now ({found:x}, it was {known:x}): it was rebuilt, or restored with other members; \
-     this process ends, and the next start judges the new one from the beginning"
+    "the {labels}'s endpoints lead to another cluster now ({found:x}, it was {known:x}): it was rebuilt, or restored \
+     with other members; this process exits, and checks the new cluster when it starts again"
 )]
 pub struct Replaced {
     /// Which cluster.

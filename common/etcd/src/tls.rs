@@ -75,8 +75,8 @@ impl Settings {
         let pair = match (files.cert, files.key) {
             (Some(cert), Some(key)) => Some((cert, key)),
             (None, None) => None,
-            (Some(cert), None) => return Err(alone(CERT, labels.key_file, cert, "its private key is not given")),
-            (None, Some(key)) => return Err(alone(KEY, labels.cert_file, key, "its certificate is not given")),
+            (Some(cert), None) => return Err(alone(CERT, labels.key_file, cert, "no private key is set for it")),
+            (None, Some(key)) => return Err(alone(KEY, labels.cert_file, key, "no certificate is set for it")),
         };
         let server_name = options.server_name.clone().map(ServerName::try_from).transpose().map_err(|_| {
             let endpoint = options.server_name.clone().unwrap_or_default();

@@ -10,8 +10,8 @@ pub fn version_warning(version: &str) -> Option<String> {
     };
     if have < (3, 4, 0) {
         return Some(format!(
-            "etcd {version} is refused: before 3.4 a watch can neither be asked for its progress nor split large \
-             revisions; upgrade to {FLOOR} or later"
+            "etcd {version} is refused: versions before 3.4 have no watch progress requests and no watch fragments; \
+             upgrade to {FLOOR} or later"
         ));
     }
     if (have.0, have.1) > NEWEST_TESTED {

@@ -69,21 +69,37 @@ impl Etcd {
         self.open_watch(range, start_revision, true).await
     }
 
-    /// Watches several disjoint ranges, with previous values. It watches one range that spans them, and so delivers the changes between them
-    /// too. If the user may not read those, it merges one watch for each range, which delays a change by up to a second and does not keep
-    /// the order within a revision.
+    /// Watches several disjoint ranges. It watches one range that spans them, and so delivers the changes between them too. If the user
+    /// may not read those, it merges one watch for each range, which delays a change by up to a second and does not keep the order
+    /// within a revision.
     ///
     /// # Errors
     /// As [`Etcd::watch`].
     pub async fn watch_ranges(&self, ranges: &[KeyRange], start_revision: Revision) -> Result<Watch, WatchError> {
+        self.open_ranges(ranges, start_revision, true).await
+    }
+
+    /// Like [`Etcd::watch_ranges`], with the previous value of each change.
+    ///
+    /// # Errors
+    /// As [`Etcd::watch`].
+    pub async fn watch_ranges_with_previous(
+        &self,
+        ranges: &[KeyRange],
+        start_revision: Revision,
+    ) -> Result<Watch, WatchError> {
+        self.open_ranges(ranges, start_revision, true).await
+    }
+
+    async fn open_ranges(&self, ranges: &[KeyRange], from: Revision, prev_kv: bool) -> Result<Watch, WatchError> {
         let span = ranges.iter().cloned().reduce(KeyRange::span).unwrap_or_else(KeyRange::all);
-        match Box::pin(self.watch_with_previous(span, start_revision)).await {
+        match Box::pin(self.open_watch(span, from, prev_kv)).await {
             Err(WatchError::Client(Error::PermissionDenied { .. })) if ranges.len() > 1 => {}
             opened => return opened,
         }
-        let start = if start_revision == 0 { self.identity().await?.revision + 1 } else { start_revision };
+        let start = if from == 0 { self.identity().await?.revision + 1 } else { from };
         let mut watches =
-            try_join_all(ranges.iter().map(|range| self.watch_with_previous(range.clone(), start))).await?;
+            try_join_all(ranges.iter().map(|range| self.open_watch(range.clone(), start, prev_kv))).await?;
         let (sender, messages) = mpsc::channel(BUFFERED_ANSWERS);
         let task = tokio::spawn(async move {
             let mut merge = Merge::new(watches.len());

@@ -1,12 +1,12 @@
 //! Writes: sent once, to one member.
 
 use bytes::Bytes;
-use common_etcd_core::kv::printable;
 use common_etcd_core::request::{Op, Txn, TxnReply};
 
 use crate::cluster::Etcd;
 use crate::connection::Method;
 use crate::convert;
+use crate::denial::KeySpan;
 use crate::error::{Error, WriteError};
 use crate::proto::TxnResponse;
 
@@ -20,10 +20,10 @@ impl Etcd {
     /// [`WriteError::NotApplied`] when etcd refused it or nothing was sent; [`WriteError::Unknown`] for everything
     /// else: read what it would have written before writing again.
     pub async fn txn(&self, txn: Txn) -> Result<TxnReply, WriteError> {
-        let keys = span(&txn);
+        let keys = KeySpan::of(&txn);
         let sent = self.inner.call_once::<_, TxnResponse>(TXN, convert::txn(txn)).await;
         let answer = sent.map_err(|fault| match fault.no_effect {
-            true => WriteError::NotApplied(name(fault.error, keys)),
+            true => WriteError::NotApplied(fault.error.on_span(keys)),
             false => WriteError::Unknown(fault.error),
         })?;
         Ok(self.reply(answer))
@@ -36,9 +36,9 @@ impl Etcd {
     pub async fn get_all(&self, keys: impl IntoIterator<Item = Bytes>) -> Result<TxnReply, Error> {
         let txn = Txn { success: keys.into_iter().map(|key| Op::Get { key }).collect(), ..Txn::default() };
         let method = Method { call: "a read", ..TXN };
-        let keys = span(&txn);
+        let keys = KeySpan::of(&txn);
         let answer = self.inner.call(method, convert::txn(txn), self.inner.request_timeout).await;
-        Ok(self.reply(answer.map_err(|error| name(error, keys))?))
+        Ok(self.reply(answer.map_err(|error| error.on_span(keys))?))
     }
 
     fn reply(&self, answer: TxnResponse) -> TxnReply {
@@ -50,21 +50,4 @@ impl Etcd {
             gets: ranges.map(|range| range.kvs.into_iter().next().map(convert::key_value)).collect(),
         }
     }
-}
-
-/// The lowest and the highest key that a transaction writes or reads.
-fn span(txn: &Txn) -> Option<(Bytes, Bytes)> {
-    let keys = txn.success.iter().map(|(Op::Put { key, .. } | Op::Delete { key } | Op::Get { key })| key);
-    keys.clone().min().cloned().zip(keys.max().cloned())
-}
-
-/// Adds them to a denial. etcd does not say which key it denies.
-fn name(mut error: Error, span: Option<(Bytes, Bytes)>) -> Error {
-    if let (Error::PermissionDenied { keys, .. }, Some((first, last))) = (&mut error, span) {
-        *keys = match first == last {
-            true => format!(" on the key {}", printable(&first)),
-            false => format!(" on keys from {} to {}", printable(&first), printable(&last)),
-        };
-    }
-    error
 }

@@ -75,7 +75,7 @@ pub fn compare_members(members: &[MemberHash]) -> Agreement {
                 continue;
             }
             HashResult::Hash { compacted: own, .. } if Some(*own) != compacted => {
-                let why = format!("its history is compacted at revision {own}, that of others is not");
+                let why = format!("it is compacted at revision {own}, and other members are not");
                 not_asked.push((member.endpoint.clone(), why));
                 continue;
             }

@@ -15,14 +15,13 @@ pub fn paused(refusal: &Refusal, role: &Role, promotion: Option<&Promotion>) -> 
     let why = match (refusal, role) {
         (Refusal::Promoted { .. }, Role::Primary) => {
             let by = promotion.map(|promotion| format!(" (promoted by run {})", promotion.run)).unwrap_or_default();
-            format!("the role here is primary{by}: nothing would be written; see `etcd-sync rejoin`")
+            format!("this cluster has the role primary{by}, so nothing would be written; see `etcd-sync rejoin`")
         }
-        (Refusal::Promoted { .. }, Role::Demoted { token }) => format!(
-            "the role here is demoted (run {token} handed over from this cluster): nothing would be written; see \
-             `etcd-sync rejoin`"
-        ),
+        (Refusal::Promoted { .. }, Role::Demoted { token }) => {
+            format!("this cluster was demoted by run {token}, so nothing would be written; see `etcd-sync rejoin`")
+        }
         (Refusal::OldPrimary { .. }, _) => {
-            "this cluster is the old primary, the other one was promoted over it: nothing would be written; see \
+            "this cluster is the old primary and the other one was promoted, so nothing would be written; see \
              `etcd-sync rejoin`"
                 .to_owned()
         }
@@ -42,7 +41,7 @@ pub fn ended(role: &Role, promotion: Option<&Promotion>) -> Option<String> {
             Some(format!("ended: promoted {} by {how} (run {run})", moment(*at_ms)))
         }
         (Role::Primary, None) => Some("ended: promoted".to_owned()),
-        (Role::Demoted { token }, _) => Some(format!("ended: demoted, handed over by run {token}")),
+        (Role::Demoted { token }, _) => Some(format!("ended: demoted by run {token}")),
         (Role::None | Role::Standby | Role::Other(_), _) => None,
     }
 }
@@ -94,8 +93,13 @@ mod tests {
         let demoted = Role::Demoted { token: "r1".into() };
         let promoted = |found: &str| Refusal::Promoted { found: found.into() };
         for (refusal, role, said) in [
-            (promoted("\"primary\""), Role::Primary, "primary (promoted by run 20260102T030405Z-123a): nothing would"),
-            (promoted("\"demoted:r1\""), demoted, "the role here is demoted (run r1 handed over"),
+            (
+                promoted("\"primary\""),
+                Role::Primary,
+                "primary (promoted by run 20260102T030405Z-123a), so nothing \
+                 would",
+            ),
+            (promoted("\"demoted:r1\""), demoted, "this cluster was demoted by run r1, so nothing"),
             (Refusal::OldPrimary { cluster: "c1".into() }, Role::None, "is the old primary"),
             (promoted("\"x\""), Role::Other("x".into()), "nothing would be written: the role of this standby is \"x\""),
         ] {

@@ -106,12 +106,16 @@ impl Status {
             && !self.paused_kinds.withholds()
     }
 
-    /// Whether changes wait and the leader applies none: it says so itself, or has recorded nothing for as long.
+    /// Whether there is a backlog and the leader makes no progress with it.
     fn is_stalled(&self) -> bool {
         let is_mute = self.contact_ms.is_some_and(|at_ms| self.now_ms.saturating_sub(at_ms) > STALLED_MS);
         let should_apply = self.condition.is_none() && !self.candidates.is_empty() && self.role == Role::Standby;
-        let streams = self.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming);
-        should_apply && streams && self.lag().is_some_and(|lag| lag > 0) && (self.stalled || is_mute)
+        should_apply
+            && match self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase) {
+                Some(Phase::Streaming) => self.lag().is_some_and(|lag| lag > 0) && (self.stalled || is_mute),
+                // A copy records its contact with the primary only while it is stalled.
+                _ => self.stalled && !is_mute,
+            }
     }
 
     /// How long nobody has seen the primary: neither this command nor the synchronizer.
@@ -178,7 +182,7 @@ impl Status {
             let silent = age(Duration::from_millis(silent));
             rows.push((
                 "SILENT",
-                format!("nobody has seen the primary for {silent}: if it is gone, `etcd-sync failover`"),
+                format!("no contact with the primary for {silent}: if it is gone, run `etcd-sync failover`"),
             ));
         }
         if let Some(question) = &self.question {
@@ -188,7 +192,7 @@ impl Status {
         if self.is_stalled() {
             rows.push((
                 "STALLED",
-                format!("no change was applied for {} s or more: see the leader's log", STALLED_MS / 1_000),
+                format!("replication has made no progress for {} s or more: see the leader's log", STALLED_MS / 1_000),
             ));
         }
         rows.extend(self.paused_kinds.lines().map(|line| ("Paused kind", line)));
@@ -204,18 +208,18 @@ impl Status {
         }
         if self.waiting > 0 {
             let waiting = self.waiting;
-            rows.push(("Waiting", format!("{waiting}: volumes and unbound claims, put in place by the promotion")));
+            rows.push(("Waiting", format!("{waiting} (such as volumes), activated at the promotion")));
         }
         if self.saved > 0 {
             let saved = self.saved;
             rows.push((
                 "Saved values",
-                format!("{saved}, saved before they were taken away: see `etcd-sync restore --saved`"),
+                format!("{saved}, saved before they were deleted or replaced: see `etcd-sync restore --saved`"),
             ));
         }
         for (name, contested, what) in [
-            ("Harmed here", false, "deleted or changed by others on the standby, and not put back yet"),
-            ("Contested", true, "changed by others again and again on the standby, and left"),
+            ("To repair", false, "deleted or changed on the standby, not repaired yet"),
+            ("Contested", true, "changed repeatedly on the standby, so repairs have stopped"),
         ] {
             rows.extend(self.harmed(contested).map(|keys| (name, format!("{what}: {keys}"))));
         }
@@ -270,7 +274,7 @@ impl Status {
             Some(answer) => {
                 format!("{topic}, for {since}: accepted by {} {}", answer.by, ago(self.now_ms, answer.given_ms))
             }
-            None => format!("{topic}, for {since}: run `etcd-sync accept`, it shows what would be lost and asks"),
+            None => format!("{topic}, for {since}: run `etcd-sync accept` to see the possible loss and approve it"),
         }
     }
 

@@ -30,7 +30,7 @@ pub async fn run(config: Config, options: StatusConfig) -> Result<Outcome> {
     let saved = saved_keys(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let damage = damaged_keys(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let others = others(&pair.standby, &pair.keys).await.context("the standby's other links cannot be read")?;
-    let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("what waits cannot be read")?;
+    let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
     let primary = tokio::time::timeout(PRIMARY_TIMEOUT, pair.primary.identity()).await;
     let primary = match primary {
         Ok(Ok(head)) => Ok(Head { cluster: cluster_id_text(head.cluster_id), revision: head.revision }),

@@ -16,7 +16,7 @@ pub enum CheckError {
         link: String,
     },
     /// The roles are the other way round, and all is well.
-    #[error("this cluster serves users, and the other one is its standby: ask the monitor there")]
+    #[error("this cluster is the primary: use the monitor of the other cluster, which is its standby")]
     Followed,
     /// Nor will there be one, before somebody does what the reason says.
     #[error("nothing was synchronized into this standby yet, because replication is paused: {paused}")]
@@ -26,17 +26,21 @@ pub enum CheckError {
     },
     /// It was last synchronized with another scope.
     #[error(
-        "the synchronizer has another scope than this command: give the same --prefix, --plain-prefix, --rule, --exclude-namespace, --include-namespace, --live-volumes and --defer (one --config file serves both), or wait until it has restarted with the new flags"
+        "this command and the synchronizer have different scopes: use the same --prefix, --plain-prefix, --rule, \
+         --exclude-namespace, --include-namespace, --live-volumes and --defer (one --config file serves both), or \
+         wait until it has restarted with the new flags"
     )]
     OtherScope,
     /// The primary is not the one it was.
     #[error(
-        "the primary's history is not the one that the standby was synchronized from (perhaps it was restored from a backup), so single keys cannot be compared: see `etcd-sync status`"
+        "the primary's history is not the one that the standby was synchronized from (perhaps it was restored from a \
+         backup), so keys cannot be compared: see `etcd-sync status`"
     )]
     OtherHistory,
     /// The standby has a part of one large change.
     #[error(
-        "the standby has only a part of one large change of the primary (revision {revision}), and the checkpoint did not move in time: see `etcd-sync status`"
+        "the standby has only part of the primary's large revision {revision}, and the checkpoint did not advance in \
+         time: see `etcd-sync status`"
     )]
     Inside {
         /// That revision.
@@ -62,7 +66,8 @@ pub enum CheckError {
     },
     /// The primary compacts its history before it can be read.
     #[error(
-        "the primary's history at the checkpoint (revision {revision}) is compacted, and the checkpoint did not move in time: the synchronizer is far behind or stuck; see `etcd-sync status`"
+        "the primary's history at the checkpoint (revision {revision}) is compacted, and the checkpoint did not \
+         advance in time: the synchronizer is far behind or stuck; see `etcd-sync status`"
     )]
     Behind {
         /// The checkpoint's revision.
@@ -70,7 +75,8 @@ pub enum CheckError {
     },
     /// It serves users now, and the moment of the promotion cannot be read any more.
     #[error(
-        "this cluster was promoted and has had its own history since: there is nothing left to compare (the moment of the promotion, revision {promoted} here and revision {revision} of the old primary, is compacted)"
+        "this cluster was promoted, and the history at the promotion is compacted (revision {promoted} here, \
+         revision {revision} on the old primary): there is nothing left to compare"
     )]
     Promoted {
         /// The standby's revision of the promotion.

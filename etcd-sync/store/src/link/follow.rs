@@ -1,5 +1,5 @@
 //! A verdict without reading all keys: after one comparison both sides are watched. What neither has changed is as it was; what both have changed
-//! into the same bytes is equal; every other key is read and judged as in a comparison. See docs/decisions/0022-a-verdict-follows-the-changes.md.
+//! into the same bytes is equal; every other key is read and judged as in a comparison. See docs/design.md.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -97,7 +97,7 @@ impl Follower {
         let ranges = scope.standby_ranges();
         let (primary, standby) = tokio::try_join!(
             pair.primary.watch(scope.covering_range(), received.primary + 1),
-            pair.standby.watch_ranges(&ranges, received.standby + 1)
+            pair.standby.watch_ranges_with_previous(&ranges, received.standby + 1)
         )?;
         let (watches, received_at) = (Sides { primary, standby }, Instant::now());
         let (changes, notes, doubtful, definitions) = Default::default();

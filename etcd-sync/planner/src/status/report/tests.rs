@@ -64,7 +64,17 @@ fn a_silent_primary_is_no_replication() {
     assert!(away.is_replicating(), "the synchronizer has seen it just now");
     let silent = Status { now_ms: 62_000, ..away };
     assert!(!silent.is_replicating());
-    assert!(silent.table().contains("SILENT           nobody has seen the primary for 1m"), "{}", silent.table());
+    assert!(silent.table().contains("SILENT           no contact with the primary for 1m"), "{}", silent.table());
+}
+
+#[test]
+fn a_copy_is_stalled_while_its_leader_reports_it() {
+    let resync = Checkpoint { phase: Phase::Resync, revision: 160, ..checkpoint() };
+    let stalled = Status { checkpoint: Some(resync), stalled: true, ..streaming() };
+    assert!(!stalled.is_replicating());
+    assert!(stalled.table().contains("STALLED"), "{}", stalled.table());
+    let later = Status { now_ms: 62_000, ..stalled };
+    assert!(later.is_replicating(), "a copy that makes progress again stops reporting");
 }
 
 #[test]
@@ -112,8 +122,8 @@ fn what_is_asked_and_what_is_saved() {
     };
     let asked = Status { question: Some(question.clone()), saved: 1, ..streaming() };
     for row in [
-        "ASKED            other-history, for 2.0 s: run `etcd-sync accept`, it shows what would be lost and asks\n",
-        "Saved values     1, saved before they were taken away: see `etcd-sync restore --saved`\n",
+        "ASKED            other-history, for 2.0 s: run `etcd-sync accept` to see the possible loss and approve it\n",
+        "Saved values     1, saved before they were deleted or replaced: see `etcd-sync restore --saved`\n",
     ] {
         assert!(asked.table().contains(row), "{}", asked.table());
     }
@@ -139,7 +149,7 @@ fn what_others_did_on_the_standby_is_named() {
     let status = Status { damage: keys, ..streaming() };
     let table = status.table();
     assert!(table.contains("/registry/configmaps/a/2 (deleted), and 2 others\n"), "{table}");
-    assert!(table.contains("and left: /registry/deployments/a/web (edited, by relabeler)\n"), "{table}");
+    assert!(table.contains("repairs have stopped: /registry/deployments/a/web (edited, by relabeler)\n"), "{table}");
     assert_eq!(status.json()["damage"]["/registry/configmaps/a/0"]["touch"], "deleted");
 }
 
