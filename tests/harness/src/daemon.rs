@@ -286,7 +286,10 @@ pub async fn run_program(program: &Path, args: &[String], env: &[(&str, &str)], 
     let output = output.with_context(|| format!("etcd-sync {shown} took longer than {timeout:?}"))?;
     let output = output.with_context(|| format!("start etcd-sync {shown}"))?;
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    Ok(Output { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) })
+    let output = Output { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) };
+    // A debug build survives a panic in a background task. A release build aborts.
+    ensure!(!output.stderr.contains("panicked at"), "etcd-sync {shown} panicked: {output:?}");
+    Ok(output)
 }
 
 pub(crate) fn clean_command(program: &Path, env: &[(&str, &str)]) -> Command {
