@@ -51,9 +51,9 @@ spec:
     svc=$(kubectl -n cpaas-system get svc etcd-sync-monitor -o jsonpath='{.spec.clusterIP}'); curl http://$svc/check
     (with IPv6 set svc="[$svc]" first). Do not continue while LOCAL ETCD missed keys is not 0: if an owner is missing, the
     standby's garbage collection deletes everything that belongs to it, and if a Machine is missing, this destroys a virtual
-    machine. If the primary is gone, /check returns CANNOT TELL and the last verdict. It stays on record in the standby's etcd, where
-    etcd-sync failover reads it: run that before you uninstall. If volumes wait for the promotion, uninstalling fails while the primary
-    serves; if the primary is gone, it promotes this cluster and puts the volumes in place.
+    machine. If the primary is gone, /check returns CANNOT TELL and the last verdict. The verdict is saved in the standby's etcd, where
+    etcd-sync failover reads it. Run that command before you uninstall. If volumes are waiting for the promotion, uninstalling fails while
+    the primary is up. If the primary is down, uninstalling promotes this cluster and activates the volumes.
   upgradeRiskLevel: low
   upgradeRiskDescription: >-
     升级期间由另一个副本接管同步，并从检查点继续，不会重新全量复制。

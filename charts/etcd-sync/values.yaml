@@ -1,4 +1,4 @@
-# Values of the etcd-sync chart. Install it in the STANDBY cluster, the one that is written.
+# Values of the etcd-sync chart. Install it in the STANDBY cluster, the one that receives the data.
 # The first six are the parameters of the platform's plugin form.
 
 # Address of the primary cluster: its virtual IP, IPv4 or IPv6, or a host name, without a port.
@@ -13,17 +13,17 @@ active_cluster_etcd_endpoints: ""
 # cannot start while that member is down. With standby.certificates=host the pods run on control-plane nodes in any case.
 standby_cluster_etcd_endpoints: ""
 
-# Secret in this namespace with a token for the primary's API server in its key `token`, and in `ca.crt` the API server's CA certificates.
-# Without them the first connection trusts the CA that the server names, and adds it. Empty: etcd-sync-active-cluster-token.
+# Secret in this namespace with a token for the primary's API server (key `token`) and its CA certificates (key `ca.crt`).
+# Without `ca.crt`, the first connection trusts the CA that the server names and adds it to the Secret. Empty: etcd-sync-active-cluster-token.
 active_cluster_token_secret_ref: ""
 
 # Minutes between two comparisons of all keys, 1 to 1440.
 monitor_check_interval: 1
 
-# Log a line for every key that is written, deleted or buffered. Never its value.
+# Log a line for every key that is written, deleted or buffered. Values are never logged.
 detail: false
 
-# The token itself: the chart makes the Secret etcd-sync-active-cluster-token of it.
+# The token itself. The chart stores it in the Secret etcd-sync-active-cluster-token.
 active_cluster_token: ""
 
 global:
@@ -32,7 +32,7 @@ global:
     address: ""
   # Every image of the chart; the platform's packager reads this list.
   images:
-    # It has both programs.
+    # Contains both etcd-sync and etcd-sync-monitor.
     etcdSync:
       # Without the registry and the tag.
       repository: etcd-sync
@@ -40,7 +40,7 @@ global:
       tag: 0.1.0
       # "sha256:…": replaces the tag.
       digest: ""
-      # For the platform's packager: also for arm64; not made by the platform's vendor.
+      # For the platform's packager: the image supports arm64 and comes from a third party.
       support_arm: true
       thirdparty: true
   # Names of Secrets: ["regcred"], or [{name: regcred}].
@@ -49,14 +49,14 @@ global:
 image:
   pullPolicy: IfNotPresent
 
-# Name of the link, 1 to 40 lower-case letters, digits and dashes: its state is in the standby's etcd below
+# Name of the link, 1 to 40 lower-case letters, digits and dashes. Its state is stored in the standby's etcd below
 # /etcd-sync/<link>/. Use the same name in each installation, or everything is copied again.
 link: default
 
-# Number of synchronizers. One leads; another takes over within seconds.
+# Number of synchronizers. One is the leader; another takes over within seconds.
 replicas: 2
 
-# How to log in to the primary's etcd. If the two Secrets do not exist, the bootstrap Job makes them with the token above.
+# How to log in to the primary's etcd. If the two Secrets do not exist, the bootstrap Job creates them with the token above.
 primary:
   # Secret with the CA certificates in `ca.crt`. Empty: the endpoints are http, or the system trusts their certificates.
   caSecret: remote-etcd-ca
@@ -73,14 +73,14 @@ standby:
   # host: the bootstrap Job copies ca.crt, healthcheck-client.crt and healthcheck-client.key from the control-plane node into a Secret.
   # secret: you create the Secret, with ca.crt, tls.crt and tls.key; without a name the endpoints are http.
   certificates: host
-  # Name of that Secret. One that the Job has created stays when the release is uninstalled: delete it then.
+  # Name of that Secret. If the Job created it, it remains after uninstalling. Delete it yourself.
   secret: etcd-sync-standby-etcd
   # Folder on control-plane nodes, with the CA certificate and a certificate that etcd accepts from a client. The default is kubeadm's.
   # k3s: /var/lib/rancher/k3s/server/tls/etcd with server-ca.crt, client.crt and client.key.
   hostPki: /etc/kubernetes/pki/etcd
   hostFiles: {ca: ca.crt, cert: healthcheck-client.crt, key: healthcheck-client.key}
-  # Cron schedule for copying the files again, because nodes renew their certificates, and for renewing the client certificate that the bootstrap
-  # Job has made for the primary. Empty: only by helm upgrade.
+  # Cron schedule for copying the node's renewed certificates, and for renewing the client certificate that the bootstrap
+  # Job created for the primary. Empty: only helm upgrade does this.
   renew: "37 2 * * *"
   # A name in the server certificates, if the address is not one of their names.
   serverName: ""
@@ -109,19 +109,19 @@ certManager:
     kind: Issuer
     group: cert-manager.io
 
-# Before an installation and an upgrade, a Job reads the files of the node (standby.certificates=host), makes the Secrets of `primary` if they
+# Before an installation and an upgrade, a Job reads the files of the node (standby.certificates=host), creates the Secrets of `primary` if they
 # do not exist, and runs the preflight of a copy. If it fails, the installation fails, and the Job's log shows the reason.
 bootstrap:
   enabled: true
   skipPreflight: false
-  # Image of etcd-sync for the PRIMARY, if its nodes cannot pull that of this cluster: where the key of etcd's CA lies on control-plane nodes
-  # only, a short-lived pod signs the client certificate there. "registry.example.com/etcd-sync:0.1.0". Empty: the same.
+  # If the key of etcd's CA exists only on the PRIMARY's control plane nodes, a short-lived pod signs the client certificate there.
+  # Set its image if those nodes cannot pull this cluster's image: "registry.example.com/etcd-sync:0.1.0". Empty: the same image.
   primaryImage: ""
 
-# Before the release is uninstalled, a Job puts the volumes in place that wait for the promotion (docs/concepts.md), if this cluster takes
-# over: it promotes it if the primary is gone. While the primary serves and volumes wait, it refuses, and the uninstallation fails.
+# Before the release is uninstalled, a Job checks for volumes that are waiting for the promotion (docs/concepts.md). If the primary is
+# down, it promotes this cluster and activates them. If the primary is up and volumes are waiting, uninstalling fails.
 uninstall:
-  # false: no Job. What waits goes on waiting for a later installation with the same link.
+  # false: no Job. Waiting objects are kept for a later installation with the same link name.
   activate: true
 
 # Any further flag, without the dashes: {leader-ttl: 15s, rule: [exclude secrets name=mine]}. See etcd-sync run --help.
@@ -138,16 +138,16 @@ monitor:
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}
-  # Separate credentials for the monitor, which reads, and writes one key of the standby: its last verdict. Empty: those of the
-  # synchronizer.
+  # Separate credentials for the monitor, which reads both clusters and writes one key on the standby, its last verdict.
+  # Empty: the synchronizer's credentials.
   primary: {clientSecret: "", user: "", passwordSecret: ""}
   standby: {secret: "", user: "", passwordSecret: ""}
-  # Secret with a `token` for the page, /metrics and comparisons of values (Authorization: Bearer). /check compares keys for everybody who
-  # can reach it: names are shown, never a value.
+  # Secret with a `token` for the dashboard, /metrics and comparisons of values (Authorization: Bearer). Anyone who can
+  # reach /check can still compare keys. It shows key names, never values.
   tokenSecret: ""
-  # Secret of the type kubernetes.io/tls: the monitor then answers over HTTPS, on port 443 of its Service. A renewed one is taken up by itself.
+  # Secret of the type kubernetes.io/tls: the monitor then answers over HTTPS, on port 443 of its Service. It reloads a renewed certificate.
   tlsSecret: ""
-  # Further names under which it answers requests without the token, as that of an Ingress. IP addresses and the Service's names always work.
+  # Additional host names for requests without the token, such as the name of an Ingress. IP addresses and the Service's names always work.
   allowedHosts: []
   service:
     # SingleStack, PreferDualStack or RequireDualStack.
@@ -171,7 +171,7 @@ networkPolicy:
   # Who may read /check and /metrics, as peers of a NetworkPolicy: [{namespaceSelector: {}}] is every pod of the cluster and
   # no node. Empty: everybody who can reach the pods.
   from: []
-  # Ports of the API servers, as the nodes listen (behind the Service's).
+  # Ports of the API servers, on the nodes (the target ports of the Service).
   apiServerPorts: [443, 6443]
 
 # For Prometheus and Grafana. auto: only if the cluster has the kind.
@@ -180,7 +180,7 @@ metrics:
   rules: auto
   # Labels of both, if your Prometheus selects by labels: {release: kube-prometheus-stack}.
   labels: {}
-  # Where your people read the folder docs of this release: the runbook_url of each alert begins with it. Empty: "docs".
+  # URL of this release's docs folder, used as the prefix of each alert's runbook_url. Empty: "docs".
   docsUrl: ""
   # A ConfigMap with the label grafana_dashboard.
   dashboard: true
@@ -189,14 +189,14 @@ metrics:
 podDisruptionBudget:
   enabled: true
 
-# The commands of the runbook, ready to run in this cluster: kubectl -n cpaas-system exec -it deploy/etcd-sync-console -- etcd-sync failover
-# Its account may list every object, including Secrets, and in the namespaces where pods are restarted delete them.
+# A pod with the runbook's commands, ready to run in this cluster: kubectl -n cpaas-system exec -it deploy/etcd-sync-console -- etcd-sync failover
+# Its account may list every object, including Secrets, and delete pods in the namespaces where services are restarted.
 console:
   enabled: true
   # Flags of these commands, without the dashes. To switch the domain: {domain: global.example.com, dns-address: [10.1.0.10],
   # dns-server: 10.0.0.53, dns-zone: example.com, dns-tsig-key-file: /etc/etcd-sync-console/tsig.key}
   flags: {}
-  # Secret with the files that they name, mounted at /etc/etcd-sync-console: tsig.key, kubeconfigs of workload clusters.
+  # Secret with the files for these flags, mounted at /etc/etcd-sync-console: tsig.key, kubeconfigs of workload clusters.
   secret: ""
   resources:
     requests: {cpu: 10m, memory: 32Mi}
@@ -207,8 +207,8 @@ console:
 drill:
   enabled: false
   schedule: "17 3 * * *"
-  # Its own flags, beside those of the console: {drill-name: drill.example.com}. Outside of cpaas-system also lookup-pod, the
-  # pod that resolves the name; commands may be run in its namespace only.
+  # Flags in addition to console.flags: {drill-name: drill.example.com}. Outside cpaas-system, also set lookup-pod, the
+  # pod that resolves the name. The drill may run commands only in that pod's namespace.
   flags: {}
   # Secret with files for these flags: {dns-tsig-key-file: /etc/etcd-sync-drill/tsig.key}.
   secret: ""

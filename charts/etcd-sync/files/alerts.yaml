@@ -16,13 +16,13 @@ groups:
           runbook_url: docs/metrics.md#etcdsyncmissedkeys
           summary: Keys of the primary have been missing on the standby for over 5 minutes.
           description: >-
-            Do NOT fail over while this lasts: if an owner is missing, the standby deletes everything that belongs to it,
-            including virtual machines. To see the keys: curl the monitor's /check, or open its page. The synchronizer writes
-            missing keys again within seconds. If it does not, find out why: other alerts of this link, then its log
-            (kubectl logs -n cpaas-system -l app=etcd-sync). Restarting its pods compares and replays everything
-            (kubectl delete pod -n cpaas-system -l app=etcd-sync). A value that is too large for the standby's etcd never comes by
-            itself: /check says so, and what to do. If this cluster was already promoted, the keys were never
-            copied: take them from the old primary or from a backup.
+            Do NOT fail over while this alert fires. If an owner is missing, the standby deletes its dependents,
+            including virtual machines. The monitor's /check and its dashboard list the keys. The synchronizer normally
+            repairs missing keys within seconds. If it does not, check the other alerts of this link, then its log
+            (kubectl logs -n cpaas-system -l app=etcd-sync). To force a full comparison and repair, restart its pods
+            (kubectl delete pod -n cpaas-system -l app=etcd-sync). A value that is too large for the standby's etcd is
+            never copied; /check names it and the fix. If this cluster was already promoted, the keys were never copied.
+            Take them from the old primary or from a backup.
       - alert: EtcdSyncMismatchedKeys
         expr: >-
           max by (namespace) (etcd_sync_monitor_mismatched_keys) > 0
@@ -33,10 +33,10 @@ groups:
           runbook_url: docs/metrics.md#etcdsyncmismatchedkeys
           summary: Keys have had different values on the standby and on the primary for over 5 minutes.
           description: >-
-            A person or a program changed them on the standby. To see which keys and how: curl the monitor's /check?deep=1, or
-            open its page; each key has the command that restores the primary's value. Find out who writes to
-            the standby before a failover, because it will happen again. This alert uses the last deep comparison: request
-            /check?deep=1 again after a repair, and the alert ends.
+            A person or a program changed these keys on the standby. The monitor's /check?deep=1 lists them, and its
+            dashboard shows the command that restores each value. Before a failover, find out who writes to the standby,
+            or it will happen again. This alert uses the last deep comparison. After a repair, request /check?deep=1 to
+            clear it.
       - alert: EtcdSyncSurplusKeys
         expr: >-
           max by (namespace) (etcd_sync_monitor_surplus_keys) > 0
@@ -49,8 +49,8 @@ groups:
           runbook_url: docs/metrics.md#etcdsyncsurpluskeys
           summary: The standby has keys that the primary does not have.
           description: >-
-            They do not block a failover. To see the keys and the reasons: curl the monitor's /check. Keep those that belong
-            only on the standby; etcd-sync prune deletes the others, after a plan and with a backup.
+            Surplus keys do not block a failover. The monitor's /check lists them with the reasons. Keep the keys that
+            belong only on the standby. Delete the others with etcd-sync prune, which shows a plan and saves a backup.
       - alert: EtcdSyncNoVerdict
         expr: >-
           sum by (namespace) (increase(etcd_sync_monitor_checks_total{verdict!="unknown"}[10m])) == 0
@@ -60,11 +60,11 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncnoverdict
-          summary: No comparison of the two clusters has had a verdict for 15 minutes.
+          summary: No comparison of the two clusters has completed for 15 minutes.
           description: >-
-            It is unknown whether the standby has everything, so do not rely on an older result for a failover.
-            curl the monitor's /check shows the reason. Usually a cluster does not answer (then another alert shows
-            which one), the first sync is not done, or a comparison takes longer than --check-timeout.
+            It is unknown whether the standby has all keys, so do not rely on an older result for a failover. The
+            monitor's /check shows the reason. Usually a cluster does not answer (another alert names it), the first
+            sync is not complete, or a comparison takes longer than --check-timeout.
 
   - name: etcd-sync-link
     rules:
@@ -77,10 +77,11 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncnoleader
-          summary: No synchronizer leads on the link; the standby falls behind.
+          summary: No synchronizer is the leader, so the standby is falling behind.
           description: >-
-            Are its pods running (kubectl get pods -n cpaas-system -l app=etcd-sync)? If not, kubectl describe them.
-            If they are, their log shows why none leads: usually the standby's etcd refuses or does not answer.
+            Check that the pods are running (kubectl get pods -n cpaas-system -l app=etcd-sync). If they are not, use
+            kubectl describe to find out why. If they are, read their log. Usually the standby's etcd rejects their
+            requests or does not answer.
       - alert: EtcdSyncPaused
         expr: >-
           (max by (namespace) (etcd_sync_monitor_paused) == 1 or max by (namespace) (etcd_sync_paused) == 1)
@@ -92,11 +93,10 @@ groups:
           runbook_url: docs/metrics.md#etcdsyncpaused
           summary: Replication is paused and waits for an operator's decision.
           description: >-
-            The synchronizer has found something that it must not decide alone: another primary than the recorded one, more
-            deletions than allowed in a copy, a mass deletion on the primary that the brake has stopped, a standby without space
-            or near its quota,
-            a failed authentication. etcd-sync status and the monitor's page show the reason and what to do. Nothing is
-            synchronized until then, and nothing is lost.
+            Run etcd-sync status or open the monitor's dashboard to see the reason and the next step. Possible reasons:
+            the primary is not the recorded cluster, a copy would delete more keys than allowed, the brake stopped a
+            mass deletion on the primary, the standby's etcd is at or near its quota, or authentication failed. Nothing
+            is synchronized while replication is paused. The standby catches up when it resumes.
       - alert: EtcdSyncPausedKinds
         expr: max by (namespace) (etcd_sync_paused_kinds) > 0
         for: 15m
@@ -106,8 +106,8 @@ groups:
           runbook_url: docs/metrics.md#etcdsyncpausedkinds
           summary: Some kinds are not synchronized, because the two clusters run different versions.
           description: >-
-            Everything else goes on. etcd-sync status names each kind with its reason. Bring both clusters to the same version:
-            the synchronizer notices it, and copies what it has passed over.
+            All other kinds are still synchronized. etcd-sync status lists each paused kind with its reason. Bring both
+            clusters to the same version. The synchronizer then copies the skipped objects automatically.
       - alert: EtcdSyncLag
         expr: >-
           max by (namespace) (etcd_sync_monitor_lag_seconds) > 60
@@ -119,9 +119,10 @@ groups:
           runbook_url: docs/metrics.md#etcdsynclag
           summary: The standby is {{ $value | humanizeDuration }} behind the primary.
           description: >-
-            A failover now would lose the newest writes. Check the other alerts of this link first. If there are none:
-            does the primary write more than usual, is the network between the clusters slow (100 Mbit/s are needed), is
-            the standby's etcd slow (its disk) or out of space? etcd-sync status shows whether it is catching up.
+            A failover now would lose the newest writes. Check the other alerts of this link first. If there are none,
+            check whether the primary writes more than usual, the network between the clusters is slower than 100
+            Mbit/s, or the standby's etcd has a slow disk or no space. etcd-sync status shows whether the standby is
+            catching up.
       - alert: EtcdSyncHistoryHeadroom
         expr: >-
           min by (namespace) (etcd_sync_monitor_history_headroom_seconds) < 120
@@ -131,11 +132,12 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsynchistoryheadroom
-          summary: The primary's compaction passes the checkpoint in {{ $value | humanizeDuration }}.
+          summary: The primary's compaction will pass the checkpoint in {{ $value | humanizeDuration }}.
           description: >-
-            Then the synchronizer compares everything again and applies the difference; nothing is lost, but until that is
-            done the standby lags. The cause is the lag: see EtcdSyncLag. If there is no lag, the primary's
-            etcd is compacted too often: Kubernetes compacts every 5 minutes, and nothing else should do it more often.
+            If that happens, the synchronizer compares all keys again and applies the differences. No data is lost, but
+            the standby lags until the resync is complete. The usual cause is lag (see EtcdSyncLag). If there is no lag,
+            the primary's etcd is compacted too often. Kubernetes compacts every 5 minutes, and no other tool should
+            compact more often.
       - alert: EtcdSyncReplayLoop
         expr: >-
           (max by (namespace) (etcd_sync_vanishing_keys and ignoring (role) etcd_sync_role{role="leader"} == 1) > 0
@@ -146,11 +148,11 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncreplayloop
-          summary: Something on the standby deletes keys again and again after the synchronizer has replayed them.
+          summary: Something on the standby keeps deleting keys that the synchronizer has repaired.
           description: >-
-            The synchronizer's log names these keys and the likely cause. Usually it is a controller, an
-            operator or a GitOps tool that is active on the standby and should not be, or an owner that is out of scope.
-            Stop it there, or exclude the keys from the scope (--rule).
+            The synchronizer's log names the keys and the likely cause. Usually a controller, an operator or a GitOps
+            tool is active on the standby, or the objects have an owner that is out of scope. Stop that program on the
+            standby, or exclude the keys with --rule.
 
   - name: etcd-sync-reach
     rules:
@@ -165,9 +167,9 @@ groups:
           runbook_url: docs/metrics.md#etcdsyncprimaryunreachable
           summary: The primary's etcd does not answer the monitor.
           description: >-
-            Is the primary also down for its users? Then decide about a failover.
-            If it serves users, the connection to its etcd is broken: the VIP's port 2379, a firewall, or an expired certificate.
-            The monitor's page shows the error.
+            If the primary is down for its users too, decide whether to fail over (etcd-sync failover, docs/runbook.md).
+            If it still serves users, the connection to its etcd is broken. Check port 2379 of the VIP, firewalls and
+            certificate expiry. The monitor's dashboard shows the error.
       - alert: EtcdSyncStandbyUnreachable
         expr: max by (namespace) (etcd_sync_monitor_reachable{side="standby"}) == 0
         for: 2m
@@ -177,10 +179,10 @@ groups:
           runbook_url: docs/metrics.md#etcdsyncstandbyunreachable
           summary: The standby's etcd does not answer the monitor.
           description: >-
-            Is the whole etcd down (etcdctl endpoint health --cluster)? Then nothing is synchronized, and a failover is not
-            possible: check its members' disks on this cluster's control-plane hosts, and whether the etcd certificates have
-            expired. Or is only one member configured, the one on the monitor's own node? Then list all members in
-            standby_cluster_etcd_endpoints. The monitor's page shows the error.
+            The monitor's dashboard shows the error. Run etcdctl endpoint health --cluster. If the whole etcd is down,
+            nothing is synchronized and a failover is not possible. Check the disks of this cluster's control plane
+            nodes and the expiry of the etcd certificates. If only the member on the monitor's node is configured, list
+            all members in standby_cluster_etcd_endpoints.
       - alert: EtcdSyncMembersDisagree
         expr: min by (namespace, side) (etcd_sync_monitor_members_agree) == 0
         for: 1m
@@ -190,10 +192,10 @@ groups:
           runbook_url: docs/metrics.md#etcdsyncmembersdisagree
           summary: The members of the {{ $labels.side }}'s etcd hold different data.
           description: >-
-            Each client sees the data of the member it is connected to, and the synchronizer mirrors the member it reads. The log of the
-            monitor and etcd-sync preflight name the member that differs from the majority. Remove that member and add it again without its
-            data (etcdctl member remove, etcdctl member add); docs/troubleshooting.md, Members that disagree, has the steps.
-            Do not fail over to a standby in this state if you can avoid it.
+            Each client, including the synchronizer, sees only the data of the member that it is connected to. The
+            monitor's log and etcd-sync preflight name the member that differs from the majority. Remove that member and
+            add it again without its data (etcdctl member remove, etcdctl member add). For the steps, see "Members that
+            disagree" in docs/troubleshooting.md. Avoid a failover to a standby in this state.
       - alert: EtcdSyncCertificateExpires
         expr: >-
           (min by (namespace, side) (etcd_sync_certificate_expiry_timestamp_seconds) - time() < 1209600
@@ -206,10 +208,11 @@ groups:
           runbook_url: docs/metrics.md#etcdsynccertificateexpires
           summary: A certificate for the primary's or the standby's etcd expires within 14 days.
           description: >-
-            The label side shows which one. On that day synchronization stops; if it is the monitor's own certificate, its
-            comparisons stop. For the primary, put a new certificate into the Secret remote-etcd-client (its CA: remote-etcd-ca), or
-            into the monitor's own Secret. For the standby, renew the node's certificates (kubeadm certs renew); they are copied
-            again once a day (CronJob etcd-sync-renew), or by helm upgrade. No restart is needed.
+            The label "side" names the cluster. When the certificate expires, synchronization stops. If it is the
+            monitor's own certificate, comparisons stop. For the primary, put a new certificate into the Secret
+            remote-etcd-client (the CA is in remote-etcd-ca), or into the monitor's own Secret. For the standby, renew
+            the node's certificates (kubeadm certs renew). The CronJob etcd-sync-renew copies them once a day, and helm
+            upgrade copies them at once. No restart is needed.
       - alert: EtcdSyncOldPrimaryWrites
         expr: max by (namespace) (etcd_sync_monitor_old_primary_writes) == 1
         for: 2m
@@ -217,12 +220,12 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncoldprimarywrites
-          summary: This cluster was promoted, and the old primary takes writes again.
+          summary: This cluster was promoted, but the old primary is still written to.
           description: >-
-            Two clusters manage the same machines, and what users write there is lost for this one. (This is seen only while port 2379 of the old
-            primary can be reached.) Stop the API servers of the old primary
-            (docs/runbook.md, Rejoin), then run etcd-sync rejoin there: it saves what only the old one has. If users never left the old
-            primary, run etcd-sync undo here instead.
+            Two clusters manage the same machines, and writes to the old primary do not reach this cluster. Stop the API
+            servers of the old primary, then run etcd-sync rejoin there (see Rejoin in docs/runbook.md). It saves the
+            data that only the old primary has. If users never left the old primary, run etcd-sync undo here instead.
+            This alert works only while the monitor can reach port 2379 of the old primary.
       - alert: EtcdSyncNoStandby
         # A moment in which nobody knows must not begin the day again.
         expr: >-
@@ -235,8 +238,8 @@ groups:
           runbook_url: docs/metrics.md#etcdsyncnostandby
           summary: This cluster was promoted more than a day ago, and no standby follows it.
           description: >-
-            The next disaster would lose everything. Make the old primary the standby (etcd-sync rejoin), and install the synchronizer there if it
-            is not.
+            No standby protects this cluster against the next disaster. Run etcd-sync rejoin to make the old primary the
+            standby, and install the synchronizer there if it is missing.
       - alert: EtcdSyncRunOpen
         expr: max by (namespace) (etcd_sync_monitor_open_run) == 1
         for: 30m
@@ -244,10 +247,10 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncrunopen
-          summary: A switchover, failover or rejoin was begun more than 30 minutes ago and is not finished.
+          summary: A switchover, failover or rejoin started more than 30 minutes ago and is not finished.
           description: >-
-            etcd-sync journal shows where it stopped and why. Give the same command again: it goes on there. Or give it up with etcd-sync
-            journal --abandon.
+            etcd-sync journal shows where the run stopped and why. To continue, run the same command again. To abandon
+            the run, use etcd-sync journal --abandon.
       - alert: EtcdSyncMonitorAbsent
         expr: absent(etcd_sync_monitor_checks_total)
         for: 10m
@@ -255,10 +258,11 @@ groups:
           severity: critical
         annotations:
           runbook_url: docs/metrics.md#etcdsyncmonitorabsent
-          summary: Prometheus gets no metrics of etcd-sync-monitor; the other alerts of the link do not work.
+          summary: Prometheus gets no metrics from etcd-sync-monitor, so the other alerts of this link do not work.
           description: >-
-            Is it running (kubectl get pods -n cpaas-system, Deployment etcd-sync-monitor)? Can you curl its /metrics? With
-            --token-file Prometheus needs the token, too. If the monitor was removed on purpose, also remove these rules.
+            Check that the Deployment etcd-sync-monitor is running (kubectl get pods -n cpaas-system) and that its
+            /metrics answers. If the monitor uses --token-file, Prometheus needs the token too. If you removed the
+            monitor on purpose, remove these rules as well.
       - alert: EtcdSyncDaemonAbsent
         expr: >-
           absent(etcd_sync_role)
@@ -268,10 +272,11 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncdaemonabsent
-          summary: Prometheus gets no metrics of etcd-sync.
+          summary: Prometheus gets no metrics from etcd-sync.
           description: >-
-            Are its pods running (kubectl get pods -n cpaas-system -l app=etcd-sync)? If EtcdSyncNoLeader also fires, they are not.
-            Otherwise Prometheus cannot reach them, and there is no alert for replays.
+            Check that the pods are running (kubectl get pods -n cpaas-system -l app=etcd-sync). If EtcdSyncNoLeader
+            also fires, they are probably down. Otherwise Prometheus cannot reach them, and EtcdSyncReplayLoop cannot
+            fire.
       - alert: EtcdSyncDrillFails
         expr: >-
           (kube_cronjob_status_last_schedule_time{cronjob="etcd-sync-drill"}
@@ -283,11 +288,12 @@ groups:
           severity: warning
         annotations:
           runbook_url: docs/metrics.md#etcdsyncdrillfails
-          summary: The last drill, the rehearsal of a switch, failed.
+          summary: The last drill (a rehearsal of a switch) failed.
           description: >-
-            A failover today might fail for the same reason. Read its report: kubectl logs -n cpaas-system -l app=etcd-sync-drill
-            --tail=-1, the newest last. A NOT READY report has the problem and what to do; any other error, such as a missing flag,
-            means that the drill itself cannot run. (This alert needs kube-state-metrics. READY IN PART is not a failure.)
+            A real failover might fail for the same reason. Read the report (kubectl logs -n cpaas-system -l
+            app=etcd-sync-drill --tail=-1); the newest one is last. A NOT READY report names the problem and the fix.
+            Any other error, such as a missing flag, means that the drill itself cannot run. READY IN PART is not a
+            failure. This alert needs kube-state-metrics.
       - alert: EtcdSyncJobStopped
         expr: >-
           time() - (kube_cronjob_status_last_successful_time{cronjob=~"etcd-sync-(drill|renew)"}
@@ -300,7 +306,7 @@ groups:
           runbook_url: docs/metrics.md#etcdsyncjobstopped
           summary: A drill, or the renewal of the copied certificates, has not succeeded for 8 days.
           description: >-
-            The label cronjob shows which one. It is suspended, its pods cannot start, or it fails each time: kubectl get cronjobs,jobs
-            -n cpaas-system, then kubectl logs of its newest pod. Without drills it is unknown whether a switch would work; without the
-            renewal the synchronizer can no longer connect to the standby when the certificates expire. (This alert needs
-            kube-state-metrics.)
+            The label "cronjob" names the CronJob. It is suspended, its pods cannot start, or it fails every time. Run
+            kubectl get cronjobs,jobs -n cpaas-system, then read the log of its newest pod. Without drills, you do not
+            know whether a switch would work. Without the renewal, the synchronizer cannot connect to the standby after
+            the certificates expire. This alert needs kube-state-metrics.

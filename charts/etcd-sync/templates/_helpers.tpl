@@ -42,7 +42,7 @@ imagePullSecrets:
 {{- $given := include "etcd-sync.list" .Values.active_cluster_etcd_endpoints -}}
 {{- if $given }}{{ $given }}
 {{- else if .Values.active_cluster_vip }}https://{{ include "etcd-sync.host" .Values.active_cluster_vip }}:2379
-{{- else }}{{ fail "active_cluster_vip is not set: give the address of the primary cluster, or the URLs of its etcd as active_cluster_etcd_endpoints" }}
+{{- else }}{{ fail "active_cluster_vip is not set: set it to the address of the primary cluster, or set active_cluster_etcd_endpoints to the URLs of its etcd" }}
 {{- end }}
 {{- end }}
 
@@ -53,19 +53,19 @@ imagePullSecrets:
 {{/* Whether the bootstrap Job writes the Secret of the standby's certificates: "true" or nothing. */}}
 {{- define "etcd-sync.fromHost" -}}
 {{- if eq .Values.standby.certificates "host" }}
-{{- if not .Values.bootstrap.enabled }}{{ fail "bootstrap.enabled=false: then nothing copies the node's certificates; set standby.certificates=secret, and create the Secret" }}{{ end -}}
+{{- if not .Values.bootstrap.enabled }}{{ fail "bootstrap.enabled=false: the node's certificates are not copied without the bootstrap Job. Set standby.certificates=secret and create the Secret" }}{{ end -}}
 true{{ end }}
 {{- end }}
 
 {{/* Whether it also writes the encryption configuration. */}}
 {{- define "etcd-sync.encryptionFromHost" -}}
-{{- if and .Values.encryption.hostFile (not .Values.encryption.secret) (not (include "etcd-sync.fromHost" .)) }}{{ fail "encryption.hostFile is copied from a node only with standby.certificates=host: create a Secret with the file, set encryption.secret to its name, and encryption.hostFile=\"\"; if nothing is encrypted, set neither" }}{{ end -}}
+{{- if and .Values.encryption.hostFile (not .Values.encryption.secret) (not (include "etcd-sync.fromHost" .)) }}{{ fail "encryption.hostFile is copied from a node only with standby.certificates=host. Create a Secret with the file, set encryption.secret to its name, and set encryption.hostFile=\"\". If nothing is encrypted, set neither" }}{{ end -}}
 {{- if and (include "etcd-sync.fromHost" .) .Values.encryption.hostFile (not .Values.encryption.secret) }}true{{ end }}
 {{- end }}
 
 {{/* The Secret with the encryption configuration, or nothing. */}}
 {{- define "etcd-sync.encryptionSecret" -}}
-{{- if eq .Values.standby.secret "etcd-sync-encryption" }}{{ fail "standby.secret: etcd-sync-encryption is the name of the Secret with the encryption config" }}{{ end -}}
+{{- if eq .Values.standby.secret "etcd-sync-encryption" }}{{ fail "standby.secret: etcd-sync-encryption is the name of the Secret with the encryption config. Choose another name" }}{{ end -}}
 {{- if .Values.encryption.secret }}{{ .Values.encryption.secret }}
 {{- else if include "etcd-sync.encryptionFromHost" . }}etcd-sync-encryption
 {{- end }}
@@ -105,7 +105,7 @@ true{{ end }}
 {{- $_ := set $config "standby-cacert" (printf "%s/standby/ca.crt" $files) }}
 {{- $_ := set $config "standby-cert" (printf "%s/standby/tls.crt" $files) }}
 {{- $_ := set $config "standby-key" (printf "%s/standby/tls.key" $files) }}
-{{- else if include "etcd-sync.fromHost" . }}{{ fail "standby.secret is not set: name the Secret that the node's certificates are written into" }}
+{{- else if include "etcd-sync.fromHost" . }}{{ fail "standby.secret is not set: set it to the name of the Secret for the node's certificates" }}
 {{- end -}}
 {{- with include "etcd-sync.standbyEndpoints" . }}{{ $_ := set $config "standby-endpoints" (splitList "," .) }}{{ end -}}
 {{- with .Values.active_cluster_vip }}{{ $_ := set $config "active-cluster-vip" (include "etcd-sync.host" .) }}{{ end -}}
@@ -134,10 +134,10 @@ true{{ end }}
 {{- $given := .Values.config | default dict -}}
 {{- $excluded := without (splitList "," (include "etcd-sync.list" (get $given "exclude-namespace" | default list))) "" .Release.Namespace -}}
 {{- $_ := set $config "exclude-namespace" (append $excluded .Release.Namespace) -}}
-{{- if has .Release.Namespace (splitList "," (include "etcd-sync.list" (get $given "include-namespace" | default list))) }}{{ fail (printf "config.include-namespace: etcd-sync itself is installed in %s, and must not be copied; include single objects there with config.rule" .Release.Namespace) }}{{ end -}}
+{{- if has .Release.Namespace (splitList "," (include "etcd-sync.list" (get $given "include-namespace" | default list))) }}{{ fail (printf "config.include-namespace: etcd-sync itself is installed in %s, so that namespace must not be copied. Use config.rule to include single objects" .Release.Namespace) }}{{ end -}}
 {{- range $key, $value := $given }}
 {{- if ne $key "exclude-namespace" }}
-{{- if not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" $key) }}{{ fail (printf "config.%s: expected the name of a flag without the dashes in front of it" $key) }}{{ end }}
+{{- if not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" $key) }}{{ fail (printf "config.%s: expected the name of a flag without the leading dashes" $key) }}{{ end }}
 {{- if has $key (list "config" "listen" "holder") }}{{ fail (printf "config.%s: the chart sets this flag of the pods, and it cannot be changed" $key) }}{{ end }}
 {{- if or (hasKey $config $key) (eq $key "standby-endpoints") }}{{ fail (printf "config.%s: the chart sets this flag from another value" $key) }}{{ end }}
 {{- $_ := set $config $key $value }}
@@ -150,9 +150,9 @@ true{{ end }}
 {{- define "etcd-sync.consoleConfig" -}}
 {{- $config := include "etcd-sync.config" . | fromYaml -}}
 {{- range $flag, $value := .Values.console.flags }}
-{{- if not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" $flag) }}{{ fail (printf "console.flags.%s: expected the name of a flag without the dashes in front of it" $flag) }}{{ end }}
-{{- if or (has $flag (list "yes" "discard" "abandon" "already-switched" "switch-back" "switched-back" "despite-live-primary")) (hasPrefix "accept" $flag) }}{{ fail (printf "console.flags.%s: what confirms a plan is given on the command line" $flag) }}{{ end }}
-{{- if has $flag (list "dns-command" "stop-writers-command" "before-elasticsearch-command") }}{{ fail (printf "console.flags.%s: the image has no shell" $flag) }}{{ end }}
+{{- if not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" $flag) }}{{ fail (printf "console.flags.%s: expected the name of a flag without the leading dashes" $flag) }}{{ end }}
+{{- if or (has $flag (list "yes" "discard" "abandon" "already-switched" "switch-back" "switched-back" "despite-live-primary")) (hasPrefix "accept" $flag) }}{{ fail (printf "console.flags.%s: this flag approves a plan, so pass it on the command line" $flag) }}{{ end }}
+{{- if has $flag (list "dns-command" "stop-writers-command" "before-elasticsearch-command") }}{{ fail (printf "console.flags.%s: this flag cannot be used, because the image has no shell" $flag) }}{{ end }}
 {{- if or (hasKey $config $flag) (has $flag (list "config" "listen" "holder" "standby-endpoints" "exclude-namespace")) }}{{ fail (printf "console.flags.%s: the chart sets this flag from another value" $flag) }}{{ end }}
 {{- $_ := set $config $flag $value }}
 {{- end }}

@@ -32,7 +32,7 @@ data:
 {{ include "etcd-sync.networkPolicy" (dict "root" . "app" "etcd-sync-bootstrap" "hook" (list $when "-10")) }}
 {{- end }}
 {{- with .Values.active_cluster_token }}
-{{- if $.Values.active_cluster_token_secret_ref }}{{ fail "active_cluster_token and active_cluster_token_secret_ref are both set: give the token, or the name of its Secret" }}{{ end }}
+{{- if $.Values.active_cluster_token_secret_ref }}{{ fail "active_cluster_token and active_cluster_token_secret_ref are both set: set only one of them" }}{{ end }}
 {{- $there := lookup "v1" "Secret" $.Release.Namespace (include "etcd-sync.tokenSecret" $) | default dict }}
 ---
 apiVersion: v1

@@ -1,6 +1,6 @@
 {{- if .Values.certManager.enabled }}
 {{- $issuer := .Values.certManager.issuerRef }}
-{{- if not $issuer.name }}{{ fail "certManager.issuerRef.name is not set: name the issuer that has the CA of the primary's etcd" }}{{ end }}
+{{- if not $issuer.name }}{{ fail "certManager.issuerRef.name is not set: set it to the issuer that has the CA of the primary's etcd" }}{{ end }}
 {{- if not .Values.primary.clientSecret }}{{ fail "primary.clientSecret is not set: certManager writes the certificate into that Secret" }}{{ end }}
 apiVersion: cert-manager.io/v1
 kind: Certificate

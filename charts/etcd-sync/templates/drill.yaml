@@ -3,7 +3,7 @@
 {{- /* Objects outside of the release's namespace need a separate name for each release. */}}
 {{- $name := printf "etcd-sync-drill-%s" .Release.Namespace }}
 {{- $pod := get (.Values.drill.flags | default dict) "lookup-pod" | default (get (include "etcd-sync.consoleConfig" . | fromYaml) "lookup-pod") }}
-{{- if and $pod (ne (len (splitList "/" $pod)) 3) }}{{ fail (printf "lookup-pod: expected NAMESPACE/KIND/NAME, as cpaas-system/Deployment/sentry, and not %s" $pod) }}{{ end }}
+{{- if and $pod (ne (len (splitList "/" $pod)) 3) }}{{ fail (printf "lookup-pod: expected NAMESPACE/KIND/NAME, such as cpaas-system/Deployment/sentry, but got %s" $pod) }}{{ end }}
 {{- $place := $pod | default .Release.Namespace | splitList "/" | first }}
 apiVersion: batch/v1
 kind: CronJob
@@ -45,10 +45,10 @@ spec:
                 - drill
                 - --config=/etc/etcd-sync/config.yaml
                 {{- range $flag, $value := .Values.drill.flags }}
-                {{- if not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" $flag) }}{{ fail (printf "drill.flags.%s: expected the name of a flag without the dashes in front of it" $flag) }}{{ end }}
-                {{- if has $flag (list "config" "json" "markdown" "dns-command") }}{{ fail (printf "drill.flags.%s: a pod of the drill has its configuration from the chart, no writable file and no shell" $flag) }}{{ end }}
+                {{- if not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" $flag) }}{{ fail (printf "drill.flags.%s: expected the name of a flag without the leading dashes" $flag) }}{{ end }}
+                {{- if has $flag (list "config" "json" "markdown" "dns-command") }}{{ fail (printf "drill.flags.%s: this flag cannot be used. The drill's pod is configured by the chart and has no writable files and no shell" $flag) }}{{ end }}
                 {{- range $one := kindIs "slice" $value | ternary $value (list $value) }}
-                {{- if eq (toString $one) "" }}{{ fail (printf "drill.flags.%s: it is empty" $flag) }}{{ end }}
+                {{- if eq (toString $one) "" }}{{ fail (printf "drill.flags.%s: the value is empty" $flag) }}{{ end }}
                 {{- /* A number from a file is a float: 1e+06. */}}
                 - {{ printf "--%s=%v" $flag (kindIs "float64" $one | ternary (int64 (kindIs "float64" $one | ternary $one 0)) $one) | quote }}
                 {{- end }}
