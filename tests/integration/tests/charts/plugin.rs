@@ -51,11 +51,11 @@ pub async fn is_valid(fixture: &Fixture, schemas: &Schemas) -> Result<()> {
     the_commands_of_the_documents_are_taken(fixture).await
 }
 
-/// Those of docs/install.md with kubectl; the platform is played.
+/// Those of docs/install-platform.md with kubectl; the platform is played.
 async fn the_commands_of_the_documents_are_taken(fixture: &Fixture) -> Result<()> {
-    let page = std::fs::read_to_string(file("docs/install.md"))?;
+    let page = std::fs::read_to_string(file("docs/install-platform.md"))?;
     let run = async |command: &str| -> Result<String> {
-        ensure!(page.contains(&format!("kubectl {command}")), "docs/install.md has no {command}");
+        ensure!(page.contains(&format!("kubectl {command}")), "docs/install-platform.md has no {command}");
         let command = command.replace("$version", env!("CARGO_PKG_VERSION")).replace(['"', '\''], "");
         fixture.plane.kubectl(&command.split(' ').collect::<Vec<_>>()).await
     };

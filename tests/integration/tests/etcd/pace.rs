@@ -113,7 +113,7 @@ async fn what_a_comparison_costs_is_documented_and_leaves_three_quarters_of_the_
         *measured = (count.load(Ordering::Relaxed) - before) as f64 / keys;
     }
     println!("bytes a key: {measured:?}");
-    let (file, pace) = (page("sizing.md"), default_of("check-bytes-per-second BYTES")?);
+    let (file, pace) = (page("limits.md"), default_of("check-bytes-per-second BYTES")?);
     let text = std::fs::read_to_string(&file)?;
     let (before, rest) = text.split_once("<!-- test: pace -->\n").context("the table has a mark")?;
     let (found, after) = rest.split_once("\n\n").context("the table ends")?;
