@@ -13,39 +13,38 @@ const END: &str = "<!-- end of what is generated -->\n";
 /// Set, the tests write the tables instead of comparing them.
 const UPDATE: &str = "UPDATE_DOCS";
 
+/// Checks both tables in one test, because two tests would overwrite each other's update of the page.
 #[test]
-fn the_scope_page_shows_the_policy() {
+fn the_scope_page_shows_the_policy_and_every_conflict() {
     let lines: Vec<_> = local_lines(&[]).into_iter().filter(|line| line.reason != ADD_ON).collect();
-    assert_shows("scope.md", "core/src/scope/profiles.yaml", &policy_table(&lines));
+    assert_shows("The cluster-local policy", "core/src/scope/profiles.yaml", &policy_table(&lines));
+    assert_shows("Conflicts", "compare/src/conflicts/kind.rs", &conflict_table());
 }
 
 #[test]
 fn the_scope_page_names_the_excluded_namespaces() {
-    let page = std::fs::read_to_string(page("scope.md")).unwrap();
+    let page = std::fs::read_to_string(scope_page()).unwrap();
     for namespace in EXCLUDED_NAMESPACES {
         assert!(page.contains(&format!("`{namespace}`")), "docs/scope.md does not name {namespace}");
     }
 }
 
-#[test]
-fn the_conflicts_page_shows_every_kind() {
-    assert_shows("conflicts.md", "compare/src/conflicts/kind.rs", &conflict_table());
+fn scope_page() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs/scope.md")
 }
 
-fn page(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name)
-}
-
-fn assert_shows(name: &str, source: &str, table: &str) {
-    let text = std::fs::read_to_string(page(name)).unwrap();
-    let (before, rest) = text.split_once(BEGIN).expect("the mark where the table begins");
+/// Compares the generated block below `heading` with `table`, or replaces it.
+fn assert_shows(heading: &str, source: &str, table: &str) {
+    let text = std::fs::read_to_string(scope_page()).unwrap();
+    let (head, section) = text.split_at(text.find(&format!("\n## {heading}\n")).expect("the heading of the table"));
+    let (before, rest) = section.split_once(BEGIN).expect("the mark where the table begins");
     let (shown, after) = rest.split_once(END).expect("the mark where the table ends");
     if std::env::var_os(UPDATE).is_some() {
-        return std::fs::write(page(name), format!("{before}{BEGIN}{table}{END}{after}")).unwrap();
+        return std::fs::write(scope_page(), format!("{head}{before}{BEGIN}{table}{END}{after}")).unwrap();
     }
     assert!(
         shown == table,
-        "docs/{name} does not show {source}. Write it again with: \
+        "docs/scope.md does not show {source}. Write it again with: \
          {UPDATE}=1 cargo test -p etcd-sync-compare --test pages\nIt should be:\n{table}"
     );
 }
@@ -56,7 +55,7 @@ fn policy_table(lines: &[Line]) -> String {
         let patterns: Vec<String> = lines.iter().map(|line| format!("`{}`", line.pattern)).collect();
         format!("| {} | {} | {} |\n", patterns.join("<br>"), lines[0].reason, lines[0].why)
     });
-    format!("| keys, behind the Kubernetes prefix | reason | why |\n|---|---|---|\n{}", rows.collect::<String>())
+    format!("| Keys after the Kubernetes prefix | Reason | Explanation |\n|---|---|---|\n{}", rows.collect::<String>())
 }
 
 fn conflict_table() -> String {
@@ -65,5 +64,5 @@ fn conflict_table() -> String {
         let (name, label) = (kind.name(), label.as_str().unwrap());
         format!("| `{label}`<br>{name} | {} | {} |\n", kind.will_happen(), kind.what_to_do())
     });
-    format!("| kind | what happens on the standby | what to do |\n|---|---|---|\n{}", rows.collect::<String>())
+    format!("| Kind | Effect on the standby | What to do |\n|---|---|---|\n{}", rows.collect::<String>())
 }

@@ -57,11 +57,11 @@ async fn every_kind_has_a_reviewed_line() -> Result<()> {
     }
     ensure!(rows.len() > 60, "only {} kinds: {:?}", rows.len(), rows.keys());
     let mut page = "\
-# Every built-in resource
+# Built-in resources
 
-What becomes of an object of each kind that Kubernetes stores itself, with the default scope. A test makes one of each through a real API server, with all
-APIs switched on, and synchronizes it ([resources.rs](../tests/integration/tests/kubernetes/resources.rs)). [scope.md](scope.md) has the rules,
-also those that filter single objects by name or content; volumes [wait](waiting.md) for the promotion.
+This generated table shows whether each built-in kind is synchronized with the default [scope](scope.md). A test
+creates one object of each kind through a real API server and synchronizes it. Single objects may still be filtered by
+name or content, and volumes [wait for the promotion](concepts.md#waiting-objects).
 
 | resource | Kubernetes | synchronized | why |
 |---|---|---|---|
