@@ -101,8 +101,8 @@ impl TokenAuth {
 
     /// Logs why the file cannot be used, and gives the 503 response.
     pub fn unavailable(&self, error: &TokenError) -> Response {
-        tracing::error!(error = causes(error), "--token-file");
-        let body = format!("the token file cannot be read: the reason is in the log of the {}\n", self.realm.name);
+        tracing::error!(error = causes(error), "cannot use --token-file");
+        let body = format!("cannot read the token file; see the log of the {}\n", self.realm.name);
         text(StatusCode::SERVICE_UNAVAILABLE, body)
     }
 
@@ -144,7 +144,7 @@ async fn login(
 
 async fn login_timeout(request: Request, next: Next) -> Response {
     let response = tokio::time::timeout(LOGIN_TIMEOUT, next.run(request)).await;
-    response.unwrap_or_else(|_| text(StatusCode::REQUEST_TIMEOUT, "the request did not end in time\n"))
+    response.unwrap_or_else(|_| text(StatusCode::REQUEST_TIMEOUT, "the request timed out\n"))
 }
 
 fn has_token(headers: &HeaderMap, cookie_name: &str, token: &str) -> bool {

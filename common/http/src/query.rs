@@ -51,7 +51,7 @@ impl QueryParser {
     pub fn finish(self, known: &str) -> Result<(), String> {
         match self.0.keys().next() {
             // The name is outside input.
-            Some(name) => Err(format!("{name:?} is no parameter here; there are: {known}")),
+            Some(name) => Err(format!("unknown parameter {name:?}; expected one of: {known}")),
             None => Ok(()),
         }
     }

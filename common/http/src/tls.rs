@@ -77,7 +77,7 @@ impl ServerCertificate {
                 loaded.config = config;
             }
             // The two files may be replaced one after the other.
-            Err(error) => warn!(error = causes(&error), "the server keeps its old certificate"),
+            Err(error) => warn!(error = causes(&error), "cannot load the new server certificate; keeping the old one"),
         }
     }
 }

@@ -67,7 +67,7 @@ impl Cluster {
         let (runtime, path) = (Handle::current(), file.to_owned());
         let read = spawn_blocking(move || runtime.block_on(Cluster::from_kubeconfig(name, &path)));
         timeout(CONNECT_TIMEOUT, read).await.ok().and_then(Result::ok).unwrap_or_else(|| {
-            let source = format!("nothing came of it within {CONNECT_TIMEOUT:?}").into();
+            let source = format!("loading it timed out after {CONNECT_TIMEOUT:?}").into();
             Err(Error::Kubeconfig { file: file.to_owned(), source })
         })
     }
@@ -143,7 +143,7 @@ mod tests {
             std::fs::write(&file, &text).unwrap();
             let error = Cluster::from_kubeconfig("x", &file).await.unwrap_err();
             let told = format!("{error} {error:?}");
-            assert!(told.contains("it is no kubeconfig (line ") && !told.contains("s3cr3t"), "{told}");
+            assert!(told.contains("it is not a valid kubeconfig (line ") && !told.contains("s3cr3t"), "{told}");
         }
         std::fs::remove_file(&file).unwrap();
     }

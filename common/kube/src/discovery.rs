@@ -57,7 +57,7 @@ pub async fn discover(cluster: &Cluster) -> Result<Discovery, Error> {
 /// Every group with its versions as `apiVersion`s, the preferred one first; the core first.
 pub async fn groups(cluster: &Cluster) -> Result<Vec<(String, Vec<String>)>, Error> {
     let client = cluster.client();
-    let what = "read what the API server serves";
+    let what = "list the API groups";
     let core = cluster.request(what, client.list_core_api_versions()).await?.versions;
     let mut all = vec![(String::new(), core)];
     for group in cluster.request(what, client.list_api_groups()).await?.groups {
@@ -72,7 +72,7 @@ pub async fn groups(cluster: &Cluster) -> Result<Vec<(String, Vec<String>)>, Err
 
 /// The plurals of what can be listed, in this version of a group.
 pub async fn listable_resources(cluster: &Cluster, group: &str, api_version: &str) -> Result<Vec<String>, Error> {
-    let (client, what) = (cluster.client(), format!("read what {api_version} serves"));
+    let (client, what) = (cluster.client(), format!("list the resources of {api_version}"));
     let found = match group {
         "" => cluster.request(&what, client.list_core_api_resources(api_version)).await?,
         _ => cluster.request(&what, client.list_api_group_resources(api_version)).await?,

@@ -46,7 +46,7 @@ pub enum Error {
         source: Box<dyn StdError + Send + Sync>,
     },
     /// The files for an API server cannot be used.
-    #[error("the client of the {cluster}'s API server cannot be made: {}", chain(source))]
+    #[error("cannot create a client for the {cluster}'s API server: {}", chain(source))]
     Client {
         /// The cluster.
         cluster: String,
@@ -63,7 +63,8 @@ pub enum Error {
     },
     /// The token or certificate is not accepted, or lacks a permission.
     #[error(
-        "{cluster}: cannot {what}: {message}; try again if that API server has just started; else grant that permission to the user of this token or kubeconfig"
+        "{cluster}: cannot {what}: {message}. If that API server has just started, try again. Otherwise grant that \
+         permission to the user of this token or kubeconfig"
     )]
     Forbidden {
         /// The cluster.

@@ -56,5 +56,5 @@ fn inline<T: From<String>>(folder: &Path, file: &mut Option<String>, data: &mut 
 fn without_content(error: KubeconfigError) -> Failure {
     let KubeconfigError::Parse(error) = error else { return error.into() };
     let place = error.location().map(|at| format!(" (line {}, column {})", at.line(), at.column()));
-    format!("it is no kubeconfig{}", place.unwrap_or_default()).into()
+    format!("it is not a valid kubeconfig{}", place.unwrap_or_default()).into()
 }

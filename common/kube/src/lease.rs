@@ -143,7 +143,7 @@ impl LeaseGuard {
         if !matches!(timeout(RELEASE, self.lease.write(None, &self.holder)).await, Ok(Ok(()))) {
             warn!(
                 lease = self.lease.name,
-                "the Lease could not be released: it names this replica for another {DURATION_S} s"
+                "cannot release the Lease; it names this replica as the holder for another {DURATION_S} s"
             );
         }
     }

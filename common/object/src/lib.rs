@@ -151,7 +151,7 @@ pub enum DecodeError {
     #[error("not protobuf, JSON or CBOR: something other than a Kubernetes API server wrote it")]
     UnknownEncoding,
     /// It begins right, and is then broken. The text says where.
-    #[error("broken {0}: the API server that stores it cannot read it either; look at the key with etcdctl")]
+    #[error("broken {0}. The API server that stores it cannot read it either. Inspect the key with etcdctl")]
     Malformed(&'static str),
     /// It has no kind or no metadata.
     #[error("{0} without kind or metadata: not a Kubernetes object")]

@@ -75,9 +75,10 @@ pub struct StoredRoles {
 /// The cluster's role contradicts the role of a link.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this cluster has two roles: /etcd-sync/role is \"{cluster_role}\", but an earlier release recorded \"{link_role}\" in {link_key}. \
-     Which one is right? Find out which cluster serves users (`etcd-sync journal`). To keep \"{cluster_role}\", run \
-     `etcdctl put {link_key} {MARKER}` on this cluster. To keep \"{link_role}\", run `etcdctl del /etcd-sync/role`"
+    "this cluster has two roles: /etcd-sync/role is \"{cluster_role}\", but an earlier release recorded \
+     \"{link_role}\" in {link_key}. Find out which cluster serves users (`etcd-sync journal`). To keep \
+     \"{cluster_role}\", run `etcdctl put {link_key} {MARKER}` on this cluster. To keep \"{link_role}\", run `etcdctl \
+     del /etcd-sync/role`"
 )]
 pub struct RoleConflict {
     cluster_role: String,

@@ -110,7 +110,7 @@ pub fn read(file: &Path) -> Vec<Result<Certificate, String>> {
 pub fn of_pem(pem: &[u8]) -> Vec<Result<Certificate, String>> {
     let found = CertificateDer::pem_slice_iter(pem);
     let found: Vec<_> = found.map(|der| parse(&der.map_err(|error| error.to_string())?)).collect();
-    if found.is_empty() { vec![Err("it holds none".to_owned())] } else { found }
+    if found.is_empty() { vec![Err("it contains no certificate".to_owned())] } else { found }
 }
 
 #[cfg(test)]
@@ -149,7 +149,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("empty.pem");
         std::fs::write(&file, "nothing").unwrap();
-        assert_eq!(read(&file), [Err("it holds none".to_owned())]);
+        assert_eq!(read(&file), [Err("it contains no certificate".to_owned())]);
         assert!(read(&folder.path().join("none.pem"))[0].is_err());
     }
 }

@@ -41,7 +41,8 @@ impl Connection {
         if needed && flags.endpoints.is_empty() {
             let what = match environment.contains_key(ETCDCTL_ENDPOINTS) {
                 true => {
-                    "ETCDCTL_* variables are not read, because there are two clusters. Give each its own --primary-… or --standby-… flags"
+                    "ETCDCTL_* variables are not read, because there are two clusters. Use the --primary-… and \
+                     --standby-… flags"
                 }
                 false => "the client URLs of the etcd members, like https://10.0.0.1:2379,https://10.0.0.2:2379",
             };

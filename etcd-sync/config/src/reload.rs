@@ -40,10 +40,13 @@ async fn changed(file: &RulesFile, in_force: &str) {
         match &found {
             // Twice the same: half a file, while an editor writes it, would bring in what its other half excludes.
             Ok(scope) if scope != in_force && found == last => {
-                return info!("the rules have changed: starting again with them");
+                return info!("the rules have changed; restarting with the new rules");
             }
             Err(why) if found != last => {
-                error!("the old rules stay in force, and no command starts until this is corrected: {why}")
+                error!(
+                    "cannot load the new rules, so the old rules still apply. Commands do not start until you correct \
+                     this: {why}"
+                )
             }
             _ => {}
         }

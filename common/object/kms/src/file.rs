@@ -45,8 +45,8 @@ struct Plugins {
 pub enum EncryptionError {
     /// It cannot be read.
     #[error(
-        "cannot read {} (--encryption-config): {source}; it is the file that kube-apiserver gets as \
-         --encryption-provider-config, and this process must be allowed to read it", file.display()
+        "cannot read {} (--encryption-config): {source}. This process needs read access to kube-apiserver's \
+         --encryption-provider-config file", file.display()
     )]
     Unreadable {
         /// The file.
@@ -115,7 +115,7 @@ impl Encryption {
         if let Err(error) = outcome.as_ref().map_err(ToString::to_string)
             && plugins.is_news(&error)
         {
-            warn!(%error, "cannot unwrap the data keys of encrypted values: they are not decrypted");
+            warn!(%error, "cannot unwrap the data keys, so the encrypted values are not decrypted");
         }
     }
 }

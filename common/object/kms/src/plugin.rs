@@ -36,8 +36,8 @@ pub struct Kms {
 pub enum KmsError {
     /// No process serves the socket, or one that is no KMS plugin.
     #[error(
-        "KMS plugin {plugin} does not answer on {socket}: {problem}; run the plugin on this machine, and give \
-             this program an encryption configuration with its socket here"
+        "KMS plugin {plugin} does not answer on {socket}: {problem}. Run the plugin on this machine, and use an \
+         encryption configuration that names its local socket"
     )]
     Unreachable {
         /// The plugin's name in the configuration.
@@ -60,7 +60,8 @@ pub enum KmsError {
     },
     /// The plugin refuses, mostly because its KMS does not have the key.
     #[error(
-        "KMS plugin {plugin} refuses to unwrap a data key with its key {key_id}: {problem}; give the plugin access to this key"
+        "KMS plugin {plugin} refuses to unwrap a data key with its key {key_id}: {problem}. Grant the plugin access to \
+         this key"
     )]
     Refused {
         /// The plugin's name in the configuration.
@@ -95,7 +96,7 @@ impl Kms {
                 return Err(KmsError::Unhealthy { plugin: plugin.name(), problem: answer.healthz });
             }
             if !matches!(answer.version.as_str(), "v2" | "v2beta1") {
-                let problem = format!("it speaks version {:?} instead of v2", answer.version);
+                let problem = format!("it uses API version {:?} instead of v2", answer.version);
                 return Err(KmsError::Unhealthy { plugin: plugin.name(), problem });
             }
         }
@@ -127,7 +128,7 @@ impl Kms {
     async fn unwrap(&self, request: &KmsRequest) -> Result<Zeroizing<Vec<u8>>, KmsError> {
         let Some(plugin) = self.plugins.iter().find(|plugin| plugin.config.name == request.provider) else {
             // Only with a keyring of another configuration.
-            let problem = "the encryption configuration does not have it".to_owned();
+            let problem = "it is not in the encryption configuration".to_owned();
             let (plugin, socket) = (request.provider.clone(), "any socket".to_owned());
             return Err(KmsError::Unreachable { plugin, socket, problem });
         };

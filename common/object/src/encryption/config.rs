@@ -106,8 +106,8 @@ pub struct KmsPlugin {
 pub enum EncryptionConfigError {
     /// Not YAML, or not of the right shape. The parser's own message is not part of it: it quotes the file.
     #[error(
-        "line {line}, column {column} is not what an EncryptionConfiguration has there: correct the file, or compare \
-             it with the one kube-apiserver reads"
+        "line {line}, column {column} is not valid in an EncryptionConfiguration. Correct the file, or compare it with \
+         the one kube-apiserver reads"
     )]
     Syntax {
         /// Counted from 1; 0 when the parser does not say.
@@ -120,12 +120,12 @@ pub enum EncryptionConfigError {
     Shape(String),
     /// Another kind of file.
     #[error(
-        "it is no EncryptionConfiguration of apiserver.config.k8s.io/v1: give the file that kube-apiserver gets as \
-             --encryption-provider-config"
+        "it is not an EncryptionConfiguration of apiserver.config.k8s.io/v1. Use kube-apiserver's \
+         --encryption-provider-config file"
     )]
     Kind,
     /// A field holds what kube-apiserver would refuse.
-    #[error("{at} {problem}: correct the file as kube-apiserver would ask")]
+    #[error("{at} {problem}. Correct the file")]
     Field {
         /// `resources[0].providers[1].aescbc.keys[0].secret`.
         at: String,
@@ -233,8 +233,8 @@ impl EncryptionConfig {
             check(secret.is_some(), &at, "is not base64")?;
             let secret = secret.unwrap_or_default();
             let problem = match cipher {
-                CipherName::Secretbox => "is not of 32 bytes",
-                _ => "is not of 16, 24 or 32 bytes",
+                CipherName::Secretbox => "must be 32 bytes long",
+                _ => "must be 16, 24 or 32 bytes long",
             };
             check(cipher.key_lengths().contains(&secret.len()), &at, problem)?;
             self.list(Member::Key(self.keys.len()));
@@ -259,7 +259,7 @@ impl EncryptionConfig {
         let path = path.unwrap_or_default();
         let socket = if path.starts_with("/@") { &path[1..] } else { path };
         let timeout = kms.timeout.as_deref().map_or(Some(DEFAULT_TIMEOUT), go_duration);
-        check(timeout.is_some(), &format!("{at}.timeout"), "is not a positive time, as 3s")?;
+        check(timeout.is_some(), &format!("{at}.timeout"), "must be a positive duration, such as 3s")?;
         let timeout = timeout.unwrap_or(DEFAULT_TIMEOUT);
         self.list(Member::Plugin(self.plugins.len()));
         self.plugins.push(KmsPlugin { name: kms.name, socket: socket.to_owned(), timeout });

@@ -70,37 +70,39 @@ impl fmt::Display for EncryptedBy {
 pub enum Undecryptable {
     /// There is no configuration.
     #[error(
-        "it is encrypted ({0}), and there is no encryption configuration: give the file that kube-apiserver gets as \
-             --encryption-provider-config"
+        "it is encrypted ({0}), and there is no encryption configuration. Use kube-apiserver's \
+         --encryption-provider-config file"
     )]
     NoConfig(EncryptedBy),
     /// The configuration has no such provider with a key of this name.
     #[error(
-        "it is encrypted with {0}, which the encryption configuration does not have: give the API servers' current file"
+        "it is encrypted with {0}, which the encryption configuration does not have. Use the API servers' current file"
     )]
     UnknownKey(EncryptedBy),
     /// The configuration has the name with another key. A damaged value looks the same, and so does a value that was
     /// copied from another etcd key.
     #[error(
-        "it is encrypted with {0}, but not with the key that the encryption configuration has under this name, or damaged: \
-             compare the file with the one kube-apiserver reads"
+        "it is encrypted with {0}, but the key with this name in the encryption configuration does not decrypt it. The \
+         key is different, or the value is damaged. Compare the file with the one kube-apiserver reads"
     )]
     WrongKey(EncryptedBy),
     /// The configuration has the key, but not for this resource.
     #[error(
-        "it is encrypted with {0}, which the encryption configuration does not list for this resource: give both clusters the same file"
+        "it is encrypted with {0}, which the encryption configuration does not list for this resource. Use the same \
+         file on both clusters"
     )]
     NotListed(EncryptedBy),
     /// The value is plain, and the providers of its resource do not include identity.
     #[error(
-        "it is not encrypted, and the encryption configuration has no identity provider for this resource: give both clusters the same file"
+        "it is not encrypted, and the encryption configuration has no identity provider for this resource. Use the \
+         same file on both clusters"
     )]
     NotEncrypted,
     /// A KMS plugin must be asked first; its answer goes to [`Keyring::learn`].
     #[error("it is encrypted with a key that KMS plugin {} must unwrap first", .0.provider)]
     NeedsKms(KmsRequest),
     /// The value is damaged; no key helps.
-    #[error("its prefix names an encryption ({0}), and the value is damaged: the API server cannot read it either")]
+    #[error("it has an encryption prefix ({0}), but the value is damaged. The API server cannot read it either")]
     Malformed(EncryptedBy),
 }
 
@@ -309,7 +311,7 @@ impl NamedCipher {
         let provider = key.cipher.as_str();
         let cipher = cipher.ok_or_else(|| EncryptionConfigError::Field {
             at: format!("{provider} key {}", key.name),
-            problem: "is no key that its provider can use",
+            problem: "is not a valid key for its provider",
         })?;
         let by = EncryptedBy { provider: provider.to_owned(), key: key.name.clone() };
         let prefix = format!("{ENCRYPTED}{provider}:v1:{}:", key.name);

@@ -285,7 +285,9 @@ fn what_kube_apiserver_refuses_is_refused() {
     assert!(field("  - aescbc: {keys: [{secret: AAAA}]}\n").ends_with("keys[0].name is empty"));
     assert!(field("  - aesgcm: {keys: [{name: a, secret: '*'}]}\n").ends_with("secret is not base64"));
     assert!(field("  - aesgcm: {keys: [{name: a}]}\n").ends_with("secret is not base64"));
-    assert!(field("  - aesgcm: {keys: [{name: a, secret: AAAA}]}\n").ends_with("secret is not of 16, 24 or 32 bytes"));
+    assert!(
+        field("  - aesgcm: {keys: [{name: a, secret: AAAA}]}\n").ends_with("secret must be 16, 24 or 32 bytes long")
+    );
     assert!(field("  - secretbox: {keys: [{name: a, secret: AAAAAAAAAAAAAAAAAAAAAA==}]}\n").ends_with("32 bytes"));
     let kms = |fields: &str| field(&format!("  - kms: {{apiVersion: v2, {fields}}}\n"));
     assert!(kms("name: a, endpoint: /run/x").contains("kms.endpoint"));

@@ -54,7 +54,7 @@ impl BandMark {
     /// # Errors
     /// It is none, or another version's.
     pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("mark of the restore into a band", Self::FORMAT, value)
+        BadRecord::decode("marker of the revision bump", Self::FORMAT, value)
     }
 
     /// Whether a standby at `revision` was restored as the mark says: raised once by its bump, from data not older than the mark. A

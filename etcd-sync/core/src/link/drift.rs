@@ -79,7 +79,7 @@ impl Drift {
     /// What people read.
     pub fn text(self) -> &'static str {
         match self {
-            Drift::Status => "only what the standby's own controllers write: its status, or a certificate of its own",
+            Drift::Status => "differs only in fields that the standby's controllers write (status or certificates)",
             Drift::Content => "changed on the standby, or not applied",
             Drift::OtherObject => "another object of the same name: the UIDs differ",
             Drift::Unknown => "cannot be decrypted or compared",

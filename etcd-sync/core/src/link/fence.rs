@@ -53,17 +53,18 @@ pub struct Fence {
 pub enum Fenced {
     /// The standby was promoted.
     #[error(
-        "the role of this standby is no longer \"standby\" (found {found}): it was promoted, and nothing may write to it any more; uninstall this synchronizer, or if the cluster shall become a standby again, run `etcd-sync rejoin`"
+        "the role of this standby is no longer \"standby\" (found {found}). It was promoted, so replication cannot \
+         write to it. Uninstall this synchronizer. To make the cluster a standby again, run `etcd-sync rejoin`"
     )]
     Role {
         /// What the role key holds, shown for people.
         found: String,
     },
     /// Another leader has taken over, or our lease ran out.
-    #[error("this replica is no longer the leader: its lease ran out or was revoked")]
+    #[error("this replica is no longer the leader: its lease expired or was revoked")]
     Epoch,
     /// The checkpoint is not the one expected: a transaction with unknown outcome was applied after all.
-    #[error("the checkpoint is not the one this transaction was built on")]
+    #[error("the checkpoint changed after this transaction was prepared")]
     Checkpoint,
 }
 

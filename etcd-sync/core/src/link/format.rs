@@ -1,5 +1,5 @@
 //! The format of a link's record. The checkpoint names it for everything below the link's directory; each replica says in its election key
-//! which is the newest that it reads. See docs/decisions/0021-the-oldest-format-that-will-do.md.
+//! which is the newest that it reads. See docs/design.md.
 
 /// Everything up to the checkpoint is applied.
 pub const FIRST: u32 = 1;

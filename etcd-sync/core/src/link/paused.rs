@@ -211,20 +211,21 @@ impl Pause {
     pub fn line(&self, resource: &str) -> String {
         match self {
             Pause::Unreadable { key, problem } => {
-                format!("no change of {resource} reaches the standby, which cannot read {key}: {problem}")
+                format!("changes of {resource} are not replicated, because the standby cannot read {key}: {problem}")
             }
             Pause::Unserved { stored } => format!(
-                "{resource} are stored as {stored}, which the standby's API server does not serve: upgrade it, enable that version, or give \
-                 --rule 'exclude {resource}'"
+                "{resource} are stored as {stored}, which the standby's API server does not serve. Upgrade it, enable \
+                 that version, or set --rule 'exclude {resource}'"
             ),
             Pause::NewerDefinition { .. } => {
                 format!(
-                    "the standby's definition of {resource} is newer than the primary's, and stays: upgrade the primary too"
+                    "the standby's CRD {resource} is newer than the primary's and is not overwritten. Upgrade the \
+                     primary too"
                 )
             }
             Pause::DroppedVersion { object, .. } => format!(
-                "the primary's definition of {resource} lacks a version that objects of the standby's own are stored in, as {object}: store \
-                 them in another version, or delete them"
+                "the primary's CRD {resource} lacks a version in which the standby's own objects are stored, such as \
+                 {object}. Migrate them to another version, or delete them"
             ),
         }
     }

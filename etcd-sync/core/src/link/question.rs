@@ -145,7 +145,7 @@ impl Losses {
         let first: Vec<&str> = self.first.iter().take(KEYS_SHOWN).map(String::as_str).collect();
         match first.is_empty() {
             true => text,
-            false => format!("{text}; the first: {}", first.join(", ")),
+            false => format!("{text}; first keys: {}", first.join(", ")),
         }
     }
 }
@@ -210,7 +210,7 @@ impl Question {
     /// # Errors
     /// It is none, or another version's.
     pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("question to the operator", Self::FORMAT, value)
+        BadRecord::decode("pending approval", Self::FORMAT, value)
     }
 }
 
@@ -270,7 +270,7 @@ impl Acceptance {
     /// # Errors
     /// It is none, or another version's.
     pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("answer of the operator", Self::FORMAT, value)
+        BadRecord::decode("approval", Self::FORMAT, value)
     }
 
     /// Whether it is still good at `now_ms` for the primary with this id. A clock that is behind does not make it void.

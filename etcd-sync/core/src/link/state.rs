@@ -262,7 +262,10 @@ pub struct PrimaryContact {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadRecord {
     /// Written by another version.
-    #[error("the {what} has format {found}, this program reads up to {known}: run the version that wrote it")]
+    #[error(
+        "the {what} has format {found}, but this program reads only formats up to {known}. Run the version that wrote \
+         it"
+    )]
     OtherFormat {
         /// Which record.
         what: &'static str,

@@ -41,8 +41,8 @@ pub const REASON: &str = "too large for one request of the standby's etcd";
 /// What to do about a value of so many bytes, in words that begin small.
 pub fn remedy(value_bytes: u64) -> String {
     format!(
-        "set --max-request-bytes of the standby's etcd, which is {DEFAULT_REQUEST_BYTES} by default, to {} or more, then restart the \
-         synchronizer; or exclude the key (--rule 'exclude key=KEY')",
+        "set --max-request-bytes of the standby's etcd to {} or more (the default is {DEFAULT_REQUEST_BYTES}), then \
+         restart the synchronizer; or exclude the key (--rule 'exclude key=KEY')",
         value_bytes + BESIDE_BYTES
     )
 }

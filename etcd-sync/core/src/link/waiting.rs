@@ -50,13 +50,14 @@ pub const KINDS: [WaitingKind; 2] = [
         kind: "PersistentVolume",
         directory: VOLUMES,
         until: Until::Promotion,
-        why: "the standby's volume controller would release a live volume whose claim is deleted or replaced, and its driver would destroy the real one",
+        why: "if the claim is deleted or replaced, the standby would release the volume, and its driver would destroy \
+              the real one",
     },
     WaitingKind {
         kind: "PersistentVolumeClaim",
         directory: "persistentvolumeclaims/",
         until: Until::Bound,
-        why: "the standby's provisioner would make a real volume of its own for a claim that is not bound yet",
+        why: "the standby's provisioner would create its own real volume for a claim that is not bound yet",
     },
 ];
 
@@ -65,7 +66,7 @@ static DEFERRED: WaitingKind = WaitingKind {
     kind: "",
     directory: "",
     until: Until::Deferred,
-    why: "the standby's controllers would do in the world outside what the primary's do",
+    why: "the standby's controllers would repeat the primary's actions outside the cluster",
 };
 
 /// The kind of a key, if its objects may wait.

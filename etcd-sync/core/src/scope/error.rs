@@ -10,10 +10,10 @@ use crate::scope::rules::{RULES_MAX, RuleError};
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ScopeError {
     /// Neither list of prefixes has an entry.
-    #[error("no prefix is given: nothing would be synchronized")]
+    #[error("no prefix is set, so nothing would be synchronized")]
     NoPrefix,
     /// A prefix without a byte.
-    #[error("a prefix is empty: name it, or give --all-keys for the whole key space")]
+    #[error("a prefix is empty: set a prefix, or use --all-keys for the whole key space")]
     EmptyPrefix,
     /// One prefix lies within the other, or they are equal.
     #[error("the prefixes {first:?} and {second:?} overlap: keep one of them")]
@@ -24,7 +24,7 @@ pub enum ScopeError {
         second: String,
     },
     /// A prefix takes in keys that must never be copied.
-    #[error("the prefix {prefix:?} includes {key:?}, which must never be copied ({why}): give a longer prefix")]
+    #[error("the prefix {prefix:?} includes {key:?}, which must never be copied ({why}): use a longer prefix")]
     ForbiddenPrefix {
         /// The prefix.
         prefix: String,
@@ -34,17 +34,19 @@ pub enum ScopeError {
         why: &'static str,
     },
     /// Not the name of a namespace.
-    #[error("{0:?} is not a namespace: expected lower-case letters, digits and dashes, at most 63 (no patterns)")]
+    #[error("{0:?} is not a namespace: expected at most 63 lower-case letters, digits and dashes (no patterns)")]
     BadNamespace(String),
     /// A namespace to include that nothing excludes.
-    #[error("{name} is not excluded by default, so there is nothing to include; these are: {}", EXCLUDED_NAMESPACES.join(", "))]
+    #[error("{name} is not excluded by default, so there is nothing to include. The excluded namespaces are: \
+             {}", EXCLUDED_NAMESPACES.join(", "))]
     NotExcluded {
         /// The namespace.
         name: String,
     },
     /// A namespace that each cluster has for itself.
     #[error(
-        "{0} is always excluded: the primary's accounts, tokens and controllers would replace the standby's own; single objects there come with --rule"
+        "{0} is always excluded, because the primary's accounts, tokens and controllers would replace the standby's \
+         own. Use --rule to include single objects from it"
     )]
     OwnNamespace(String),
     /// A rule that cannot be used.
@@ -67,7 +69,9 @@ pub enum ScopeError {
         source: PatternError,
     },
     /// A removal that is not in the cluster-local policy.
-    #[error("the pattern {0:?} is not in the cluster-local policy: give it exactly as in docs/scope.md, or use --rule")]
+    #[error(
+        "the pattern {0:?} is not in the cluster-local policy: write it exactly as in docs/scope.md, or use --rule"
+    )]
     UnknownPattern(String),
     /// Not the name of a resource.
     #[error("{0:?} is not a resource: name it as kubectl does, like cronjobs.batch or machines.cluster.x-k8s.io")]

@@ -45,7 +45,7 @@ pub struct Scope {
     /// Directories behind a Kubernetes prefix.
     deferred: Vec<String>,
     fingerprint: Fingerprint,
-    /// Those of the same flags with an earlier, shorter policy.
+    /// Fingerprints of the same flags with an earlier, shorter cluster-local policy.
     wider_fingerprints: Vec<String>,
     earlier_fingerprints: Vec<String>,
     added_directories: Vec<String>,

@@ -10,7 +10,7 @@ use crate::scope::policy::Policy;
 /// Most resources, keys and kinds in one list of entries.
 const NAMES_MAX: usize = 2_000;
 
-/// What the objects of a resource do on a standby.
+/// Class of a resource: how its objects behave on a standby.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Class {
@@ -102,17 +102,17 @@ impl Profile {
         let names_keys = !self.resources.is_empty() || !self.keys.is_empty();
         let has_group = self.resources.iter().any(|name| name.starts_with('*'));
         let mistakes = [
-            (!names_keys && self.kinds.is_empty(), "it names nothing: give `resources`, `keys` or `kinds`"),
-            (has_fields == self.kinds.is_empty(), "give `kinds` together with `own-fields` or `own-protobuf-fields`"),
+            (!names_keys && self.kinds.is_empty(), "it matches nothing: set `resources`, `keys` or `kinds`"),
+            (has_fields == self.kinds.is_empty(), "use `kinds` together with `own-fields` or `own-protobuf-fields`"),
             (
                 names_keys != (self.class.is_some() || self.turnover),
-                "give `resources` together with `class` or `turnover`",
+                "use `resources` together with `class` or `turnover`",
             ),
             (
                 !self.keys.is_empty() && self.class != Some(Class::Local),
                 "`keys` needs `class: local`: name `resources` instead",
             ),
-            (has_group && self.class == Some(Class::Wait), "`class: wait` takes no `*`: name each resource"),
+            (has_group && self.class == Some(Class::Wait), "`class: wait` does not allow `*`: name each resource"),
         ];
         mistakes.into_iter().find(|(is_made, _)| *is_made).map_or(Ok(()), |(_, problem)| Err(problem.to_owned()))
     }
@@ -134,7 +134,7 @@ mod tests {
         for (entry, expected) in [
             ("{resources: [Widget], class: local}", "as kubectl does"),
             ("{resources: [widgets.example.com]}", "`class` or `turnover`"),
-            ("{class: local}", "names nothing"),
+            ("{class: local}", "matches nothing"),
             ("{keys: ['**'], class: local}", "every key"),
             ("{keys: [a/b], class: wait}", "needs `class: local`"),
             ("{resources: ['*.example.com'], class: wait}", "name each resource"),

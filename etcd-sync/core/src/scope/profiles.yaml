@@ -1,4 +1,5 @@
-# Resource profiles: what is known about the resources of Kubernetes and of its add-ons. docs/profiles.md describes the fields.
+# Resource profiles: what is known about the resources of Kubernetes and of its add-ons.
+# docs/scope.md describes the fields.
 #
 # A built-in resource has no group in its key (`leases/<namespace>/<name>`), and some have an old name (`minions`). The entries for
 # add-ons are model-labelled from the source that each one names; they were not tested with the running add-on.
@@ -32,17 +33,17 @@
 - keys: [configmaps/kube-system/kube-apiserver-legacy-service-account-token-tracking]
   class: local
   label: apiserver_identity
-  why: The day since which the local API server tracks the use of token Secrets; its controllers delete unused ones by it.
+  why: Records when the local API server began to track token Secrets; its controllers use the date to delete unused ones.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controlplane/controller/legacytokentracking
 - keys: [namespaces/default, namespaces/kube-node-lease, namespaces/kube-public, namespaces/kube-system]
   class: local
   label: apiserver_identity
-  why: Every API server makes this namespace by itself, and its UID is one cluster's own.
+  why: Every API server creates this namespace, and its UID identifies the cluster.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controlplane/controller/systemnamespaces
 - keys: [ranges/**]
   class: local
   label: allocator
-  why: Bitmaps of the cluster IPs and node ports in use locally; a foreign one hands out addresses twice.
+  why: Bitmaps of the cluster IPs and node ports in use locally; a copy would cause addresses to be allocated twice.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/core/service/allocator
 - keys: [ipaddresses/**]
   class: local
@@ -107,7 +108,7 @@
 - keys: [leases/**]
   class: local
   label: lease_holder
-  why: A foreign holder in a Lease blocks leader election on the standby.
+  why: A holder from another cluster in a Lease blocks leader election on the standby.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/coordination/lease
 - keys: [leasecandidates/**]
   class: local
@@ -132,17 +133,17 @@
 - keys: [services/endpoints/default/kubernetes, endpointslices/default/kubernetes]
   class: local
   label: apiserver_identity
-  why: The local API servers restore their addresses in it, never their ports.
+  why: The local API servers restore their addresses in it, but not their ports.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controlplane/reconcilers
 - keys: [configmaps/*/kube-root-ca.crt]
   class: local
   label: cluster_ca
-  why: The local controller writes this cluster's CA into every namespace and undoes every other content.
+  why: The local controller writes this cluster's CA into every namespace and overwrites any other content.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/certificates/rootcacertpublisher
 - keys: [configmaps/*/openshift-service-ca.crt]
   class: local
   label: cluster_ca
-  why: OpenShift's controller writes this cluster's service CA into every namespace and undoes every other content.
+  why: OpenShift's controller writes this cluster's service CA into every namespace and overwrites any other content.
   source: https://github.com/openshift/kubernetes
 - keys: ["clustertrustbundles/kubernetes.io:kube-apiserver-serving:*"]
   class: local
@@ -179,12 +180,12 @@
 - keys: [secrets/kube-system/kubeadm-certs]
   class: local
   label: bootstrap
-  why: The control plane's certificates of this cluster, for two hours.
+  why: The control plane certificates of this cluster; they are kept for two hours.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/cmd/kubeadm/app/phases
 - keys: ["clusterroles/kubeadm:*", "clusterrolebindings/kubeadm:*"]
   class: local
   label: bootstrap
-  why: kubeadm writes its own on each cluster, for machines that join it.
+  why: kubeadm creates these on each cluster, for machines that join it.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/cmd/kubeadm/app/phases
 - keys: [secrets/kube-system/*.node-password.*]
   class: local
@@ -211,12 +212,12 @@
 - keys: [platform.tkestack.io/clusters/global]
   class: local
   label: platform
-  why: The virtual IP and the control-plane nodes of this very cluster.
+  why: The virtual IP and the control-plane nodes of this cluster.
   source: https://github.com/alauda/acp-docs
 - keys: [cluster.alauda.io/clustermodules/global]
   class: local
   label: platform
-  why: The version of the platform on this very cluster; the standby is upgraded at another time.
+  why: The version of the platform on this cluster; the standby is upgraded at another time.
   source: https://github.com/alauda/acp-docs
 - keys: [product.alauda.io/productbases/**]
   class: local
@@ -248,7 +249,7 @@
 - keys: [config.openshift.io/**]
   class: local
   label: openshift
-  why: Version, addresses, networks and features of this cluster; a foreign one starts an upgrade, or moves it elsewhere.
+  why: Version, addresses, networks and features of this cluster; a copy would start an upgrade or change its addresses.
   source: https://github.com/openshift/api
 - keys: [operator.openshift.io/**, "*.operator.openshift.io/**"]
   class: local
@@ -263,12 +264,12 @@
 - keys: [machineconfiguration.openshift.io/**]
   class: local
   label: openshift
-  why: The operating system of the machines of this cluster; a foreign configuration restarts them.
+  why: The operating system of the machines of this cluster; another cluster's configuration would restart them.
   source: https://github.com/openshift/api
 - keys: [autoscaling.openshift.io/**]
   class: local
   label: openshift
-  why: It makes and removes machines of this cluster.
+  why: It creates and removes machines of this cluster.
   source: https://github.com/openshift/api
 - keys: [network.openshift.io/**]
   class: local
@@ -301,7 +302,7 @@
 - keys: ["clusterroles/system:*", "clusterrolebindings/system:*", "roles/*/system:*", "rolebindings/*/system:*"]
   class: local
   label: bootstrap_policy
-  why: Names with `system:` are Kubernetes' own; each API server, and each add-on, restores those of its version.
+  why: Names with `system:` are reserved for Kubernetes; each API server and add-on restores its own version of them.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/plugin/pkg/auth/authorizer/rbac/bootstrappolicy
 - keys: [clusterroles/cluster-admin]
   class: local
@@ -570,11 +571,11 @@
   source: https://github.com/longhorn/longhorn-manager/blob/0a03aa6b3ff8/k8s/pkg/apis/longhorn/v1beta2/orphan.go
 - resources: [volumes.longhorn.io, engines.longhorn.io, replicas.longhorn.io, snapshots.longhorn.io]
   class: wait
-  why: They stand for real volume data, and the standby's manager would create engines and replicas of its own for a copy.
+  why: They represent real volume data, and the standby's manager would create engines and replicas of its own for a copy.
   source: https://github.com/longhorn/website/blob/0615703de098/content/docs/1.8.0/concepts.md
 - resources: [backupvolumes.longhorn.io, backups.longhorn.io]
   class: wait
-  why: They stand for backups in a remote store, which the standby's manager could erase when a copy is deleted.
+  why: They represent backups in a remote store, which the standby's manager could erase when a copy is deleted.
   source: https://github.com/longhorn/longhorn-manager/blob/01c34df18679/controller/backup_volume_controller.go
 - resources: [recurringjobs.longhorn.io]
   class: acts-outside
@@ -611,17 +612,17 @@
   source: https://github.com/openebs/zfs-localpv/blob/3cf3f4b7d366/deploy/yamls/zfsnode-crd.yaml
 - resources: [lvmvolumes.local.openebs.io, lvmsnapshots.local.openebs.io]
   class: wait
-  why: Each stands for a real LVM volume or snapshot, which the agent on a node of the same name would create or destroy.
+  why: Each represents a real LVM volume or snapshot, which the agent on a node of the same name would create or destroy.
   source: https://github.com/openebs/lvm-localpv/blob/15a2c7c296a4/pkg/mgmt/volume/volume.go
 - resources: [zfsvolumes.zfs.openebs.io, zfssnapshots.zfs.openebs.io]
   class: wait
-  why: Each stands for a real ZFS volume or snapshot, which the agent on a node of the same name would create or destroy.
+  why: Each represents a real ZFS volume or snapshot, which the agent on a node of the same name would create or destroy.
   source: https://github.com/openebs/zfs-localpv/blob/472fd603acac/pkg/mgmt/volume/volume.go
 
 # TopoLVM
 - resources: [logicalvolumes.topolvm.io, logicalvolumes.topolvm.cybozu.com]
   class: wait
-  why: Each stands for a real LVM volume, which the agent on a node of the same name would create or destroy.
+  why: Each represents a real LVM volume, which the agent on a node of the same name would create or destroy.
   source: https://github.com/topolvm/topolvm/blob/0bd0dc42ea56/docs/logical-volume-crd.md
 
 # Trident
@@ -924,7 +925,7 @@
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/deployment
 - resources: [pods, endpoints, endpointslices.discovery.k8s.io, leases.coordination.k8s.io]
   turnover: true
-  why: They follow the running processes.
+  why: They are created and deleted with running processes.
   source: https://github.com/kubernetes/api
 - resources: [events]
   turnover: true
@@ -980,7 +981,7 @@
   source: https://github.com/kyverno/kyverno/blob/010af77b705a/pkg/controllers/report/aggregate/controller.go
 - resources: [customruns.tekton.dev, pipelineruns.tekton.dev, taskruns.tekton.dev]
   turnover: true
-  why: Finished runs are pruned, with what they own.
+  why: Finished runs are pruned, together with their dependents.
   source: https://github.com/tektoncd/operator/blob/0131d8f3b705/docs/TektonConfig.md
 - resources: [deletebackuprequests.velero.io, downloadrequests.velero.io, serverstatusrequests.velero.io]
   turnover: true

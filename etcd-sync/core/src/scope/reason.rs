@@ -80,15 +80,17 @@ impl fmt::Display for Reason<'_> {
             Reason::ExcludedKey => f.write_str("this key is excluded (--exclude-key)"),
             Reason::LeaseBound => f.write_str("bound to an etcd lease, which exists in its own cluster only"),
             Reason::RewrittenLocally => f.write_str("written by the local API server itself (see its labels)"),
-            Reason::ElectionLock => f.write_str("the lock of a leader election: a foreign holder blocks the standby's own"),
-Reason::ManagedEndpoints => f.write_str("endpoints that the controllers of each cluster make for themselves"),
-Reason::OwnInstallation => f.write_str("it is the installation of etcd-sync on its own cluster"),
+            Reason::ElectionLock => {
+                f.write_str("a leader election lock; the primary's holder would block the election on the standby")
+            }
+            Reason::ManagedEndpoints => f.write_str("endpoints that each cluster's controllers manage"),
+            Reason::OwnInstallation => f.write_str("part of the etcd-sync installation on this cluster"),
             Reason::OwnerOutOfScope | Reason::OwnerIsLocal => {
-                f.write_str("every owner it names is out of scope; the standby's garbage collector would delete it")
+                f.write_str("all its owners are out of scope; the standby's garbage collector would delete it")
             }
             Reason::ReferenceOutOfScope => f.write_str(
-                "the Service of this APIService, or the parameters of this admission policy's binding, are out of scope; without them the standby's API \
-                 server refuses requests",
+                "it refers to an object that is out of scope (an APIService's Service, or an admission policy \
+                 binding's parameters); the standby's API server would refuse requests",
             ),
             Reason::ClaimOutOfScope => f.write_str(
                 "a volume whose claim is out of scope; the standby's storage driver would destroy the real one",

@@ -21,7 +21,10 @@ pub enum RuleError {
     #[error("it must begin with include or exclude, as in: include secrets namespace=cpaas-system name=plan-*")]
     NoAction,
     /// Nothing behind the first word.
-    #[error("behind include or exclude comes a resource as kubectl names it (machines.cluster.x-k8s.io), or key=KEY")]
+    #[error(
+        "include or exclude must be followed by a resource as kubectl names it (machines.cluster.x-k8s.io), or by \
+         key=KEY"
+    )]
     NoResource,
     /// Not the name of a resource.
     #[error(
@@ -29,41 +32,44 @@ pub enum RuleError {
     )]
     BadResource(String),
     /// Keys do not tell the group of a built-in resource.
-    #[error("{0:?} is a built-in group, which keys do not tell: write one rule for each of its resources")]
+    #[error(
+        "{0:?} is a built-in group, and etcd keys do not contain its name: write one rule for each of its resources"
+    )]
     BuiltInGroup(String),
     /// Not one of the conditions, or one that is there already.
     #[error(
-        "{0:?} is not expected here: namespace=PATTERN, name=PATTERN, label=KEY=VALUE and owner=KIND/NAME may follow the resource, each once, and nothing \
-         follows key="
+        "{0:?} is not expected here. A resource may be followed by namespace=PATTERN, name=PATTERN, label=KEY=VALUE \
+         and owner=KIND/NAME, each at most once. Nothing may follow key="
     )]
     BadCondition(String),
     /// A rule that includes by what only the value tells.
     #[error(
-        "label= and owner= can only exclude, because a key alone must tell what may come in: exclude first what shall stay out, then include \
-         the rest by namespace= and name="
+        "label= and owner= work only in exclude rules. Write the exclude rule first, then include the rest by \
+         namespace= and name="
     )]
     IncludesByContent,
     /// It can match no name.
-    #[error("{0:?} matches no name: expected text without a slash, in which * stands for any characters")]
+    #[error("{0:?} is not a name pattern: expected text without a slash, in which * matches any characters")]
     BadPattern(String),
     /// All objects of all namespaces.
     #[error("it would match every object: name a resource, or add namespace= or name=")]
     Everything,
     /// A namespace is in none.
-    #[error("a namespace is in no namespace: write namespaces name=NAME")]
+    #[error("namespace= does not apply to namespaces: write namespaces name=NAME")]
     NamespaceOfNamespace,
     /// A whole namespace of Kubernetes' own.
     #[error(
-        "{0} belongs to one cluster: the primary's accounts, tokens and controllers would replace the standby's own; include single objects \
-         there, with name="
+        "{0} belongs to one cluster: the primary's accounts, tokens and controllers would replace the standby's own. \
+         Use name= to include single objects from it"
     )]
     OwnNamespace(String),
     /// A key that is never read.
-    #[error("the key lies below none of the prefixes (--prefix, --plain-prefix)")]
+    #[error("the key is outside the synchronized prefixes (--prefix, --plain-prefix)")]
     KeyOutsidePrefixes,
     /// Objects by a pattern of keys.
     #[error(
-        "a key of Kubernetes is given in full: for several objects name the resource, as in: exclude secrets name=a-*"
+        "key= needs a complete Kubernetes key. To match several objects, name the resource, as in: exclude secrets \
+         name=a-*"
     )]
     KeyPattern,
 }
@@ -414,22 +420,22 @@ mod tests {
         for (rule, expected) in [
             ("", "include or exclude"),
             ("add secrets", "include or exclude"),
-            ("include", "behind include or exclude comes a resource"),
-            ("include key=", "behind include or exclude comes a resource"),
+            ("include", "must be followed by a resource"),
+            ("include key=", "must be followed by a resource"),
             ("include Secret", "\"Secret\" is not a resource"),
             ("include secrets/a", "\"secrets/a\" is not a resource"),
             ("include *.", "\"*.\" is not a resource"),
             ("include *.apps", "\"apps\" is a built-in group"),
             ("include secrets plan", "\"plan\" is not expected here"),
             ("include secrets kind=x", "\"kind=x\" is not expected here"),
-            ("include secrets label=a=b", "can only exclude"),
-            ("include secrets owner=Cluster/a", "can only exclude"),
+            ("include secrets label=a=b", "work only in exclude rules"),
+            ("include secrets owner=Cluster/a", "work only in exclude rules"),
             ("exclude secrets label=a", "\"label=a\" is not expected here"),
             ("exclude secrets owner=Cluster/", "\"owner=Cluster/\" is not expected here"),
             ("include secrets name=a name=b", "\"name=b\" is not expected here"),
             ("exclude key=/a name=b", "\"name=b\" is not expected here"),
-            ("include secrets name=", "\"\" matches no name"),
-            ("include secrets name=a/b", "\"a/b\" matches no name"),
+            ("include secrets name=", "\"\" is not a name pattern"),
+            ("include secrets name=a/b", "\"a/b\" is not a name pattern"),
             ("exclude *", "every object"),
             ("exclude * namespace=* name=**", "every object"),
             ("exclude namespaces namespace=a", "namespaces name=NAME"),

@@ -240,7 +240,7 @@ fn namespaces_are_added_to_the_default_list_and_taken_out_of_it() {
     assert_eq!(outcome(&scope, b"/registry/secrets/default/a"), "in");
     let error = |excluded: &[&str], included: &[&str]| Scope::new(&config(excluded, included)).unwrap_err().to_string();
     for own in OWN_NAMESPACES {
-        assert!(error(&[], &[own]).starts_with(&format!("{own} is always excluded: the primary's accounts")));
+        assert!(error(&[], &[own]).starts_with(&format!("{own} is always excluded, because the primary's accounts")));
     }
     assert!(error(&[], &["shop"]).starts_with("shop is not excluded by default"));
     assert!(error(&["default"], &["default"]).contains("both included and excluded"));
@@ -297,7 +297,7 @@ fn prefixes_that_cannot_be_meant_are_refused() {
             ScopeConfig { prefixes: strings(prefixes), plain_prefixes: strings(plain), ..ScopeConfig::default() };
         Scope::new(&config).unwrap_err().to_string()
     };
-    assert_eq!(error(&[], &[]), "no prefix is given: nothing would be synchronized");
+    assert_eq!(error(&[], &[]), "no prefix is set, so nothing would be synchronized");
     assert!(error(&[""], &[]).contains("--all-keys"));
     assert!(error(&["/registry/"], &[""]).contains("--all-keys"));
     let overlap = r#"the prefixes "/registry/" and "/registry/x/" overlap: keep one of them"#;
@@ -319,8 +319,8 @@ fn a_key_that_a_rule_names_can_be_read() {
         ..ScopeConfig::default()
     };
     let error = |rule| Scope::new(&config(rule)).unwrap_err().to_string();
-    assert!(error("include key=/elsewhere").contains("lies below none of the prefixes"));
-    assert!(error("exclude key=/registry/secrets/a/*").contains("is given in full"));
+    assert!(error("include key=/elsewhere").contains("is outside the synchronized prefixes"));
+    assert!(error("exclude key=/registry/secrets/a/*").contains("needs a complete Kubernetes key"));
     assert!(error("include key=/registry/namespaces/kube-system").contains("belongs to one cluster"));
     assert_eq!(
         error("drop"),

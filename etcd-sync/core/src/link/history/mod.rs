@@ -3,7 +3,7 @@
 //! on the standby without the operator's word.
 //!
 //! There are three answers ([`Verdict`]): another history, proved; the same, proved; neither. What proves what, and the bounds
-//! of the raft index: facts "History, found out the hard way", and `docs/decisions/0014-three-answers-about-a-history.md`.
+//! of the raft index: facts "History, found out the hard way", and `docs/design.md`.
 
 mod raft;
 mod recent;

@@ -73,7 +73,7 @@ impl HistoryRecord {
     /// # Errors
     /// It is none, or another version's.
     pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("record of the histories", Self::FORMAT, value)
+        BadRecord::decode("history record", Self::FORMAT, value)
     }
 
     /// The keys whose state on the primary tells about its history.
