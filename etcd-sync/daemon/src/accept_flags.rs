@@ -43,11 +43,12 @@ impl Daemon {
             Ok(saved) => {
                 warn!(
                     saved,
-                    "--{flag} has approved this question and is consumed: remove it. `etcd-sync restore --saved` lists the saved values"
+                    "--{flag} has approved the pending change and is now consumed. Remove the flag. `etcd-sync restore \
+                     --saved` lists the saved values"
                 );
                 self.offer.on_approved();
             }
-            Err(error) => warn!("--{flag} is consumed and has approved nothing: {error:#}. Run `etcd-sync accept`"),
+            Err(error) => warn!("--{flag} is consumed, but the approval failed: {error:#}. Run `etcd-sync accept`"),
         }
         approved.is_ok()
     }

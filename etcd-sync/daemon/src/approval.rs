@@ -39,8 +39,12 @@ impl Daemon {
     async fn save_and_approve(&self, fence: &Fence, question: &Question, terms: Terms) -> Result<usize> {
         let record = Record::read(&self.standby, &self.keys).await?;
         let is_recorded = record.question()?.is_some_and(|recorded| is_same(&recorded, question));
-        let asked_at =
-            record.question.as_ref().filter(|_| is_recorded).context("the question is not on record")?.mod_revision;
+        let asked_at = record
+            .question
+            .as_ref()
+            .filter(|_| is_recorded)
+            .context("the pending approval is not recorded on the standby")?
+            .mod_revision;
         let mark = self.primary.raft_reading().await?.as_ref().map(RaftMark::of);
         let primary = cluster_id_text(self.primary.identity().await?.cluster_id);
         ensure!(primary == question.primary, "the primary has changed");
@@ -63,7 +67,7 @@ impl Daemon {
         };
         let mut txn = giving(&self.keys, record.role.is_some(), asked_at, &acceptance);
         txn.compares.push(fence.is_leader());
-        ensure!(self.standby.txn(txn).await?.succeeded, "the question, the role or the leader has changed");
+        ensure!(self.standby.txn(txn).await?.succeeded, "the pending approval, the role or the leader has changed");
         Ok(values.len())
     }
 

@@ -54,11 +54,12 @@ impl Daemon {
             [&self.keys.role, &self.keys.served].map(|key| Compare::CreateRevision { key: key.clone(), revision: 0 });
         let compares = unmarked.into_iter().chain([fence.is_leader()]).collect();
         if let Err(error) = self.standby.txn(Txn { compares, success: vec![mark], failure: vec![] }).await {
-            warn!(%error, "that this cluster serves users cannot be written down; it is tried again");
+            warn!(%error, "cannot record that this cluster serves users; retrying");
         }
         if !self.health.set_serving() {
             info!(
-                "this cluster serves users, and the other one is its standby: this synchronizer waits until the roles change"
+                "this cluster serves users, and the other one is its standby. This synchronizer waits until the roles \
+                 change"
             );
         }
     }
@@ -69,7 +70,7 @@ impl Daemon {
         if self.health.snapshot().paused.as_ref().is_none_or(|(_, known)| known != why) {
             error!(reason = label, "paused: {why}");
             if let Some(console) = &self.run.console {
-                info!("commands run here: {console} etcd-sync status");
+                info!("to see the status, run: {console} etcd-sync status");
             }
             self.recorded = None;
         }

@@ -25,9 +25,10 @@ impl Daemon {
         match &released {
             Ok(saved) => warn!(
                 saved,
-                "the brake is released: everything exists again on the primary. `etcd-sync restore --saved` lists the replaced values"
+                "the brake is released, because all deleted keys exist again on the primary. `etcd-sync restore \
+                 --saved` lists the replaced values"
             ),
-            Err(why) => debug!("the brake stays: {why:#}"),
+            Err(why) => debug!("the brake stays on: {why:#}"),
         }
         released.is_ok()
     }

@@ -54,7 +54,7 @@ impl ConditionKey<'_> {
                 Ok(reply) if !reply.succeeded => {}
                 Ok(_) => return true,
                 Err(failure) => {
-                    warn!(error = %failure, "cannot record in the standby why replication is paused");
+                    warn!(error = %failure, "cannot record the pause reason on the standby");
                     return false;
                 }
             }

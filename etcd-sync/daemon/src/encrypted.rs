@@ -81,7 +81,7 @@ impl Daemon {
     /// Reads the file again if it has changed.
     pub(super) fn renew_encryption(&mut self) -> Result<(), EncryptionError> {
         if let Some(renewed) = self.encryption.renewed(self.encryption_config.as_deref())? {
-            info!("the file of --encryption-config has changed and is in use");
+            info!("reloaded the changed --encryption-config file");
             self.encryption = renewed;
             self.session.keyring = Arc::clone(&self.encryption.keyring);
         }

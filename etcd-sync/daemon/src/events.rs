@@ -32,7 +32,7 @@ pub(super) async fn publish(lease: LeaderLease, holder: String, health: Arc<Heal
         if snapshot.paused.is_some() || !snapshot.paused_kinds.is_empty() {
             was_paused = true;
         } else if was_paused && snapshot.phase.is_some() {
-            states.insert("Resumed", "nothing is paused any more".to_owned());
+            states.insert("Resumed", "replication is no longer paused".to_owned());
         }
         told.retain(|reason, at: &mut Instant| states.contains_key(reason) && at.elapsed() < AGAIN);
         states.retain(|reason, _| !told.contains_key(reason));
@@ -57,7 +57,7 @@ fn states(snapshot: &Snapshot, ends: Ends) -> BTreeMap<&'static str, String> {
         (
             "CertificateExpiring",
             format!(
-                "a certificate for the etcd of the {} ends within 14 days, or has ended: renew it",
+                "a certificate for the etcd of the {} expires within 14 days or has expired. Renew it",
                 sides.join(" and the ")
             ),
         )

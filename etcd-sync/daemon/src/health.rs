@@ -239,7 +239,7 @@ impl State {
             },
             (Role::Leader, Some(phase)) => {
                 let (done, total) = self.current.copied;
-                Err(format!("{} under way: {done} of {total} keys", phase.name()))
+                Err(format!("{} in progress: {done} of {total} keys", phase.name()))
             }
         }
     }
@@ -252,13 +252,14 @@ impl State {
         let Stats { harmed, contested, .. } = &self.current;
         if harmed.total() > 0 {
             return Err(format!(
-                "caught up with the primary, but what others have deleted or changed on the standby is not put back yet: {harmed}"
+                "caught up with the primary, but keys that were deleted or changed on the standby are not repaired \
+                 yet: {harmed}"
             ));
         }
         Ok(match contested.total() {
             0 => "caught up with the primary".into(),
             _ => format!(
-                "caught up with the primary; left as others change it on the standby again and again: {contested}"
+                "caught up with the primary; repair is delayed for keys that keep changing on the standby: {contested}"
             ),
         })
     }

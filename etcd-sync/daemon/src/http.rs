@@ -25,7 +25,7 @@ struct Server {
 pub async fn serve(listen: SocketAddr, health: Arc<Health>, certificates: Watched) -> Result<()> {
     let listener = common_http::bind(listen)
         .await
-        .with_context(|| format!("cannot listen on {listen}: give a free address with --listen ADDR:PORT"))?;
+        .with_context(|| format!("cannot listen on {listen}: set --listen ADDR:PORT to a free address"))?;
     info!(address = %listener.local_addr()?, "serving /healthz, /readyz and /metrics");
     let server = Arc::new(Server { health, metrics: Metrics::new(), certificates });
     let router = Router::new()

@@ -245,7 +245,7 @@ impl Daemon {
                 Err(error) => {
                     self.health.set_role(Role::Starting);
                     self.health.set_paused(Some(("election", error.to_string())));
-                    error!(%error, "cannot take part in the election yet");
+                    error!(%error, "cannot join the leader election yet");
                     if self.wait(backoff.next_pause()).await {
                         return Ok(());
                     }
@@ -271,9 +271,7 @@ impl Daemon {
                 }
                 Term::Stopped => {
                     if !matches!(timeout(RESIGN_TIMEOUT, leadership.resign()).await, Ok(Ok(()))) {
-                        warn!(
-                            "the leadership could not be handed over: the next leader starts when the lease has expired"
-                        );
+                        warn!("cannot hand over leadership; the next leader starts when the lease expires");
                     }
                     info!("stopped");
                     return Ok(());
@@ -316,13 +314,13 @@ impl Daemon {
                 Outcome::LeadershipLost | Outcome::Ended(Ended::Fenced(Fenced::Epoch)) => return Term::Lost,
                 Outcome::Failed(_) if self.standby.replaced().is_some() => return Term::Lost,
                 Outcome::Ended(Ended::Again { force_copy: force, why }) => {
-                    info!(why, copy = force, "the session begins again");
+                    info!(why, copy = force, "restarting replication");
                     force_copy |= force;
                     RETRY_FIRST
                 }
                 Outcome::Ended(Ended::ShrinkTransactions) => {
                     let bytes = (self.session.limits.bytes / 2).max(TXN_BYTES_LEAST);
-                    warn!(bytes, "the standby accepts only smaller transactions");
+                    warn!(bytes, "the standby rejected a transaction as too large; reducing the size limit");
                     self.session.limits.bytes = bytes;
                     RETRY_FIRST
                 }
@@ -361,12 +359,12 @@ impl Daemon {
                 }
                 Outcome::Failed(Error::TooManyOps { .. }) if self.session.limits.ops > TXN_OPS_LEAST => {
                     let ops = (self.session.limits.ops / 2).max(TXN_OPS_LEAST);
-                    warn!(ops, "the standby accepts only transactions of fewer operations");
+                    warn!(ops, "the standby rejected a transaction with too many operations; reducing the limit");
                     self.session.limits.ops = ops;
                     RETRY_FIRST
                 }
                 Outcome::Failed(failure) if failure.is_transient() => {
-                    warn!(error = %failure, "the session begins again");
+                    warn!(error = %failure, "restarting replication");
                     backoff.next_pause()
                 }
                 Outcome::Failed(failure) => {

@@ -44,7 +44,7 @@ impl NoteLimit {
         match self.admit(note, Instant::now()) {
             Shown::Whole => log(note),
             Shown::Count(what, count) => {
-                warn!(count, "{what}: the first ten are named above, the others are only counted")
+                warn!(count, "{what}: only the first ten were logged; the rest are counted")
             }
             Shown::No => {}
         }
@@ -70,15 +70,15 @@ impl NoteLimit {
 /// Notes that come once for each key.
 fn kind(note: &Note) -> Option<&'static str> {
     match note {
-        Note::TooLarge { .. } => Some("values that do not fit a transaction of the standby"),
+        Note::TooLarge { .. } => Some("values that are too large for a transaction of the standby"),
         Note::Undecodable { .. } => Some("values that cannot be decoded"),
-        Note::KeptLocal { .. } => Some("keys deleted on the primary that are local here"),
-        Note::KeepsVanishing { .. } => Some("keys that keep vanishing from the standby"),
-        Note::Contested { .. } => Some("keys that are changed again and again on the standby"),
+        Note::KeptLocal { .. } => Some("keys deleted on the primary that are local to the standby"),
+        Note::KeepsVanishing { .. } => Some("keys that are repeatedly deleted on the standby"),
+        Note::Contested { .. } => Some("keys that are repeatedly changed on the standby"),
         Note::UnknownOrigin { .. } => Some("surplus keys of unknown origin"),
-        Note::NeededHere { .. } => Some("keys put back because others depend on them"),
-        Note::KeepsChild { .. } => Some("objects that the standby's controllers keep making"),
-        Note::OverwroteNamesake { .. } => Some("objects put over those of the standby's own controllers"),
+        Note::NeededHere { .. } => Some("keys repaired because other objects depend on them"),
+        Note::KeepsChild { .. } => Some("objects that the standby's controllers keep creating"),
+        Note::OverwroteNamesake { .. } => Some("objects that overwrote ones created by the standby's controllers"),
         _ => None,
     }
 }
@@ -86,20 +86,18 @@ fn kind(note: &Note) -> Option<&'static str> {
 /// What the session wants people to know.
 fn log(note: &Note) {
     match note {
-        Note::LongBacklog { changes, keys } => info!(
-            changes,
-            keys,
-            "a copy is the shorter way: the primary is so many changes ahead, and there are so many keys to compare"
-        ),
+        Note::LongBacklog { changes, keys } => {
+            info!(changes, keys, "starting a resync, because comparing all keys is faster than applying the backlog")
+        }
         Note::CopyBegan { first: true } => info!("first sync begins"),
         Note::CopyBegan { first: false } => info!("resync by difference begins"),
         Note::Planned { deletions, overwrites, scope } => {
-            info!(deletions, overwrites, scope, "counted what the resync would take away");
+            info!(deletions, overwrites, scope, "counted what the resync would delete or overwrite");
         }
         Note::Saved { key } => warn!(
             key = printable(key),
-            "deleted after its value was saved on the standby: nothing proves that the primary has deleted it; see \
-             `etcd-sync status`, `etcd-sync restore --saved`"
+            "saved and then deleted a key on the standby; cannot verify that the primary deleted it. See `etcd-sync \
+             status` and `etcd-sync restore --saved`"
         ),
         Note::Copied { written, equal } => info!(written, equal, "all values are copied; checking surplus keys"),
         // Operators look for exactly these words.
@@ -108,53 +106,58 @@ fn log(note: &Note) {
             let what = if *deleted { "deleted" } else { "put" };
             info!(target: DETAIL, key = printable(key), revision, "{what}");
         }
-        Note::KindPaused { why } => warn!("one kind is paused, everything else goes on: {why}"),
+        Note::KindPaused { why } => warn!("one kind is paused, and all others continue: {why}"),
         Note::TooLarge { key, bytes } => error!(
             key = printable(key),
             bytes,
-            "the value does not fit a transaction of the standby: this key is missed; {}",
+            "this key is not replicated, because its value is too large for a transaction of the standby; {}",
             too_large::remedy(*bytes as u64)
         ),
         Note::Undecodable { key, why } => warn!(
             key = printable(key),
-            why, "the value cannot be decoded; it is synchronized as it is, but its owners are not known"
+            why, "the value cannot be decoded; it is synchronized unchanged, but its owners are unknown"
         ),
         Note::PutBack { deleted, changed } => {
             let [deleted, changed] = [deleted, changed].map(|tally| (tally.total() > 0).then(|| tally.to_string()));
-            warn!(deleted, changed, "put back what others have deleted or changed on the standby");
+            warn!(deleted, changed, "repaired keys that another client deleted or changed on the standby");
         }
         Note::Contested { key, manager } => warn!(
             key = printable(key),
-            manager = manager.as_deref().unwrap_or("not told by the object"),
-            "changed again and again on the standby: it is left as it is, and put back every few minutes"
+            manager = manager.as_deref().unwrap_or("unknown"),
+            "this key is repeatedly changed on the standby; it is now repaired only every few minutes"
         ),
         Note::KeepsVanishing { key, times, cause } => {
-            warn!(key = printable(key), times, cause, "this key keeps vanishing from the standby");
+            warn!(key = printable(key), times, cause, "this key is repeatedly deleted on the standby");
         }
         Note::NeededHere { key } => warn!(
             key = printable(key),
-            "the primary is deleting it and the standby has let it go, but other objects depend on it: put back, so that the standby's \
-             garbage collector does not delete those"
+            "repaired an object that is terminating on the primary and was already deleted on the standby. Otherwise \
+             the standby's garbage collector would delete its dependents"
         ),
         Note::KeepsChild { key } => warn!(
             key = printable(key),
-            "the standby's own controllers keep making it beside what the primary's controllers made for the same owner: it stays"
+            "keeping an object that the standby's controllers repeatedly create in addition to the primary's objects \
+             for the same owner"
         ),
         Note::OverwroteNamesake { key } => warn!(
             key = printable(key),
-            "put over an object of the same name that the standby's own controllers made: until kube-controller-manager restarts there, \
-             pods of the old one may run on without an owner"
+            "overwrote an object of the same name that the standby's controllers created. Pods of the old object may \
+             keep running without an owner until the standby's kube-controller-manager restarts"
         ),
-        Note::Audited { compared, missed: 0 } => info!(compared, "compared all keys: nothing is missed"),
+        Note::Audited { compared, missed: 0 } => info!(compared, "compared all keys: none is missing"),
         Note::Audited { compared, missed } => info!(
             compared,
             absent = missed,
-            "compared all keys; what is absent is put back, unless its content filters it"
+            "compared all keys; repairing the missing ones, except those filtered by content"
         ),
-        Note::KeptLocal { key } => warn!(key = printable(key), "deleted on the primary, but local here: it stays"),
+        Note::KeptLocal { key } => warn!(
+            key = printable(key),
+            "keeping a key that was deleted on the primary, because it is local to the standby"
+        ),
         Note::UnknownOrigin { key } => warn!(
             key = printable(key),
-            "only the standby has it, and its history is compacted: it may be local, so it stays; see `etcd-sync check`"
+            "keeping a key that only the standby has. Its history is compacted, so it may be local. See `etcd-sync \
+             check`"
         ),
     }
 }

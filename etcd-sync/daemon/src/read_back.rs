@@ -95,7 +95,7 @@ impl Reader {
     async fn look(&self, known: Option<&ReadBack>, keys: BTreeSet<String>) -> ReadBack {
         let asked = match self.api_servers.standby_cluster().await {
             Ok(Some(cluster)) => self.ask(&cluster, known.filter(|known| keys.is_subset(&known.keys))).await,
-            Ok(None) => Err("no API server of the standby is known: give --standby-api-server".to_owned()),
+            Ok(None) => Err("no API server of the standby is known: set --standby-api-server".to_owned()),
             Err(error) => Err(error.to_string()),
         };
         let mut found =
@@ -171,7 +171,7 @@ impl Reader {
     async fn write(&self, change: Op) {
         let compares = vec![is_standby(&self.fence.keys), self.fence.is_leader()];
         if let Err(error) = self.standby.txn(Txn { compares, success: vec![change], failure: vec![] }).await {
-            debug!(%error, "whether the standby's API server can read the copy was not recorded");
+            debug!(%error, "cannot record the result of the read check on the standby's API server");
         }
     }
 }
@@ -188,7 +188,7 @@ fn tell(found: &ReadBack, known: Option<&ReadBack>) {
     }
     match &found.not_asked {
         Some(why) if known.is_none_or(|known| known.not_asked.as_ref() != Some(why)) => {
-            info!(why, "the standby's API server was not asked whether it can read what was copied");
+            info!(why, "could not check whether the standby's API server can read the copied objects");
         }
         None if found.unreadable.is_empty() => {
             info!(objects = found.objects, "the standby's API server can read everything that was copied");

@@ -76,7 +76,7 @@ impl Repair {
     /// Ends only where nothing is to be repaired: a cluster that is no standby, or that no copy has completed.
     pub(super) async fn run(self) {
         while let Err(error) = self.follow().await {
-            warn!(error = format!("{error:#}"), "what others change on this standby cannot be put back just now");
+            warn!(error = format!("{error:#}"), "cannot repair changes made on the standby; retrying");
             sleep(retry::jitter(AGAIN)).await;
         }
     }
@@ -89,7 +89,7 @@ impl Repair {
         let history = History { standby, keys, scope, encryption };
         let known = damaged_keys(standby, keys).await?;
         let Followed { trail, head, is_complete } = history.follow().await?;
-        info!("no session runs: what others change on this standby is put back from its own history");
+        info!("replication is not running; repairing changes made on the standby from its own history");
         let mut work = Work {
             history,
             trail,
@@ -107,7 +107,7 @@ impl Repair {
             if let Some(WatchError::Compacted { compact_revision, .. }) = error.downcast_ref() {
                 (work.next, work.is_complete) = (compact_revision + 1, false);
             }
-            debug!(error = format!("{error:#}"), "the standby's history is followed again");
+            debug!(error = format!("{error:#}"), "reopening the watch on the standby");
             sleep(retry::jitter(AGAIN)).await;
         }
     }
@@ -183,13 +183,13 @@ impl Work<'_> {
             damaged.retain(is_container);
         }
         let Some(first) = damaged.first() else { return Ok(()) };
-        warn!(keys = damaged.len(), first = first.text(), "changed by others on this standby: put back");
+        warn!(keys = damaged.len(), first = first.text(), "repairing keys that another client changed on the standby");
         for Damaged { before, touch, .. } in &damaged {
             let times = self.times.entry(before.key.clone()).or_default();
             *times += 1;
             if *touch != Touch::Deleted && *times == CONTESTED {
                 let key = printable(&before.key);
-                warn!(key, "somebody on this standby keeps changing it: it is left as it is for now");
+                warn!(key, "another client keeps changing this key on the standby; it is not repaired for now");
             }
         }
         put_back(self.history.standby, self.history.keys, self.history.encryption, &damaged).await
@@ -206,7 +206,7 @@ impl Work<'_> {
         let value = (self.next - 1).to_string().into();
         let success = vec![Op::Put { key: keys.repaired.clone(), value, lease: 0 }];
         if let Err(failure) = standby.txn(Txn { compares: vec![is_standby(keys)], success, failure: vec![] }).await {
-            debug!(error = %failure, "up to where the standby was repaired is not on record");
+            debug!(error = %failure, "cannot record the revision up to which the standby is repaired");
         }
     }
 }
@@ -230,7 +230,7 @@ pub async fn put_back(etcd: &Etcd, keys: &StateKeys, encryption: &Encryption, da
                 if let (_, Err(WriteError::NotApplied(error))) =
                     etcd.txn_batch(&mut rest, |some| putting_back(keys, some)).await
                 {
-                    return Err(error).context("not everything was put back");
+                    return Err(error).context("some keys were not repaired");
                 }
             }
         }

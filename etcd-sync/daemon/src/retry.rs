@@ -47,12 +47,12 @@ pub(super) async fn read(etcd: &Etcd, request: ReadRange, is_copy: bool) -> Resu
         .retry(retry::exponential(READ_PAUSE, READ_PAUSE_MOST))
         .when(|error| error.is_transient() && !is_slow_page(error))
         .adjust(|_, pause| pause.filter(|pause| Instant::now() + *pause < deadline))
-        .notify(|error, _| warn!(%error, "a read failed and is tried again"))
+        .notify(|error, _| warn!(%error, "a read failed; retrying"))
         .await;
     if let Err(error) = &page
         && is_slow_page(error)
     {
-        warn!(%error, keys = request.limit, "a page did not come in time; it is read again with fewer keys");
+        warn!(%error, keys = request.limit, "reading a page timed out; retrying with fewer keys");
     }
     page
 }
@@ -108,7 +108,7 @@ impl Commits {
             return Err(error);
         }
         if now == since {
-            warn!(%error, "a commit failed; the session finds out what became of it");
+            warn!(%error, "a commit failed; checking whether it was applied");
         }
         // The pause grows with time and not with the number of failures, because commits in flight fail together.
         Ok((retry::jitter((now - since).clamp(READ_PAUSE, READ_PAUSE_MOST)), unknown))

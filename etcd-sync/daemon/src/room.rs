@@ -109,8 +109,8 @@ impl Room {
                     info!(
                         endpoint,
                         version = member.version,
-                        "this member of the standby does not tell its quota (etcd 3.6 and later do): \
-                         --standby-quota-reserve does not heed it"
+                        "this member of the standby does not report its quota (etcd 3.6 and later do), so \
+                         --standby-quota-reserve does not apply to it"
                     );
                 }
                 continue;
@@ -144,10 +144,10 @@ impl Room {
     /// Without sizes: they move, and each new text would be logged and recorded.
     fn text(&self) -> String {
         format!(
-            "the database of the standby's etcd has less than {}% of its quota left (--standby-quota-reserve): at the quota etcd would \
-             refuse every write (alarm NOSPACE), also those of the standby's own API server; compact it and run etcdctl defrag on \
-             every member (the size of the file counts, not what is in use), or raise --quota-backend-bytes; replication goes on by \
-             itself when {}% are free",
+            "the database of the standby's etcd has less than {}% of its quota left (--standby-quota-reserve). At the \
+             quota, etcd refuses all writes (alarm NOSPACE), including those of the standby's API server. Compact it \
+             and run etcdctl defrag on every member, because the file size counts, not the size in use. Or raise \
+             --quota-backend-bytes. Replication continues automatically when {}% is free",
             self.reserve,
             enough_again(self.reserve)
         )

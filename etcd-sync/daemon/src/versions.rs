@@ -22,7 +22,7 @@ pub(super) async fn warn_of(primary: Etcd, standby: Etcd) {
                 }
                 // The preflight says which checks are unavailable.
                 Err(Error::PermissionDenied { .. }) => {
-                    warn!(side, endpoint, "this member denies its status to this user")
+                    warn!(side, endpoint, "this user has no permission to read this member's status")
                 }
                 Err(error) => warn!(side, endpoint, %error, "this member does not answer"),
             }

@@ -77,7 +77,7 @@ impl Backlog {
         if self.known.changes(self.until - received) < self.least {
             return Ok(());
         }
-        Err(Ended::Again { force_copy: false, why: "the backlog is much longer than its revisions told" })
+        Err(Ended::Again { force_copy: false, why: "the backlog is much longer than estimated from its revisions" })
     }
 
     /// The watch broke.

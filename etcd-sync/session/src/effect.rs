@@ -163,8 +163,9 @@ impl Ended {
         Ended::Again { force_copy: true, why: "the primary compacted its history before it was read" };
     pub(super) const STANDBY_COMPACTED: Ended =
         Ended::Again { force_copy: true, why: "the standby compacted its history before it was read" };
-    pub(super) const CHECKPOINT_MOVED: Ended = Ended::Again { force_copy: false, why: "the checkpoint moved under us" };
-    pub(super) const WATCH_BROKE: Ended = Ended::Again { force_copy: false, why: "a watch broke" };
+    pub(super) const CHECKPOINT_MOVED: Ended =
+        Ended::Again { force_copy: false, why: "the checkpoint changed unexpectedly" };
+    pub(super) const WATCH_BROKE: Ended = Ended::Again { force_copy: false, why: "a watch failed" };
 }
 
 /// What people are informed of.

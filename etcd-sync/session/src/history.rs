@@ -45,7 +45,7 @@ impl HistoryState {
             Side::Primary => Ended::Refused(Refusal::OtherHistory { evidence }),
             // When the record is from is read again by the next session.
             Side::Standby => {
-                Ended::Again { force_copy: false, why: "the standby's raft log is another one than before" }
+                Ended::Again { force_copy: false, why: "the standby's raft log does not match the recorded one" }
             }
         })
     }

@@ -20,7 +20,9 @@ pub struct Encrypted {
 pub enum Refusal {
     /// The standby's role forbids writing.
     #[error(
-        "the role of this standby is {found}, not \"standby\": it was promoted and serves users now, or it did before it was demoted; if that is intended, uninstall this synchronizer; to make it the standby of this primary, run `etcd-sync rejoin` with the same flags: it first saves what only this cluster has"
+        "the role of this standby is {found}, not \"standby\". It was promoted and serves users now, or it served \
+         users until it was demoted. If that is intended, uninstall this synchronizer. To make it the standby of this \
+         primary, run `etcd-sync rejoin` with the same flags, which first saves the data that only this cluster has"
     )]
     Promoted {
         /// What the role key holds, for people.
@@ -28,8 +30,9 @@ pub enum Refusal {
     },
     /// The synchronizer waited here while the other cluster was the standby, and that is no standby any more.
     #[error(
-        "this cluster served users when the other one was its standby, and that has no record of it any more: a copy would overwrite what users \
-         have here. Synchronize into the other one again, and this ends by itself; if this one shall become the standby, delete {key} in its etcd"
+        "this cluster served users while the other cluster was its standby, but the other cluster no longer has a \
+         record of that. A copy would overwrite the users' data here. Synchronize into the other cluster again to end \
+         this pause. To make this cluster the standby instead, delete {key} in its etcd"
     )]
     ServedUsers {
         /// The mark.
@@ -37,7 +40,9 @@ pub enum Refusal {
     },
     /// It served users before its standby was promoted: what it took meanwhile would be overwritten.
     #[error(
-        "this cluster ({cluster}) is the old primary that the new one was promoted over: what was written here since would be lost; run `etcd-sync rejoin` with the same flags: it shows and saves that first, then makes this cluster the standby"
+        "this cluster ({cluster}) is the old primary. A copy would lose the writes that it accepted since the \
+         promotion. Run `etcd-sync rejoin` with the same flags. It shows and saves those writes, then makes this \
+         cluster the standby"
     )]
     OldPrimary {
         /// Its id.
@@ -45,7 +50,9 @@ pub enum Refusal {
     },
     /// The primary was promoted by hand: this cluster may be the old primary, whose writes a copy would overwrite.
     #[error(
-        "the primary was promoted, but its {key} is missing, which names the cluster that it was promoted over: this one may be the old primary; write it (docs/runbook.md, Promotion by hand), then run `etcd-sync rejoin` if it is"
+        "the primary was promoted, but its key {key}, which names the old primary, is missing. This cluster may be the \
+         old primary. Write the key (docs/runbook.md, Promotion by hand). Then, if this cluster is the old primary, \
+         run `etcd-sync rejoin`"
     )]
     PromotionUnrecorded {
         /// The key.
@@ -53,7 +60,8 @@ pub enum Refusal {
     },
     /// The role was removed by hand.
     #[error(
-        "the role of this standby is missing although a synchronizer has run here before (link {links}): somebody deleted {key}; find out who promoted or cleaned this cluster, then put \"standby\" there to go on"
+        "the role of this standby is missing, although a synchronizer has run here before (link {links}). Somebody \
+         deleted {key}. Find out who promoted or cleaned this cluster. To continue, set that key to \"standby\""
     )]
     RoleMissing {
         /// The role's key.
@@ -71,9 +79,9 @@ pub enum Refusal {
     },
     /// The primary was made from this standby's own data.
     #[error(
-        "the primary is a copy of this standby, or this one of it (both have the identity {identity}, in the key /etcd-sync/identity): one was \
-         restored from the other's backup; check --primary-endpoints and --standby-endpoints. If that is intended, delete the key in the \
-         one that was restored"
+        "the primary is a copy of this standby, or the reverse: both have the identity {identity} in the key \
+         /etcd-sync/identity. One was restored from the other's backup. Check --primary-endpoints and \
+         --standby-endpoints. If the restore is intended, delete the key in the restored cluster"
     )]
     CopyOfStandby {
         /// The identity of both.
@@ -81,7 +89,10 @@ pub enum Refusal {
     },
     /// The primary is itself a standby.
     #[error(
-        "the primary is itself a standby (link {links}): synchronizing from it would be backwards; check --primary-endpoints. If users were switched to it by hand, run `etcd-sync rejoin`: it makes that cluster the primary, and this one its standby. If a synchronizer was installed there by mistake, uninstall it and remove its record there with `etcd-sync unlink`"
+        "the primary is itself a standby (link {links}), so replication would run in the wrong direction. Check \
+         --primary-endpoints. If users were switched to it by hand, run `etcd-sync rejoin` to make that cluster the \
+         primary and this one its standby. If a synchronizer was installed there by mistake, uninstall it and remove \
+         its record there with `etcd-sync unlink`"
     )]
     PrimaryIsStandby {
         /// Those links.
@@ -89,7 +100,9 @@ pub enum Refusal {
     },
     /// Another cluster than the recorded one.
     #[error(
-        "the primary is cluster {found}, but this link was made with cluster {recorded}: wrong endpoints, or the primary was rebuilt or restored; if it is the right one, run `etcd-sync accept`: it shows what this standby would lose, and asks. If the standby holds the newer data, `etcd-sync failover` keeps it"
+        "the primary is cluster {found}, but this link was made with cluster {recorded}. The endpoints are wrong, or \
+         the primary was rebuilt or restored. If it is the right cluster, run `etcd-sync accept` to see and approve \
+         what this standby would lose. If the standby has the newer data, run `etcd-sync failover` to keep it"
     )]
     OtherPrimary {
         /// Recorded id.
@@ -99,7 +112,9 @@ pub enum Refusal {
     },
     /// The primary is another one behind the same cluster id.
     #[error(
-        "the primary's history is not the one this standby was synchronized from: {evidence}; it was restored from a backup most likely; if the standby shall follow it, run `etcd-sync accept`: it shows what this standby would lose, and asks. If the standby holds the newer data, `etcd-sync failover` keeps it"
+        "the primary's history is not the one this standby was synchronized from: {evidence}. The primary was probably \
+         restored from a backup. To follow it, run `etcd-sync accept` to see and approve what this standby would lose. \
+         If the standby has the newer data, run `etcd-sync failover` to keep it"
     )]
     OtherHistory {
         /// What shows it.
@@ -107,7 +122,8 @@ pub enum Refusal {
     },
     /// What a cluster's raft log shows contradicts the record, but one more log entry is needed to be sure.
     #[error(
-        "the {side}'s raft log may be another one than before ({evidence}); it was restored from a backup, or the member that answers has just joined; its next change shows which"
+        "the {side}'s raft log may not match the recorded one ({evidence}). Either the cluster was restored from a \
+         backup, or the member that answered has just joined. The cluster's next write will show which"
     )]
     HistoryInDoubt {
         /// Which cluster.
@@ -117,7 +133,9 @@ pub enum Refusal {
     },
     /// The standby's own etcd was restored from a backup, and this link's record with it.
     #[error(
-        "the standby's etcd was restored from a backup ({evidence}), and this link's record with it: that is from {from}. If this cluster was promoted since then, do not stream into it: uninstall this synchronizer; if it was not, run `etcd-sync accept`"
+        "the standby's etcd was restored from a backup ({evidence}). This link's record was restored with it and is \
+         from {from}. If this cluster was promoted since then, do not replicate into it: uninstall this synchronizer. \
+         Otherwise run `etcd-sync accept`"
     )]
     StandbyRestored {
         /// What shows it.
@@ -127,17 +145,22 @@ pub enum Refusal {
     },
     /// The primary has nothing in scope.
     #[error(
-        "the primary holds no key below the synchronized prefixes: wrong endpoints or wrong --prefix; if it is really empty, run `etcd-sync accept`: it shows what this standby would lose, and asks"
+        "the primary has no key under the synchronized prefixes. Check the endpoints and --prefix. If the primary is \
+         really empty, run `etcd-sync accept` to see and approve what this standby would lose"
     )]
     EmptyPrimary,
     /// The standby looks like the cluster that users are on.
     #[error(
-        "the primary has much less to synchronize than this standby: the two are swapped, perhaps, or this synchronizer is installed on the cluster that users are on; check --primary-endpoints and --standby-endpoints; if all is right, run `etcd-sync accept`"
+        "the primary has much less to synchronize than this standby. The two may be swapped, or this synchronizer may \
+         be installed on the cluster that serves users. Check --primary-endpoints and --standby-endpoints. If they are \
+         correct, run `etcd-sync accept`"
     )]
     Swapped,
     /// The guard of a copy.
     #[error(
-        "this copy would delete {} and overwrite with older data {} of {scope} mirrored keys on the standby, more than the limit; nothing of it was done; check it with `etcd-sync plan`, and if it is right, run `etcd-sync accept`",
+        "this copy would delete {} and overwrite {} with older data, out of {scope} synchronized keys on the standby. \
+         That is more than the limit. These changes were not applied. Review them with `etcd-sync plan`. If they are \
+         intended, run `etcd-sync accept`",
         losses.deletions, losses.overwrites
     )]
     Deletions {
@@ -148,7 +171,9 @@ pub enum Refusal {
     },
     /// More would be taken away without proof than can be saved.
     #[error(
-        "nothing proves that the primary's history is the one this standby was synchronized from, and this copy would take away more than can be saved on the standby ({} keys deleted, {} overwritten with older data); check it with `etcd-sync plan`, and if it is right, run `etcd-sync accept`",
+        "cannot verify that the primary's history is the one this standby was synchronized from. This copy would \
+         delete {} keys and overwrite {} with older data, which is more than can be saved on the standby. Review the \
+         changes with `etcd-sync plan`. If they are intended, run `etcd-sync accept`",
         losses.deletions, losses.overwrites
     )]
     Unproved {
@@ -157,7 +182,9 @@ pub enum Refusal {
     },
     /// The brake on live updates.
     #[error(
-        "the brake is on: {evidence}; {} more keys would go with what has come so far ({}); nothing of these was applied. If it is right, run `etcd-sync accept`: it shows what this standby would lose, and asks. If it is a mistake, this standby still has them: `etcd-sync failover` keeps them",
+        "the brake is on: {evidence}. The changes received so far would delete {} more keys ({}). These deletions were \
+         not applied. If they are intended, run `etcd-sync accept` to see and approve what this standby would lose. If \
+         they are a mistake, this standby still has the keys: run `etcd-sync failover` to keep them",
         losses.deletions, losses.summary()
     )]
     Brake {
@@ -168,9 +195,9 @@ pub enum Refusal {
     },
     /// The standby's API server could not serve it.
     #[error(
-        "the value of {key} cannot be decrypted ({why}): the standby's API server could not either, and one such value makes all \
-         objects of its kind unreadable there; nothing of it was written; give both API servers the same encryption configuration, \
-         and this program with --encryption-config"
+        "the value of {key} cannot be decrypted ({why}). It was not written, because one such value makes all objects \
+         of its kind unreadable for the standby's API server. Use the same encryption configuration for both API \
+         servers and for --encryption-config"
     )]
     Undecryptable {
         /// The key, printable.
@@ -182,7 +209,8 @@ pub enum Refusal {
     },
     /// The standby has too many keys of its own.
     #[error(
-        "the standby holds more than {limit} keys in scope that the primary does not have: it looks like a cluster in use; check --standby-endpoints, or narrow the scope"
+        "the standby has more than {limit} keys in scope that the primary does not have. It looks like a cluster in \
+         use. Check --standby-endpoints, or narrow the scope"
     )]
     TooManyLocalKeys {
         /// The limit.
@@ -190,14 +218,18 @@ pub enum Refusal {
     },
     /// More waits than is kept in memory.
     #[error(
-        "more than {limit} volumes and claims of the primary would wait on the standby: exclude some with --rule or --exclude-namespace"
+        "more than {limit} volumes and claims of the primary would be waiting objects on the standby. Exclude some \
+         with --rule or --exclude-namespace"
     )]
     TooManyWaiting {
         /// The limit.
         limit: usize,
     },
     /// A kind cannot be paused alone.
-    #[error("{why}. Only that kind would pause, but a replica is older, or has --state-format 1: upgrade all replicas")]
+    #[error(
+        "{why}. All replication is paused instead of only this kind, because a replica is older or has --state-format \
+         1. Upgrade all replicas"
+    )]
     OlderReplica {
         /// What is to be paused, and why.
         why: String,

@@ -71,7 +71,10 @@ impl RepairHandler<'_> {
             return Ok(());
         }
         if self.standby.healing.keys.len() >= DAMAGED_MAX {
-            return Err(Ended::Again { force_copy: true, why: "more keys were changed on the standby than are known" });
+            return Err(Ended::Again {
+                force_copy: true,
+                why: "too many keys were changed on the standby to track them individually",
+            });
         }
         let times = self.standby.healing.rounds.times(&key, self.ctx.now.ms);
         let manager = foreign::manager(&self.ctx.config.keyring, &key, &now.value);

@@ -132,12 +132,10 @@ impl Replay {
         }
         let cause = match header.map(content::owners).unwrap_or_default().first() {
             Some(Owner { kind, name, .. }) => format!(
-                "it depends on {kind} {name}, which the standby's garbage collector takes for deleted: see that it exists on both \
-                 sides with the same UID, then restart the standby's kube-controller-manager"
+                "it depends on {kind} {name}, which the standby's garbage collector considers deleted. Check that this \
+                 owner exists on both clusters with the same UID, then restart the standby's kube-controller-manager"
             ),
-            None => {
-                "somebody or some controller on the standby deletes it: the API server's audit log shows who".to_owned()
-            }
+            None => "a user or a controller on the standby deletes it. The API server's audit log shows who".to_owned(),
         };
         out.note(Note::KeepsVanishing { key: key.clone(), times, cause });
     }

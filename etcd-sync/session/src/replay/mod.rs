@@ -120,7 +120,10 @@ impl Replay {
     /// A key that the standby should have was found missing there.
     pub(super) fn add_lost(&mut self, key: &Bytes, now_ms: u64) -> Result<(), Ended> {
         if self.lost.len() >= LOST_MAX {
-            return Err(Ended::Again { force_copy: true, why: "more keys are missed than can be put back one by one" });
+            return Err(Ended::Again {
+                force_copy: true,
+                why: "too many keys are missing to repair them individually",
+            });
         }
         self.first_loss_ms.get_or_insert(now_ms);
         self.last_loss_ms = now_ms;

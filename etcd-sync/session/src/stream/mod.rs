@@ -303,7 +303,7 @@ impl Streaming {
             (false, Event::Delete { .. }) => Ok(()),
             (false, Event::Put(_)) => Err(Ended::Again {
                 force_copy: true,
-                why: "the primary delivered a change before the checkpoint that is not known here",
+                why: "the primary delivered an unknown change that is older than the checkpoint",
             }),
         }
     }

@@ -59,7 +59,7 @@ impl Sweeping {
     /// A value that is to be saved has come.
     pub(crate) fn on_save(&mut self, key: &Bytes, result: Result<Page, ReadFailure>) -> Result<(), Ended> {
         let Ok(page) = result else {
-            return Err(Ended::Again { force_copy: true, why: "a value that is to be saved cannot be read" });
+            return Err(Ended::Again { force_copy: true, why: "cannot read a value that must be saved" });
         };
         match page.kvs.into_iter().next() {
             // The primary's own change of it decides since.
