@@ -29,7 +29,7 @@ use super::condition::ConditionKey;
 use super::contact::Contact;
 use super::health::Health;
 use super::notes::NoteLimit;
-use super::probes::{note_demotion, prepare, ring, upgraded};
+use super::probes::{check_primary_role, prepare, upgraded};
 use super::retry::{Asked, Commits, open, read};
 use super::room::Room;
 use super::time::clocks;
@@ -194,8 +194,7 @@ impl Driver<'_> {
                         ring_due = now + RING_INTERVAL;
                         let (pair, health) = (self.skew.pair.clone(), Arc::clone(self.health));
                         answers.spawn(async move {
-                            Box::pin(note_demotion(&pair, &health)).await;
-                            Answer::Outside(ring(&pair.primary).await.map(Outcome::Ended))
+                            Answer::Outside(Box::pin(check_primary_role(&pair, &health)).await.map(Outcome::Ended))
                         });
                         if session.checkpoint().phase == Phase::Streaming {
                             if matches!(self.skew.encryption.renewed(self.encryption_config), Ok(Some(_))) {
@@ -311,7 +310,7 @@ impl Driver<'_> {
             }
             // It was tried again over a restart, and what came back is not what went.
             Answer::Read(Asked { newest, .. }, Ok(page)) if page.revision < newest => {
-                let why = "a cluster answers with an older revision than before";
+                let why = "a cluster returned an older revision than before";
                 return Err(Outcome::Ended(Ended::Again { force_copy: false, why }));
             }
             Answer::Read(Asked { id, side, is_page, .. }, result) => {
@@ -365,7 +364,7 @@ impl Driver<'_> {
                 return Ok(());
             }
             Answer::Head(Err(error)) => {
-                debug!(%error, "the primary's revision is not known just now");
+                debug!(%error, "cannot read the primary's revision");
                 return Ok(());
             }
             Answer::Headroom(compacted) => {
@@ -374,7 +373,7 @@ impl Driver<'_> {
             }
             Answer::Raft(side, read) => {
                 *watches.is_reading_raft.get_mut(side) = false;
-                let read = read.inspect_err(|error| debug!(%side, %error, "the raft log cannot be read just now"));
+                let read = read.inspect_err(|error| debug!(%side, %error, "cannot read the raft status"));
                 let Ok(Some(reading)) = read else { return Ok(()) };
                 Input::Raft { side, reading }
             }
@@ -419,11 +418,11 @@ fn on_message(
                 WatchError::Client(Error::MessageTooLarge { .. }) => {
                     return Err(Outcome::Ended(Ended::Again {
                         force_copy: true,
-                        why: "a message of a watch is too large",
+                        why: "a watch response is too large",
                     }));
                 }
                 error => {
-                    warn!(%error, "a watch ended; it is opened again");
+                    warn!(%error, "a watch ended; reopening it");
                     Input::WatchClosed { side }
                 }
             }

@@ -4,11 +4,13 @@ use common_etcd::{Error, Etcd};
 use etcd_sync_cluster::ApiServers;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::{Paused, Skew};
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_facts::apiserver::built_in;
 use etcd_sync_facts::links::{demoted_source, standby_links};
 use etcd_sync_session::{Ended, Refusal};
 use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::role::role;
 use etcd_sync_store::link::skew::SkewReader;
 use tracing::{debug, warn};
 
@@ -26,12 +28,23 @@ pub(super) async fn upgraded(reader: SkewReader, servers: ApiServers, known: Ske
         return None;
     }
     let now = reader.renewed(&known, built_in(&servers).await).await.ok()?;
-    let again = Ended::Again { force_copy: false, why: "the versions that the standby takes have changed" };
+    let again = Ended::Again { force_copy: false, why: "the paused kinds or the standby's API versions have changed" };
     (now != known).then_some(again)
 }
 
+/// Checks that the primary has become neither demoted nor a standby. In the usual case this takes one read.
+pub(super) async fn check_primary_role(pair: &Pair, health: &Health) -> Option<Ended> {
+    let role = role(&pair.primary).await.inspect_err(|error| debug!(%error, "cannot read the primary's role")).ok()?;
+    if matches!(role, Role::Demoted { .. }) {
+        note_demotion(pair, health).await;
+        return None;
+    }
+    health.set_demoted_source(None);
+    if role == Role::Standby { ring(&pair.primary).await } else { None }
+}
+
 /// Notes and logs whether a switchover to another standby has demoted the primary. The link goes on, because that may be taken back.
-pub(super) async fn note_demotion(pair: &Pair, health: &Health) {
+async fn note_demotion(pair: &Pair, health: &Health) {
     if let Ok(demoted) = demoted_source(pair).await
         && health.set_demoted_source(demoted.clone()) != demoted
         && let Some(why) = demoted
@@ -41,12 +54,12 @@ pub(super) async fn note_demotion(pair: &Pair, health: &Health) {
 }
 
 /// Whether the primary has become a standby itself since the session began.
-pub(super) async fn ring(primary: &Etcd) -> Option<Ended> {
+async fn ring(primary: &Etcd) -> Option<Ended> {
     match standby_links(primary).await {
         Ok(links) if links.is_empty() => None,
         Ok(links) => Some(Ended::Refused(Refusal::PrimaryIsStandby { links: links.join(", ") })),
         Err(error) => {
-            debug!(%error, "the primary's links cannot be read just now");
+            debug!(%error, "cannot read the primary's role or links");
             None
         }
     }
