@@ -32,7 +32,7 @@ pub enum LookupError {
     #[error(transparent)]
     Api(#[from] common_kube::Error),
     /// There is no ready pod to run a command in.
-    #[error("{cluster}: {pod} has no ready pod to run nslookup in; name another one with --lookup-pod")]
+    #[error("{cluster}: {pod} has no ready pod to run nslookup in; choose another one with --lookup-pod")]
     NoPod {
         /// The cluster.
         cluster: String,
@@ -40,7 +40,9 @@ pub enum LookupError {
         pod: String,
     },
     /// A command could not be run in a pod.
-    #[error("{cluster}: nslookup cannot be run in the pod {pod}: {why}; name a pod that has it with --lookup-pod")]
+    #[error(
+        "{cluster}: cannot run nslookup in the pod {pod}: {why}; use --lookup-pod to choose a pod that has nslookup"
+    )]
     Exec {
         /// The cluster.
         cluster: String,
@@ -95,7 +97,7 @@ pub async fn nslookup(cluster: &Cluster, pod: &PodRef, name: &str) -> Result<Loo
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         Ok::<_, LookupError>((text(out) + &text(err), status))
     };
-    let late = || Err(failed(format!("it did not end within {}s", TIMEOUT.as_secs())));
+    let late = || Err(failed(format!("it did not finish within {}s", TIMEOUT.as_secs())));
     let (output, status) = tokio::time::timeout(TIMEOUT, run).await.unwrap_or_else(|_| late())?;
     let said = nslookup::parse(&output);
     // It fails for a name that is not there, too, and says so.

@@ -64,7 +64,7 @@ async fn group(cluster: &Cluster) -> Result<Option<ApiGroup>, Error> {
             found => found.map(Some),
         }
     };
-    cluster.request("read what the API server serves", found).await
+    cluster.request("discover its API resources", found).await
 }
 
 fn machine(object: DynamicObject) -> Machine {

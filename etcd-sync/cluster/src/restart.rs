@@ -31,7 +31,10 @@ const DNS_SELECTOR: &str = "k8s-app=kube-dns";
 
 /// A plan names a cluster that is not given.
 #[derive(Debug, thiserror::Error)]
-#[error("the plan names the cluster {0}, which is not given now: give the same kubeconfigs as when it was made")]
+#[error(
+    "the plan includes the cluster {0}, which is not configured now; pass the same kubeconfigs as when the plan was \
+     made"
+)]
 pub struct UnknownCluster(String);
 
 /// Which pods are looked for, and in which clusters.

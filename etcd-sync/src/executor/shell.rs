@@ -14,11 +14,12 @@ pub enum ShellError {
     #[error("cannot be run through sh: {0}")]
     Start(#[from] std::io::Error),
     /// It failed.
-    #[error("failed ({0}); what it wrote is above")]
+    #[error("failed ({0}); see its output above")]
     Failed(ExitStatus),
     /// It took too long.
     #[error(
-        "did not end within {0} s, and its shell was killed; what it wrote is above; check whether something it started is still running"
+        "did not finish within {0} s, so its shell was killed; see its output above, and check whether any process \
+         that it started is still running"
     )]
     Timeout(u64),
 }

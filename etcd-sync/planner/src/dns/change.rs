@@ -59,8 +59,7 @@ impl Change<'_> {
             Way::Update { server, key, .. } => {
                 let signed =
                     key.as_ref().map_or("not signed".to_owned(), |key| format!("signed with the TSIG key {key}"));
-                let how =
-                    format!("one update message (RFC 2136) to {server}, {signed}; all of it is done, or nothing.");
+                let how = format!("one update message (RFC 2136) to {server}, {signed}; it is applied atomically.");
                 text.push_str(&labelled("How:    ", &how));
             }
             Way::Command(command) => {
@@ -70,12 +69,12 @@ impl Change<'_> {
                 ));
             }
             Way::Manual => {
-                let how = "you, where the zone is kept (neither --dns-server nor --dns-command is given). This command changes nothing: \
-                           it waits until the name servers say so.";
+                let how = "manually, at your DNS provider (neither --dns-server nor --dns-command is set). This \
+                    command changes nothing. It waits until the name servers return the new records.";
                 text.push_str(&labelled("How:    ", how));
             }
         }
-        text.push_str("By hand, where the zone takes updates:\n");
+        text.push_str("To do it by hand, if the zone accepts dynamic updates:\n");
         // Not indented: the shell ends its input only at a line that begins so.
         text + &self.script()
     }
@@ -145,7 +144,9 @@ fn record(address: &IpAddr) -> &'static str {
 pub(super) fn said(records: &Records) -> String {
     let addresses = list(&records.addresses);
     match &records.alias {
-        Some(alias) if records.addresses.is_empty() => format!("an alias of {alias}, whose addresses it does not have"),
+        Some(alias) if records.addresses.is_empty() => {
+            format!("an alias of {alias}, for which the server returned no addresses")
+        }
         Some(alias) => format!("{addresses}, as an alias of {alias} (TTL {})", seconds(records.ttl_s())),
         None if records.addresses.is_empty() => addresses,
         None => format!("{addresses} (TTL {})", seconds(records.ttl_s())),
@@ -177,8 +178,8 @@ Records afterwards:
   global.example.com. 60 IN A 10.0.0.2
   global.example.com. 60 IN AAAA fd00::2
 How:    one update message (RFC 2136) to 10.1.0.2:53, signed with the TSIG key
-        ddns; all of it is done, or nothing.
-By hand, where the zone takes updates:
+        ddns; it is applied atomically.
+To do it by hand, if the zone accepts dynamic updates:
 nsupdate -k /etc/etcd-sync/ddns.key <<'END'
 server 10.1.0.2 53
 zone example.com.
@@ -205,10 +206,10 @@ Change: global.example.com must point at 10.0.0.2 and nothing else.
 Records afterwards:
   global.example.com. 60 IN A 10.0.0.2
   (no AAAA record)
-How:    you, where the zone is kept (neither --dns-server nor --dns-command is
-        given). This command changes nothing: it waits until the name servers
-        say so.
-By hand, where the zone takes updates:
+How:    manually, at your DNS provider (neither --dns-server nor --dns-command
+        is set). This command changes nothing. It waits until the name servers
+        return the new records.
+To do it by hand, if the zone accepts dynamic updates:
 nsupdate -k KEYFILE <<'END'
 update delete global.example.com. A
 update delete global.example.com. AAAA

@@ -39,8 +39,8 @@ pub enum Algorithm {
 pub enum KeyFileError {
     /// Something is missing or stands in the wrong place.
     #[error(
-        "line {line}: expected {expected}; the file must look as tsig-keygen writes it: \
-         key \"NAME\" {{ algorithm hmac-sha256; secret \"BASE64\"; }};"
+        "line {line}: expected {expected}; the file must have the format that tsig-keygen writes: key \"NAME\" {{ \
+         algorithm hmac-sha256; secret \"BASE64\"; }};"
     )]
     Syntax {
         /// Line, from 1.
@@ -49,18 +49,19 @@ pub enum KeyFileError {
         expected: &'static str,
     },
     /// One file, one key: else nobody knows which one is used.
-    #[error("it holds more than one key: leave only the one that may change the record")]
+    #[error("the file contains more than one key; keep only the key that may change the record")]
     SeveralKeys,
     /// An algorithm that is too weak or unknown.
     #[error(
-        "the algorithm {0} is not supported: make a key with hmac-sha256 (tsig-keygen -a hmac-sha256 NAME) and allow it on the server"
+        "the algorithm {0} is not supported: create a key with hmac-sha256 (tsig-keygen -a hmac-sha256 NAME) and \
+         allow it on the server"
     )]
     Algorithm(String),
     /// The name is none.
-    #[error("the key's name is no domain name")]
+    #[error("the key's name is not a valid domain name")]
     Name,
     /// The secret is not base64, or empty.
-    #[error("the secret is not valid base64: copy all of it again")]
+    #[error("the secret is not valid base64: copy the whole secret again")]
     Secret,
 }
 
@@ -89,7 +90,7 @@ impl TsigKey {
         // The semicolon behind the last brace is often forgotten, and harmless.
         match tokens.next() {
             None | Some(";") => {}
-            Some(_) => return Err(tokens.expected("; behind }")),
+            Some(_) => return Err(tokens.expected("; after }")),
         }
         if tokens.next().is_some() {
             return Err(KeyFileError::SeveralKeys);
@@ -131,7 +132,7 @@ impl Algorithm {
 /// Only what looks like an algorithm is repeated: a secret in its place must not be.
 fn shown(algorithm: &str) -> String {
     let looks = algorithm.to_ascii_lowercase().starts_with("hmac-") && algorithm.len() <= 32;
-    if looks { algorithm.to_owned() } else { "given".to_owned() }
+    if looks { algorithm.to_owned() } else { "in the file".to_owned() }
 }
 
 /// Words, texts in quotes, and the signs `{`, `}`, `;`; comments of all three kinds are skipped.
@@ -231,9 +232,9 @@ mod tests {
             (whole.replace("sha256", "md5"), "hmac-md5 is not supported"),
             (whole.replace(SECRET, "c2V"), "not valid base64"),
             (whole.replace(SECRET, ""), "not valid base64"),
-            (whole.replace("hmac-sha256", SECRET), "the algorithm given is not supported"),
+            (whole.replace("hmac-sha256", SECRET), "the algorithm in the file is not supported"),
             (format!("{whole}{whole}"), "more than one key"),
-            (whole.replace("key k", "key \"a b\""), "no domain name"),
+            (whole.replace("key k", "key \"a b\""), "not a valid domain name"),
             (whole.replace("; }", " }"), "expected ;"),
             (format!("Private-key-format: v1.3\nKey: {SECRET}\n"), "expected the word key"),
         ] {

@@ -5,8 +5,8 @@
 pub enum Rejected {
     /// TSIG error BADKEY.
     #[error(
-        "{server} does not know the TSIG key {key} with that algorithm (BADKEY): compare name and algorithm in \
-         --dns-tsig-key-file with the key statement in that server's configuration, or check that --dns-server is the right one"
+        "{server} does not know the TSIG key {key} with that algorithm (BADKEY). Compare the name and algorithm in \
+         --dns-tsig-key-file with the key statement in the server's configuration, and check --dns-server"
     )]
     UnknownKey {
         /// The server.
@@ -16,7 +16,7 @@ pub enum Rejected {
     },
     /// TSIG error BADSIG.
     #[error(
-        "{server} knows the TSIG key {key}, but with another secret (BADSIG): copy the key statement of that server's \
+        "{server} has a different secret for the TSIG key {key} (BADSIG). Copy the key statement from the server's \
          configuration into --dns-tsig-key-file again"
     )]
     WrongSecret {
@@ -27,8 +27,8 @@ pub enum Rejected {
     },
     /// TSIG error BADTIME.
     #[error(
-        "the clocks of this machine and of {server} are more than five minutes apart (BADTIME): set the clock of the one that is wrong \
-         (timedatectl, chronyc tracking), then run this again"
+        "the clocks of this machine and of {server} are more than five minutes apart (BADTIME). Correct the wrong \
+         clock (timedatectl, chronyc tracking), then run the command again"
     )]
     Clock {
         /// The server.
@@ -36,8 +36,8 @@ pub enum Rejected {
     },
     /// NOTAUTH without an error of TSIG, or NOTZONE.
     #[error(
-        "{server} does not have the zone {zone} ({code}): --dns-server must be the zone's primary server (the first name of its \
-         SOA record), and --dns-zone the zone itself"
+        "{server} is not authoritative for the zone {zone} ({code}). --dns-server must be the zone's primary server \
+         (the first name in its SOA record), and --dns-zone must be the zone's exact name"
     )]
     NotItsZone {
         /// The server.
@@ -49,8 +49,8 @@ pub enum Rejected {
     },
     /// REFUSED.
     #[error(
-        "{server} refuses to change the zone {zone} {for_key} (REFUSED): allow it there (allow-update or update-policy), or, if \
-         the zone is frozen, thaw it (rndc thaw {zone})"
+        "{server} refused to update the zone {zone} {for_key} (REFUSED). Allow the update on the server (allow-update \
+         or update-policy). If the zone is frozen, run `rndc thaw {zone}`"
     )]
     Refused {
         /// The server.
@@ -61,14 +61,15 @@ pub enum Rejected {
         for_key: String,
     },
     /// NXRRSET, YXRRSET, NXDOMAIN or YXDOMAIN: an expectation failed.
-    #[error("the record was changed by somebody else at the same time ({code}), and was left as it is")]
+    #[error("another client changed the record at the same time ({code}), so the update was not applied")]
     Changed {
         /// The code's name.
         code: &'static str,
     },
     /// SERVFAIL.
     #[error(
-        "{server} could not write the zone {zone} (SERVFAIL): its log says why; often its directory is not writable or its disk full"
+        "{server} could not write the zone {zone} (SERVFAIL). See the server's log. Common causes are a full disk and \
+         a zone directory that is not writable"
     )]
     Failed {
         /// The server.
@@ -78,14 +79,15 @@ pub enum Rejected {
     },
     /// NOTIMP.
     #[error(
-        "{server} takes no updates at all (NOTIMP): change the record where its zone is kept, or with --dns-command"
+        "{server} does not support dynamic updates (NOTIMP). Change the record at your DNS provider, or use \
+         --dns-command"
     )]
     NoUpdates {
         /// The server.
         server: String,
     },
     /// Anything else.
-    #[error("{server} rejects the update with code {code}: its log says why")]
+    #[error("{server} rejected the update with code {code}. See the server's log")]
     Other {
         /// The server.
         server: String,
@@ -110,11 +112,11 @@ impl Rejected {
             (_, 3) => Rejected::Changed { code: "NXDOMAIN" },
             (_, 4) => Rejected::NoUpdates { server },
             (_, 5) => {
-                let without = "for updates without a key; is --dns-tsig-key-file missing?".to_owned();
+                let without = "without a TSIG key, because --dns-tsig-key-file is not set".to_owned();
                 Rejected::Refused {
                     server,
                     zone,
-                    for_key: key.map_or(without, |key| format!("for the TSIG key {key}")),
+                    for_key: key.map_or(without, |key| format!("with the TSIG key {key}")),
                 }
             }
             (_, 6) => Rejected::Changed { code: "YXDOMAIN" },
@@ -137,22 +139,22 @@ mod tests {
             |rcode, tsig| Rejected::from_codes("ns1:53", "example.com", Some("k"), rcode, tsig).unwrap().to_string();
         for (rcode, tsig, part) in [
             (9, Some(17), "does not know the TSIG key k"),
-            (9, Some(16), "another secret"),
+            (9, Some(16), "a different secret"),
             (9, Some(18), "clock"),
             (9, None, "must be the zone's primary server"),
             (9, Some(0), "must be the zone's primary server"),
             (10, Some(0), "NOTZONE"),
             (5, None, "REFUSED"),
-            (2, None, "its log says why"),
+            (2, None, "See the server's log"),
             (4, None, "--dns-command"),
             (8, None, "NXRRSET"),
-            (7, None, "somebody else"),
+            (7, None, "another client"),
             (99, None, "code 99"),
         ] {
             assert!(text(rcode, tsig).contains(part), "{rcode} {tsig:?}: {}", text(rcode, tsig));
         }
         assert_eq!(Rejected::from_codes("s", "z", None, 0, None), None);
         let unsigned = Rejected::from_codes("s", "z", None, 5, None).unwrap().to_string();
-        assert!(unsigned.contains("is --dns-tsig-key-file missing?"), "{unsigned}");
+        assert!(unsigned.contains("--dns-tsig-key-file is not set"), "{unsigned}");
     }
 }

@@ -69,7 +69,7 @@ impl Line {
             Said::Failed(why) => why.clone(),
             Said::Records(records) if mark == Mark::Old && !records.authoritative => {
                 let left = seconds(records.differing_ttl_s(target).unwrap_or(0));
-                format!("{}; it may keep this for {left} more", list(&records.addresses))
+                format!("{}; cached for up to {left} more", list(&records.addresses))
             }
             Said::Records(records) => said(records),
         };
@@ -114,23 +114,25 @@ impl Report<'_> {
         let silent = count(Mark::Silent);
         let silence = match silent {
             0 => String::new(),
-            1 => format!(" 1 of {all} says nothing."),
-            _ => format!(" {silent} of {all} say nothing."),
+            1 => format!(" 1 of {all} did not answer."),
+            _ => format!(" {silent} of {all} did not answer."),
         };
         match self.verdict() {
             Verdict::Good => format!("{name} points at the target on every server queried ({all})."),
             Verdict::Silent => {
                 format!(
-                    "{name} points at the target wherever there was an answer.{silence} Look after them: whoever asks only them \
-                     resolves nothing."
+                    "{name} points at the target on every server that answered.{silence} Check those servers: clients \
+                     that use only them cannot resolve the name."
                 )
             }
             Verdict::Old if count(Mark::Old) > 0 => {
                 let old = count(Mark::Old);
                 let kept = self.target.longest_old_s(self.answers).map_or(String::new(), |left| {
-                    format!(" A resolver may keep its old answer for {} more.", seconds(left))
+                    format!(" A resolver may cache its old answer for {} more.", seconds(left))
                 });
-                format!("{name} does NOT point at the target yet: {old} of {all} say otherwise.{kept}{silence}")
+                format!(
+                    "{name} does NOT point at the target yet: {old} of {all} gave a different answer.{kept}{silence}"
+                )
             }
             Verdict::Old if all == 0 => format!("No server could be queried for {name}."),
             Verdict::Old => {
@@ -142,11 +144,11 @@ impl Report<'_> {
                 match kinds.is_empty() {
                     true => {
                         format!(
-                            "Where {name} points is not known: every server returns an alias, and none its addresses."
+                            "Cannot tell where {name} points: every server returned an alias without its addresses."
                         )
                     }
                     false => {
-                        format!("Where {name} points is not known: no {} server says anything.", kinds.join(" and no "))
+                        format!("Cannot tell where {name} points: no {} server answered.", kinds.join(" and no "))
                     }
                 }
             }
@@ -220,14 +222,15 @@ good    authoritative ns1.example.com (10.1.0.2:53)
 SILENT  authoritative ns2.example.com (10.2.0.2:53)
         no answer within 2s
 OLD     resolver 10.1.0.53:53
-        10.0.0.1; it may keep this for 4m 10s more
+        10.0.0.1; cached for up to 4m 10s more
 OLD     resolver [fd00::53]:53
-        no address; it may keep this for 30s more
+        no address; cached for up to 30s more
 good    pod cpaas-system/sentry-0
         10.0.0.2, fd00::2
 
-global.example.com does NOT point at the target yet: 2 of 5 say otherwise. A
-resolver may keep its old answer for 4m 10s more. 1 of 5 says nothing.
+global.example.com does NOT point at the target yet: 2 of 5 gave a different
+answer. A resolver may cache its old answer for 4m 10s more. 1 of 5 did not
+answer.
 "
         );
         let json = report.json();
@@ -244,9 +247,9 @@ resolver may keep its old answer for 4m 10s more. 1 of 5 says nothing.
         let summary = |answers: &[Answer], further: &[Line]| Report { target: &target, answers, further }.summary();
         assert!(summary(&[], &[]).starts_with("No server could be queried"));
         assert!(summary(std::slice::from_ref(&good), &[]).contains("on every server queried (1)"));
-        assert!(summary(&[good.clone(), dead], &[]).contains("no resolver server says anything"));
+        assert!(summary(&[good.clone(), dead], &[]).contains("no resolver server answered"));
         let pod = Line { mark: Mark::Old, who: "pod".into(), says: "10.0.0.1".into() };
-        assert!(summary(&[good], &[pod]).contains("1 of 2 say otherwise"));
+        assert!(summary(&[good], &[pod]).contains("1 of 2 gave a different answer"));
     }
 
     proptest! {

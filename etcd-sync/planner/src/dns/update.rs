@@ -37,7 +37,7 @@ pub enum Expect {
 
 /// A name that no update of the zone can change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name} does not lie in the zone {zone}: --dns-zone must name the zone that --domain is in")]
+#[error("{name} is not in the zone {zone}: set --dns-zone to the zone that contains --domain")]
 pub struct NotInZone {
     /// The name.
     pub name: String,
@@ -50,8 +50,8 @@ pub struct NotInZone {
 pub enum InTheWay {
     /// An alias has no addresses of its own.
     #[error(
-        "{name} is an alias (CNAME) of {alias}, and an alias can have no addresses: change {alias} instead (by hand, or with \
-         --domain {alias} and its zone), or delete the CNAME and run this again"
+        "{name} is an alias (CNAME) of {alias}, so it cannot have address records. Change {alias} instead (by hand, \
+         or with --domain {alias} and its zone), or delete the CNAME and run the command again"
     )]
     Alias {
         /// The name.
@@ -61,7 +61,8 @@ pub enum InTheWay {
     },
     /// A name that is to be removed was changed by somebody.
     #[error(
-        "{name} says {found}, which this program did not write: it is left as it is; find out who needs it, then delete it by hand"
+        "{name} points at {found}, which etcd-sync did not set, so it was not deleted. Find out who uses it, then \
+         delete it by hand"
     )]
     NotOurs {
         /// The name.

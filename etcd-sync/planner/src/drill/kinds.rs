@@ -43,17 +43,17 @@ impl From<&KindCount> for Trial {
             KindFinding::Read { served, held } => (
                 Level::Fail,
                 format!(
-                    "the API server serves {} ({api_version}), and its etcd holds {held}: what it does not serve it cannot read; its \
-                     log says which and why",
+                    "the API server serves {} ({api_version}), but its etcd holds {held}. The API server cannot read \
+                     the others; see its log for the keys and the cause",
                     count(*served, "object")
                 ),
             ),
-            KindFinding::Failed(why) => (Level::Fail, format!("it cannot be read ({api_version}): {why}")),
+            KindFinding::Failed(why) => (Level::Fail, format!("cannot be listed ({api_version}): {why}")),
             KindFinding::NotServed => (
                 Level::Fail,
-                "it is synchronized, and the standby's API server does not serve it. A custom resource: look for its CRD \
-                 (kubectl get crd) and why it is missing or not established. A kind that no release serves any more: take what is \
-                 left of it out of the scope (--rule)"
+                "this resource is synchronized, but the standby's API server does not serve it. For a custom \
+                 resource, check why its CRD is missing or not established (kubectl get crd). For a resource that \
+                 Kubernetes has removed, exclude it from the scope (--rule)"
                     .into(),
             ),
         };

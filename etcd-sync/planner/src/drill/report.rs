@@ -71,7 +71,7 @@ impl Drill {
             span(Duration::from_millis(self.took_ms()))
         );
         for part in self.parts.iter().filter(|part| !part.trials.is_empty()) {
-            text += &format!("\n## {}\n\n| | what | seen |\n|---|---|---|\n", part.name.name());
+            text += &format!("\n## {}\n\n| | check | details |\n|---|---|---|\n", part.name.name());
             for Trial { name, level, what } in &part.trials {
                 text += &format!("| {} | {} | {} |\n", level.name(), cell(name), cell(what));
             }

@@ -14,7 +14,7 @@ fn trial(name: &str, level: Level) -> Trial {
 fn drill(levels: &[Level]) -> Drill {
     let trials = levels.iter().map(|level| trial("check", *level)).collect();
     let preflight = Part { name: PartName::Preflight, took_ms: 412, trials, skipped: None };
-    let parts = vec![preflight, Part::skipped(PartName::DnsSwitch, "no --drill-name is given")];
+    let parts = vec![preflight, Part::skipped(PartName::DnsSwitch, "--drill-name is not set")];
     Drill {
         link: "default".into(),
         by: "cron@pod".into(),

@@ -153,19 +153,19 @@ fn the_plan_reads_well_at_eighty_columns() {
     assert_eq!(text, PLAN, "{text}");
     let nothing = self::plan(vec![]);
     assert!(nothing.finds_nothing());
-    let expected = "No pod is to be restarted.\n\nstandby\n  Skipped: no pod has service_name=cpaas-elasticsearch.\n";
+    let expected = "No pods to restart.\n\nstandby\n  Skipped: no pod has service_name=cpaas-elasticsearch.\n";
     assert_eq!(nothing.text(), expected);
 }
 
 const PLAN: &str = "\
-3 pods of 2 owners to be deleted, so that new ones start:
+3 pods of 2 owners will be deleted, so that new ones start:
 
 standby
   cpaas-system/StatefulSet/cpaas-elasticsearch
     cpaas-elasticsearch-0 (not ready)
     cpaas-elasticsearch-1
-  Warning: cpaas-system/es-debug stays: no controller owns it, so nothing would
-    create it again; delete it by hand if you can create it again.
+  Warning: cpaas-system/es-debug is not restarted: no controller owns it, so
+    nothing would recreate it; delete it by hand if you can recreate it.
   Skipped: no pod has service_name in (alertmanager,vmselect,vminsert).
 
 east.kubeconfig
@@ -218,23 +218,25 @@ fn the_outcome_reads_well_at_eighty_columns() {
         took_ms: 61_000,
     };
     assert!(good.is_complete());
-    let expected = "standby: 2 pods deleted.\n  cpaas-system/StatefulSet/es: 2 ready\nEverything that was deleted is ready again after 1m 1s.\n";
+    let expected = "standby: 2 pods deleted.\n  cpaas-system/StatefulSet/es: 2 ready\n\
+        All deleted pods were replaced in 1m 1s.\n";
     assert_eq!(good.text(), expected);
 }
 
 const OUTCOME: &str = "\
-standby: 5 pods deleted, 1 gone already.
+standby: 5 pods deleted, 1 already gone.
   Not deleted: cpaas-system/es-2: pods is forbidden
   cpaas-system/StatefulSet/es: 2 ready
   cpaas-system/StatefulSet/es: 1 of 2 ready, as many as before
   cpaas-system/StatefulSet/es: NOT READY within 10m: 0 of 2 ready; still being
     deleted: es-1; not ready: es-0 (container elasticsearch: CrashLoopBackOff);
-    not yet made: 1 pod
+    not yet created: 1 pod
     kubectl -n cpaas-system get pods -l 'service_name=cpaas-elasticsearch'
     kubectl -n cpaas-system describe statefulset es
-  cpaas-system/StatefulSet/es: gone since the plan was made; nothing to wait for
+  cpaas-system/StatefulSet/es: deleted since the plan was made; nothing to wait
+    for
 east: 0 pods deleted.
-  Does not answer any more: no answer
+  API request failed: no answer
 ";
 
 #[test]

@@ -13,11 +13,11 @@ impl RestartPlan {
     /// The plan for people.
     pub fn text(&self) -> String {
         let mut text = match self.count() {
-            0 => "No pod is to be restarted.\n".to_owned(),
+            0 => "No pods to restart.\n".to_owned(),
             pods => {
                 let owners = self.waits().len() as u64;
                 let what = format!(
-                    "{} of {} to be deleted, so that new ones start:",
+                    "{} of {} will be deleted, so that new ones start:",
                     count(pods, "pod"),
                     count(owners, "owner")
                 );
@@ -55,7 +55,7 @@ impl ClusterPlan {
                 text.push_str(&wrap(&format!("Skipped: no pod has {}.", selection.selector), "  ", "    "));
             }
             for LeftPod { namespace, name, reason } in left {
-                let what = format!("{}: {namespace}/{name} stays: {}.", reason.word(), reason.text());
+                let what = format!("{}: {namespace}/{name} is not restarted: {}.", reason.word(), reason.text());
                 text.push_str(&wrap(&what, "  ", "    "));
             }
         }
@@ -65,22 +65,20 @@ impl ClusterPlan {
 impl Left {
     /// How grave it is.
     fn word(self) -> &'static str {
-        if self.needs_a_hand() { "Warning" } else { "Left alone" }
+        if self.needs_a_hand() { "Warning" } else { "Note" }
     }
 
     /// The reason for people.
     pub fn text(self) -> &'static str {
         match self {
             Left::NoOwner => {
-                "no controller owns it, so nothing would create it again; delete it by hand if you can create it again"
+                "no controller owns it, so nothing would recreate it; delete it by hand if you can recreate it"
             }
-            Left::Static => {
-                "its kubelet runs it from a file, and a deletion here restarts nothing; restart it on its node"
-            }
+            Left::Static => "it is a static pod, so deleting it through the API has no effect; restart it on its node",
             Left::Job => "its Job would count it as failed; restart the Job by hand if it is needed",
-            Left::Ended => "it has ended",
-            Left::Deleting => "it is being deleted already",
-            Left::PlannedAbove => "it is planned with another label",
+            Left::Ended => "it has terminated",
+            Left::Deleting => "it is already being deleted",
+            Left::PlannedAbove => "another label selector already includes it",
         }
     }
 }
@@ -92,7 +90,7 @@ impl RestartReport {
         self.clusters.iter().for_each(|part| part.write(&mut text, self.limit_ms));
         if self.is_complete() && self.clusters.iter().any(|part| !part.owners.is_empty()) {
             text.push_str(&format!(
-                "Everything that was deleted is ready again after {}.\n",
+                "All deleted pods were replaced in {}.\n",
                 span(Duration::from_millis(self.took_ms))
             ));
         }
@@ -108,7 +106,7 @@ impl ClusterReport {
         }
         let mut done = format!("{name}: {} deleted", count(self.deleted, "pod"));
         if self.gone > 0 {
-            done.push_str(&format!(", {} gone already", self.gone));
+            done.push_str(&format!(", {} already gone", self.gone));
         }
         text.push_str(&wrap(&format!("{done}."), "", "  "));
         for pod in &self.failed {
@@ -116,7 +114,7 @@ impl ClusterReport {
         }
         self.owners.iter().for_each(|owner| owner.write(text, limit_ms));
         if let Some(error) = &self.error {
-            text.push_str(&wrap(&format!("Does not answer any more: {error}"), "  ", "    "));
+            text.push_str(&wrap(&format!("API request failed: {error}"), "  ", "    "));
         }
     }
 }
@@ -142,7 +140,7 @@ impl OwnerReport {
             parts.push(format!("not ready: {}", unready.iter().map(pod).collect::<Vec<_>>().join(", ")));
         }
         if *missing > 0 {
-            parts.push(format!("not yet made: {}", count(*missing, "pod")));
+            parts.push(format!("not yet created: {}", count(*missing, "pod")));
         }
         Some(parts.join("; "))
     }
@@ -150,7 +148,7 @@ impl OwnerReport {
     fn write(&self, text: &mut String, limit_ms: u64) {
         let title = self.title();
         let line = match (&self.progress, self.waiting()) {
-            (Progress::Gone, _) => format!("{title}: gone since the plan was made; nothing to wait for"),
+            (Progress::Gone, _) => format!("{title}: deleted since the plan was made; nothing to wait for"),
             (Progress::Restarted { ready, pods }, _) if ready < pods => {
                 format!("{title}: {ready} of {pods} ready, as many as before")
             }

@@ -98,7 +98,7 @@ async fn switch(dns: &Dns, output: TableOutput, dry_run: bool, yes: bool) -> Res
     let reached = now.as_ref().is_some_and(|now| now.addresses == dns.target().addresses);
     if !reached && !dns.is_manual() {
         let name = &dns.target().name;
-        let question = format!("Type the name ({name}) to change it, anything else to leave it: ");
+        let question = format!("Type the name ({name}) to change it, anything else to cancel: ");
         if let Answer::No(why) = typed(&question, name, yes, output)? {
             tell(Some(&why.to_string()), None, None, None);
             return Ok(refused(&format!("nothing was changed: {why}")));

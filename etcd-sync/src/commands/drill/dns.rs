@@ -25,10 +25,10 @@ const PARTS: [PartName; 4] = [PartName::DnsSwitch, PartName::DnsVerify, PartName
 /// No signal can be listened for.
 pub async fn dns(context: &Context<'_>, name: Option<&str>) -> Result<Vec<Part>> {
     let skipped = |why: &str| Ok(PARTS.map(|part| Part::skipped(part, why)).to_vec());
-    let Some(dns) = context.dns else { return skipped("no --domain is given") };
-    let Some(name) = name else { return skipped("no --drill-name is given") };
+    let Some(dns) = context.dns else { return skipped("--domain is not set") };
+    let Some(name) = name else { return skipped("--drill-name is not set") };
     if dns.is_manual() {
-        return skipped("the name is changed by people: neither --dns-server nor --dns-command is given");
+        return skipped("DNS is changed manually (neither --dns-server nor --dns-command is set)");
     }
     let scratch = dns.with_name(name, dns.target().addresses.iter().copied());
     let began = Instant::now();
@@ -43,23 +43,23 @@ pub async fn dns(context: &Context<'_>, name: Option<&str>) -> Result<Vec<Part>>
     let mut parts = tokio::select! {
         parts = rehearse(context, &scratch, began, &ours) => parts,
         () = stop.requested() => {
-            let ended = trial(name, Level::Fail, "a signal ended the rehearsal here");
+            let ended = trial(name, Level::Fail, "a signal interrupted the drill");
             vec![part(PartName::DnsSwitch, began, vec![ended])]
         }
     };
     if ours.get() {
         let began = Instant::now();
         let removed = match scratch.remove().await {
-            Ok(()) => trial(name, Level::Pass, "it is taken away again"),
+            Ok(()) => trial(name, Level::Pass, "the test record was removed"),
             Err(error) => {
-                let what = format!("it may still be there: {error}. Look with dig, and take it away by hand");
+                let what = format!("the test record may still exist: {error}. Check with dig, and remove it by hand");
                 trial(name, Level::Warn, what)
             }
         };
         parts.push(part(PartName::DnsRemove, began, vec![removed]));
     }
     let missing: Vec<PartName> = PARTS.into_iter().filter(|name| parts.iter().all(|part| part.name != *name)).collect();
-    parts.extend(missing.into_iter().map(|name| Part::skipped(name, "the rehearsal was ended")));
+    parts.extend(missing.into_iter().map(|name| Part::skipped(name, "the drill was interrupted")));
     Ok(parts)
 }
 
@@ -74,8 +74,8 @@ async fn in_use(scratch: &Dns) -> Option<String> {
     }
     let what = now.alias.map_or_else(|| list(&now.addresses), |alias| format!("an alias of {alias}"));
     Some(format!(
-        "it exists already ({what}), and a drill takes its name away: give a --drill-name that nobody uses. If an earlier drill was \
-         killed and has left it there, take it away by hand"
+        "this name already exists ({what}), and the drill would delete it. Set --drill-name to an unused name. If an \
+         interrupted drill left the record behind, remove it by hand"
     ))
 }
 
@@ -85,11 +85,11 @@ async fn rehearse(context: &Context<'_>, scratch: &Dns, began: Instant, ours: &C
     let switched = match scratch.switch().await {
         Ok(Switched::Already) => {
             ours.set(false);
-            trial(name, Level::Fail, "it was just created by another client: it stays as it is")
+            trial(name, Level::Fail, "another client just created this name, so the drill did not change it")
         }
-        Ok(Switched::Updated { after, .. }) => trial(name, Level::Pass, format!("made: {}", list(&after.addresses))),
-        Ok(Switched::Ran { command }) => trial(name, Level::Pass, format!("{} ended well", redacted_command(&command))),
-        Ok(Switched::Manual(_)) => trial(name, Level::Fail, "people would have to change it"),
+        Ok(Switched::Updated { after, .. }) => trial(name, Level::Pass, format!("created: {}", list(&after.addresses))),
+        Ok(Switched::Ran { command }) => trial(name, Level::Pass, format!("{} succeeded", redacted_command(&command))),
+        Ok(Switched::Manual(_)) => trial(name, Level::Fail, "the record would have to be changed manually"),
         Err(error) => trial(name, Level::Fail, error.to_string()),
     };
     let failed = switched.level == Level::Fail;
@@ -109,7 +109,7 @@ async fn rehearse(context: &Context<'_>, scratch: &Dns, began: Instant, ours: &C
     parts.push(part(PartName::DnsVerify, began, vec![verified]));
     let began = Instant::now();
     let Some(cluster) = context.standby else {
-        parts.push(Part::skipped(PartName::DnsInside, "no API server of the standby is known"));
+        parts.push(Part::skipped(PartName::DnsInside, "no API server is configured for the standby"));
         return parts;
     };
     let looked_up = match inside(scratch, cluster, &context.procedure.restart.lookup_pod, false).await {

@@ -17,7 +17,9 @@ pub async fn failover(context: &Context<'_>, looked: &Readiness) -> Part {
     let mut trials = vec![on_record(looked)];
     if let Some(monitor) = &context.procedure.readiness.monitor {
         trials.push(match monitor_knows(monitor).await {
-            Ok(compared) => trial("monitor", Level::Pass, format!("it has compared {}", count(compared.keys, "key"))),
+            Ok(compared) => {
+                trial("monitor", Level::Pass, format!("the monitor compared {}", count(compared.keys, "key")))
+            }
             Err(why) => trial("monitor", Level::Fail, why),
         });
     }
@@ -28,11 +30,14 @@ pub async fn failover(context: &Context<'_>, looked: &Readiness) -> Part {
 fn on_record(looked: &Readiness) -> Trial {
     let compared = looked.facts.standby.as_ref().ok().and_then(|standby| standby.compared.as_ref());
     match compared {
-        Some(compared) => {
-            trial("verdict", Level::Pass, format!("on record in the standby: {} compared", count(compared.keys, "key")))
-        }
+        Some(compared) => trial(
+            "verdict",
+            Level::Pass,
+            format!("the last comparison is recorded on the standby: {} compared", count(compared.keys, "key")),
+        ),
         None => {
-            let what = "none is on record in the standby: nobody would know whether keys are missed. See that the monitor runs and may write there";
+            let what = "no comparison is recorded on the standby, so a failover could not tell whether keys are \
+                missing. Check that the monitor is running and can write to the standby";
             trial("verdict", Level::Warn, what)
         }
     }
@@ -43,12 +48,12 @@ async fn history(context: &Context<'_>) -> Trial {
     match damaged(&pair.standby, &pair.keys, scope, encryption).await {
         Ok(Found { is_complete: true, damaged }) => {
             let changed = count(damaged.len() as u64, "key");
-            trial("history", Level::Pass, format!("what others changed on the standby can be told: {changed}"))
+            trial("history", Level::Pass, format!("the standby's history is complete; other clients changed {changed}"))
         }
         Ok(_) => trial(
             "history",
             Level::Warn,
-            "a part of what others changed on the standby cannot be told: its history is compacted",
+            "some changes by other clients cannot be detected, because the standby's history was compacted",
         ),
         Err(error) => trial("history", Level::Fail, format!("{error:#}")),
     }

@@ -21,10 +21,13 @@ use crate::executor::procedure::Context;
 /// Reads every kind of which the standby has keys in scope, and counts it in etcd at the revision it was served at.
 pub async fn kinds(context: &Context<'_>, report: Option<&Report>) -> Part {
     let Some(standby) = context.standby else {
-        return Part::skipped(PartName::Kinds, "no API server of the standby is known (--standby-api-server)");
+        return Part::skipped(PartName::Kinds, "no API server is configured for the standby (--standby-api-server)");
     };
     let Some(report) = report else {
-        return Part::skipped(PartName::Kinds, "nothing could be compared, so it is not known what is synchronized");
+        return Part::skipped(
+            PartName::Kinds,
+            "the comparison did not complete, so the synchronized resources are unknown",
+        );
     };
     let began = Instant::now();
     let served = match discover(standby).await {
@@ -62,7 +65,7 @@ async fn read(context: &Context<'_>, standby: &Cluster, kind: &Resource) -> Kind
     info!(resource = read.resource, objects = read.count, "read");
     let revision = match (read.error, read.revision) {
         (Some(error), _) => return KindFinding::Failed(error),
-        (None, None) => return KindFinding::Failed("it does not say at which revision it was read".into()),
+        (None, None) => return KindFinding::Failed("the API server returned no resourceVersion for the list".into()),
         (None, Some(revision)) => revision,
     };
     match count(context, &directory(&kind.group, &kind.resource), revision).await {

@@ -14,7 +14,7 @@ use crate::executor::procedure::Context;
 /// Looks for the pods, on the standby and in the workload clusters.
 pub async fn restart(context: &Context<'_>) -> Part {
     let Some(standby) = context.standby else {
-        return Part::skipped(PartName::Restart, "no API server of the standby is known (--standby-api-server)");
+        return Part::skipped(PartName::Restart, "no API server is configured for the standby (--standby-api-server)");
     };
     let began = Instant::now();
     let config = &context.procedure.restart;
@@ -33,8 +33,9 @@ fn found(plan: &ClusterPlan) -> Trial {
         plan.services.iter().map(|service| format!("{} ({})", pods(service.pods.len()), service.selection.selector));
     let mut what = format!("would be restarted: {}", services.collect::<Vec<_>>().join(", "));
     let left = plan.services.iter().flat_map(|service| &service.left).filter(|pod| pod.reason.needs_a_hand());
-    let left: Vec<String> =
-        left.map(|pod| format!("{}/{} would stay: {}", pod.namespace, pod.name, pod.reason.text())).collect();
+    let left: Vec<String> = left
+        .map(|pod| format!("{}/{} would not be restarted: {}", pod.namespace, pod.name, pod.reason.text()))
+        .collect();
     let level = if left.is_empty() { Level::Pass } else { Level::Warn };
     left.iter().for_each(|pod| what += &format!("; {pod}"));
     trial(&plan.cluster, level, what)

@@ -13,8 +13,8 @@ use crate::flags::output::TableOutput;
 use crate::flags::restart::RestartConfig;
 use crate::output::{Answer, Outcome, print, print_json, refused, typed};
 
-const NO_API_SERVER: &str = "the address of the standby's API server is not known: give --standby-kubeconfig FILE, or \
-                             --standby-api-server and --standby-api-token-file, or run this command in a pod of the standby";
+const NO_API_SERVER: &str = "no API server is configured for the standby: pass --standby-kubeconfig FILE, or \
+    --standby-api-server and --standby-api-token-file, or run this command in a pod on the standby";
 
 /// Plans, asks, deletes, waits. Exit code 1: refused, or something is not ready again; an error: a cluster could not be asked,
 /// and the others were restarted all the same.
@@ -39,7 +39,7 @@ pub async fn run(config: Config, options: RestartServicesConfig) -> Result<Outco
         tell(None, None);
         return outcome(&plan, None);
     }
-    let question = format!("Type the number of pods ({count}) to restart them, anything else to leave them: ");
+    let question = format!("Type the number of pods ({count}) to restart them, anything else to cancel: ");
     if let Answer::No(why) = typed(&question, &count.to_string(), options.yes, options.output)? {
         tell(Some(&why.to_string()), None);
         return Ok(refused(&format!("nothing was restarted: {why}")));
@@ -57,7 +57,7 @@ fn outcome(plan: &RestartPlan, report: Option<&RestartReport>) -> Result<Outcome
     failed.extend(report.map(RestartReport::failed).unwrap_or_default());
     if !failed.is_empty() {
         bail!(
-            "not everything could be done in {} (see above); run it again when the reason is gone",
+            "the restart is incomplete in {} (see above); fix the cause, then run the command again",
             failed.join(", ")
         );
     }

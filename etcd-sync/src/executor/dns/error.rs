@@ -18,7 +18,7 @@ pub enum DnsError {
         source: std::io::Error,
     },
     /// The key file is no key file.
-    #[error("{} (--dns-tsig-key-file) is larger than {KEY_FILE_MAX} bytes: it is no key file", file.display())]
+    #[error("{} (--dns-tsig-key-file) is larger than {KEY_FILE_MAX} bytes: it is not a key file", file.display())]
     KeyFileLarge {
         /// The file.
         file: PathBuf,
@@ -39,8 +39,8 @@ pub enum DnsError {
     InTheWay(#[from] InTheWay),
     /// The zone's server did not answer before anything was changed.
     #[error(
-        "nothing was changed: {server} (--dns-server): {why}; it must run, be reachable from here, and be the primary server of \
-         --dns-zone. The change can be made by hand at the zone's own place"
+        "nothing was changed: {server} (--dns-server): {why}. The server must be running, reachable from here, and \
+         the primary server of --dns-zone. You can also change the record by hand at your DNS provider"
     )]
     Server {
         /// The server.
@@ -53,8 +53,8 @@ pub enum DnsError {
     Rejected(Rejected),
     /// Somebody was faster.
     #[error(
-        "nothing was changed: somebody else changes {name} at the same time, it says {found} now: agree with them, then run this again \
-         (it looks first)"
+        "nothing was changed: another client changed {name} at the same time, and it now points at {found}. Find out \
+         who changed it, then run the command again (it checks the record first)"
     )]
     Changed {
         /// The name.
@@ -64,8 +64,9 @@ pub enum DnsError {
     },
     /// What is seen is not a record of that name.
     #[error(
-        "nothing was changed: {server} says {found} for {name}, but has no such record at that name; the answer comes from a wildcard \
-         record, or from another view of the zone than the key may change: make the record by hand once"
+        "nothing was changed: {server} returns {found} for {name}, but has no such record at that name. The answer \
+         comes from a wildcard record, or from a view of the zone that the key does not update. Create the record by \
+         hand once"
     )]
     NoSuchRecord {
         /// The server.
@@ -77,7 +78,8 @@ pub enum DnsError {
     },
     /// The update got lost.
     #[error(
-        "the update got lost ({why}): {server} answers, and the name is as it was; run this again (it looks first)"
+        "the update was lost ({why}): {server} is reachable, but does not return the new record. Run the command \
+         again (it checks the record first)"
     )]
     Lost {
         /// The server.
@@ -87,8 +89,8 @@ pub enum DnsError {
     },
     /// Nobody knows.
     #[error(
-        "it is not known whether {server} did the update ({why}; asked again: {again}): look with `etcd-sync dns verify`, then run this \
-         again (it looks first, and never does it twice)"
+        "cannot tell whether {server} applied the update (update: {why}; later query: {again}). Check with `etcd-sync \
+         dns verify`, then run the command again (it checks the record first, and never applies the update twice)"
     )]
     Unknown {
         /// The server.
@@ -100,11 +102,12 @@ pub enum DnsError {
     },
     /// The command did not change it.
     #[error(
-        "--dns-command {0}; check whether the name is changed, then run this again, with more --dns-command-timeout if it needs that"
+        "--dns-command {0}. Check whether the record changed, then run the command again, with a longer \
+         --dns-command-timeout if needed"
     )]
     Command(#[from] ShellError),
     /// Nobody here removes a name that people made.
-    #[error("remove {name} by hand: neither --dns-server nor --dns-command is given")]
+    #[error("remove {name} by hand: neither --dns-server nor --dns-command is set")]
     RemoveByHand {
         /// The name.
         name: String,

@@ -45,7 +45,7 @@ pub fn records(name: &Name, answers: &[Message; 2]) -> Result<Records, String> {
         Records { authoritative: answers.iter().all(|answer| answer.authoritative), ..Records::default() };
     for (at, answer) in answers.iter().enumerate() {
         if !matches!(answer.response_code, ResponseCode::NoError | ResponseCode::NXDomain) {
-            return Err(format!("it answers with an error: {}", code_text(answer.response_code)));
+            return Err(format!("the server returned an error: {}", code_text(answer.response_code)));
         }
         let (owner, mut ttl_s) = owner(name, answer, &mut records);
         let mut found = false;
@@ -153,7 +153,7 @@ fn code_text(code: ResponseCode) -> String {
         ResponseCode::FormErr => "FORMERR".into(),
         ResponseCode::ServFail => "SERVFAIL".into(),
         ResponseCode::NotImp => "NOTIMP".into(),
-        ResponseCode::Refused => "REFUSED (it does not answer questions of this machine about this name)".into(),
+        ResponseCode::Refused => "REFUSED (it does not allow this machine to query this name)".into(),
         other => format!("code {}", u16::from(other)),
     }
 }
@@ -230,7 +230,7 @@ mod tests {
             message
         };
         let error = records(&name("a.x"), &[with(ResponseCode::NoError), with(ResponseCode::ServFail)]).unwrap_err();
-        assert_eq!(error, "it answers with an error: SERVFAIL");
+        assert_eq!(error, "the server returned an error: SERVFAIL");
         let none = records(&name("a.x"), &[with(ResponseCode::NXDomain), with(ResponseCode::NXDomain)]).unwrap();
         assert!(none.addresses.is_empty() && none.alias.is_none());
     }

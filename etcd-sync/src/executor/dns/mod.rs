@@ -248,7 +248,8 @@ impl Dns {
         let summary = self.report(&answers).summary();
         let hint = match self.target.longest_old_s(&answers) {
             Some(left) if !self.patience().is_zero() => format!(
-                " Wait {} and run `etcd-sync dns verify`, empty that resolver's cache, or give more --dns-verify-timeout.",
+                " Wait {} and run `etcd-sync dns verify`, flush that resolver's cache, or increase \
+                 --dns-verify-timeout.",
                 seconds(left)
             ),
             _ => String::new(),
@@ -293,12 +294,17 @@ impl Switched {
     /// For people, one line or several.
     pub fn text(&self, target: &Target) -> String {
         match self {
-            Switched::Already => format!("Nothing was changed: {target} already.\n"),
+            Switched::Already => format!("Nothing was changed: the record is already correct ({target}).\n"),
             Switched::Updated { before, after } => {
                 let list = etcd_sync_planner::dns::list;
-                format!("Changed: {} was {}, is {}.\n", target.name, list(&before.addresses), list(&after.addresses))
+                format!(
+                    "Changed: {} pointed at {} and now points at {}.\n",
+                    target.name,
+                    list(&before.addresses),
+                    list(&after.addresses)
+                )
             }
-            Switched::Ran { .. } => "The command ended well.\n".to_owned(),
+            Switched::Ran { .. } => "The command succeeded.\n".to_owned(),
             Switched::Manual(text) => text.clone(),
         }
     }
@@ -333,7 +339,7 @@ fn read_key(file: &Path) -> Result<TsigKey, DnsError> {
     // A pod reads it as its group.
     if mode & 0o007 != 0 {
         let file = quoted(&file.to_string_lossy());
-        warn!("{file} (--dns-tsig-key-file) may be read by others (mode {mode:04o}): chmod 600 {file}");
+        warn!("{file} (--dns-tsig-key-file) is readable by other users (mode {mode:04o}): run chmod 600 {file}");
     }
     TsigKey::parse(&text).map_err(|source| DnsError::KeyFile { file: file.to_owned(), source })
 }

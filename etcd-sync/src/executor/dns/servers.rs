@@ -28,8 +28,8 @@ impl Server {
         let found = timeout(wire::TIMEOUT, lookup_host((server.host.as_str(), server.port))).await;
         let addresses = match found {
             Ok(Ok(addresses)) => Ok(addresses.collect()),
-            Ok(Err(error)) => Err(format!("its address is not found: {error}")),
-            Err(_) => Err("its address is not found: this machine's own resolver does not answer".to_owned()),
+            Ok(Err(error)) => Err(format!("cannot resolve the server's name: {error}")),
+            Err(_) => Err("cannot resolve the server's name: this machine's resolver does not answer".to_owned()),
         };
         Server { label: server.to_string(), addresses }
     }
@@ -54,14 +54,14 @@ impl Server {
         let (address, answers) = self.answers(&both).await?;
         let records = message::records(&name, &answers)?;
         if kind == Kind::Authoritative && !records.authoritative {
-            return Err("it does not have the zone itself: its answer is not authoritative".to_owned());
+            return Err("the server is not authoritative for the zone".to_owned());
         }
         Ok((address, records))
     }
 
     /// Both answers of the first address that gives them.
     async fn answers(&self, questions: &[Message; 2]) -> Result<(SocketAddr, [Message; 2]), String> {
-        let mut why = "it has no address".to_owned();
+        let mut why = "the server has no address".to_owned();
         for address in self.addresses.as_ref().map_err(Clone::clone)? {
             let [v4, v6] = questions;
             match tokio::try_join!(wire::ask(*address, v4), wire::ask(*address, v6)) {
@@ -96,13 +96,13 @@ pub async fn resolvers(given: &[NameServer]) -> Result<Vec<Server>, String> {
     let found = match given {
         [] => {
             let text = std::fs::read_to_string(RESOLV_CONF)
-                .map_err(|error| format!("cannot read {RESOLV_CONF}: {error}: give --dns-resolver"))?;
+                .map_err(|error| format!("cannot read {RESOLV_CONF}: {error}; pass --dns-resolver"))?;
             nameservers(&text).into_iter().map(|host| NameServer { host, port: PORT }).collect()
         }
         given => given.to_vec(),
     };
     if found.is_empty() {
-        return Err(format!("{RESOLV_CONF} names no resolver: give --dns-resolver"));
+        return Err(format!("{RESOLV_CONF} lists no name server; pass --dns-resolver"));
     }
     Ok(join_all(found.iter().map(Server::named)).await)
 }
@@ -130,12 +130,12 @@ pub async fn of_zone(name: &str, zone: Option<&str>, resolvers: &[Server]) -> Re
             break;
         }
     }
-    Err("the resolvers name no NS records for its zone: give --dns-authoritative".to_owned())
+    Err("the resolvers returned no NS records for the zone; pass --dns-authoritative".to_owned())
 }
 
 /// A server whose addresses the resolvers tell.
 async fn through(server: &str, resolvers: &[Server]) -> Server {
-    let mut addresses = Err("the resolvers know no address of it".to_owned());
+    let mut addresses = Err("the resolvers returned no address for this server".to_owned());
     for resolver in resolvers {
         if let Ok((_, records)) = resolver.records(Kind::Resolver, server).await
             && !records.addresses.is_empty()

@@ -83,7 +83,7 @@ impl Primary {
             (Outcome::Unknown(why), Ok(_)) => Err(DnsError::Lost { server: label, why }),
             (Outcome::Unknown(why), Err(again)) => Err(DnsError::Unknown { server: label, why, again }),
             (Outcome::Done, Err(again)) => {
-                Err(DnsError::Unknown { server: label, why: "it said yes".to_owned(), again })
+                Err(DnsError::Unknown { server: label, why: "the server reported success".to_owned(), again })
             }
         }
     }
@@ -103,7 +103,7 @@ impl Primary {
             Sent::Unknown(error) => return Ok(Outcome::Unknown(error.to_string())),
         };
         let Ok(answer) = Message::from_vec(&bytes) else {
-            return Ok(Outcome::Unknown("it answers with something that is no DNS message".to_owned()));
+            return Ok(Outcome::Unknown("the response is not a valid DNS message".to_owned()));
         };
         let (rcode, tsig) = message::codes(&answer);
         let key = self.key.as_ref().map(|key| key.name.as_str());
@@ -113,7 +113,7 @@ impl Primary {
         // Anybody on the way could have said yes.
         match verifier.map(|mut verifier| verifier.verify(&bytes)) {
             None | Some(Ok(_)) => Ok(Outcome::Done),
-            Some(Err(error)) => Ok(Outcome::Unknown(format!("its answer is not signed as it should be: {error}"))),
+            Some(Err(error)) => Ok(Outcome::Unknown(format!("the response has no valid signature: {error}"))),
         }
     }
 

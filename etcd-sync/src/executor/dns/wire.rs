@@ -25,13 +25,13 @@ pub enum WireError {
     #[error("no answer within {} s", .0.as_secs())]
     Timeout(Duration),
     /// Nobody is there.
-    #[error("it cannot be reached: {0}")]
+    #[error("the server cannot be reached: {0}")]
     Unreachable(io::Error),
     /// The connection broke.
     #[error("the connection broke: {0}")]
     Broken(io::Error),
     /// It answers nonsense.
-    #[error("it answers with something that is no DNS message")]
+    #[error("the response is not a valid DNS message")]
     Garbage,
 }
 
