@@ -69,7 +69,7 @@ async fn end_of(
             return Ok(Ended::NoImage(why));
         }
         if Instant::now() >= until {
-            return Ok(Ended::Late(trouble(&status).unwrap_or_else(|| "no node has taken it".to_owned())));
+            return Ok(Ended::Late(trouble(&status).unwrap_or_else(|| "no node has started it".to_owned())));
         }
         tokio::time::sleep(PAUSE).await;
     }

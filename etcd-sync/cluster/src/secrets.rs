@@ -26,7 +26,7 @@ pub const PROBE: &str = "etcd-sync-encryption-probe";
 /// The API server refuses, or does not answer.
 pub async fn with_probe<T>(cluster: &Cluster, namespace: &str, look: impl Future<Output = T>) -> Result<T, Error> {
     let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
-    let what = format!("make and delete the Secret {namespace}/{PROBE}");
+    let what = format!("create and delete the Secret {namespace}/{PROBE}");
     let delete = async || match api.delete(PROBE, &DeleteParams::default()).await {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
         deleted => deleted.map(drop),
@@ -60,9 +60,9 @@ impl fmt::Display for Written {
         f.write_str(match self {
             Written::Created => "created",
             Written::Updated => "renewed",
-            Written::Unchanged => "stays as it is",
-            Written::Kept => "stays as it is: what it holds is better than the files of this node",
-            Written::Foreign => "not created by this chart, and left as it is: delete it to have it created again",
+            Written::Unchanged => "unchanged",
+            Written::Kept => "unchanged: its content is preferred to the files on this node",
+            Written::Foreign => "unchanged, because this chart did not create it; delete it to have it created again",
         })
     }
 }

@@ -7,15 +7,15 @@ use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 const CONTACT_AGE_MAX_MS: u64 = 30_000;
 
 /// What to do about a refusal that the operator knows to be harmless.
-pub const INSIST: &str = "to change the installation all the same, give bootstrap.skipPreflight=true this once";
+pub const INSIST: &str = "to change the installation anyway, set bootstrap.skipPreflight=true for this one change";
 
 /// Why the installation is not changed. Each text says what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The Job cannot reach what the running synchronizer reaches.
     #[error(
-        "the running synchronizer is connected to the primary, and this Job is not: with these values replication would stop; if \
-         the primary went down just now, try again in a minute: {error}"
+        "the running synchronizer is connected to the primary, but this Job cannot connect, so these values would \
+         stop replication. If the primary has just gone down, try again in a minute. Cause: {error}"
     )]
     Disconnects {
         /// Why the Job cannot.
@@ -23,7 +23,8 @@ pub enum Refusal {
     },
     /// The values name another primary.
     #[error(
-        "the running synchronizer is connected to the primary {connected}, and these values name another cluster, {found}"
+        "the running synchronizer is connected to the primary {connected}, but these values point to another cluster, \
+         {found}"
     )]
     OtherPrimary {
         /// The cluster on record.
@@ -33,8 +34,8 @@ pub enum Refusal {
     },
     /// Another link copies from this primary.
     #[error(
-        "a synchronizer copies from this primary already, with the link {link}: is --link (`link` in the chart) missing or \
-         misspelled? For a second link with another scope, {INSIST}"
+        "the link {link} already replicates from this primary. Check whether --link (`link` in the chart) is missing \
+         or misspelled. A second link with another scope is allowed: {INSIST}"
     )]
     OtherLink {
         /// Its name.

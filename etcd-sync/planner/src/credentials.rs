@@ -37,7 +37,7 @@ pub struct Names {
 /// Why there is no way into the primary's etcd, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the Secrets {} and {} with the way into the primary's etcd cannot be made: {why}\n{}",
+    "cannot create the Secrets {} and {}, which hold the credentials for the primary's etcd: {why}\n{}",
     names.ca,
     names.client,
     ByHand(names)
@@ -57,11 +57,11 @@ impl fmt::Display for ByHand<'_> {
         let Names { namespace, ca, client } = self.0;
         write!(
             f,
-            "Correct that and install again, or make them by hand. On a control-plane node of the primary, as root:\n\
+            "Fix this and install again, or create them by hand. On a control-plane node of the primary, as root:\n\
              \n  openssl req -new -newkey rsa:2048 -nodes -subj /CN=etcd-sync -keyout client.key -out client.csr\
              \n  openssl x509 -req -in client.csr -CA {PKI}/ca.crt -CAkey {PKI}/ca.key \\\
              \n    -set_serial \"0x$(openssl rand -hex 16)\" -days 365 -extfile <(echo extendedKeyUsage=clientAuth) -out client.crt\n\
-             \nCopy client.crt, client.key and {PKI}/ca.crt to where kubectl reaches this cluster, then:\n\
+             \nCopy client.crt, client.key and {PKI}/ca.crt to a host with kubectl access to this cluster, then run:\n\
              \n  kubectl -n {namespace} create secret generic {ca} --from-file=ca.crt\
              \n  kubectl -n {namespace} create secret tls {client} --cert=client.crt --key=client.key"
         )
@@ -146,7 +146,7 @@ mod tests {
         let names = Names { namespace: "dr".into(), ca: "one".into(), client: "two".into() };
         let told = NotMade { why: "no token".into(), names }.to_string();
         for line in [
-            "cannot be made: no token\n",
+            "credentials for the primary's etcd: no token\n",
             "\n  openssl x509 -req -in client.csr -CA /etc/kubernetes/pki/etcd/ca.crt -CAkey /etc/kubernetes/pki/etcd/ca.key \\\n",
             "\n  kubectl -n dr create secret generic one --from-file=ca.crt\n",
             "\n  kubectl -n dr create secret tls two --cert=client.crt --key=client.key",

@@ -9,7 +9,7 @@ use crate::output::Outcome;
 /// Waits until the process should end.
 pub async fn run() -> Result<Outcome> {
     info!(
-        "ready: run the commands beside this one, as `kubectl exec -it deploy/etcd-sync-console -- etcd-sync status`"
+        "ready: run commands in this pod, for example `kubectl exec -it deploy/etcd-sync-console -- etcd-sync status`"
     );
     Shutdown::on_signals()?.requested().await;
     Ok(Outcome::Success)

@@ -16,7 +16,7 @@ const EARLIER: Duration = Duration::from_secs(3600);
 pub fn sign(public_key: &str, ca: &str, ca_key: &str, now: SystemTime) -> Result<String> {
     // What is wrong with a key is told without a byte of it.
     let key =
-        KeyPair::from_pem(ca_key).ok().context("the CA's key cannot be used: it is no private key in PEM form")?;
+        KeyPair::from_pem(ca_key).ok().context("the CA's key cannot be used: it is not a private key in PEM format")?;
     let issuer = Issuer::from_ca_cert_pem(ca, key).context("the CA's certificate cannot be used")?;
     let public_key = SubjectPublicKeyInfo::from_pem(public_key).context("the public key cannot be used")?;
     let mut params = CertificateParams::new(Vec::new())?;

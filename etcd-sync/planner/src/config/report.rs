@@ -51,7 +51,7 @@ impl Report {
     /// For people.
     pub fn text(&self) -> String {
         let Report { namespace, deployment, config, .. } = self;
-        let mut text = format!("Made from the Deployment {deployment} in the namespace {namespace}:\n");
+        let mut text = format!("Generated from the Deployment {deployment} in the namespace {namespace}:\n");
         for (path, written) in &self.files {
             text += &format!("  {:9}  {path}\n", written.name());
         }
@@ -60,15 +60,17 @@ impl Report {
         }
         if !self.dropped.is_empty() {
             let dropped = self.dropped.join(", ");
-            let advice = "if you need them, give them in the chart's value console.flags, then run this again";
-            text += &wrap(&format!("Only the old settings have {dropped}: {advice}."), "", "");
+            let advice = "If you need them, add them to the chart value console.flags and run this command again";
+            text += &wrap(&format!("Settings removed: {dropped}. {advice}."), "", "");
         }
         for Omitted { key, why } in &self.omitted {
             text += &wrap(&format!("Omitted: {key}, because {why}."), "", "  ");
         }
         if let Some(expiry) = self.expiry {
-            let until =
-                format!("These are copies. The first certificate ends {}: run this again before.", date(expiry));
+            let until = format!(
+                "These files are copies. Run this command again before {}, when the first certificate expires.",
+                date(expiry)
+            );
             text += &wrap(&until, "", "");
         }
         text + &format!("\nNext: etcd-sync preflight --config {config}\n")

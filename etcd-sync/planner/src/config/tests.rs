@@ -135,15 +135,15 @@ fn the_report_says_what_to_do_next() {
         expiry: Some(1_800_000_000),
     };
     let wanted = "\
-Made from the Deployment etcd-sync-console in the namespace dr:
+Generated from the Deployment etcd-sync-console in the namespace dr:
   unchanged  /etc/etcd-sync/standby/tls.crt
   changed    /etc/etcd-sync/config.yaml
 The old settings are in /etc/etcd-sync/config.yaml.20261220T210000Z.
-Only the old settings have domain: if you need them, give them in the chart's
-value console.flags, then run this again.
+Settings removed: domain. If you need them, add them to the chart value
+console.flags and run this command again.
 Omitted: encryption-config, because the Secret x has no key y.
-These are copies. The first certificate ends 2027-01-15T08:00:00Z: run this
-again before.
+These files are copies. Run this command again before 2027-01-15T08:00:00Z, when
+the first certificate expires.
 
 Next: etcd-sync preflight --config /etc/etcd-sync/config.yaml
 ";

@@ -41,8 +41,8 @@ resources:
 const LOOK_PAUSE: Duration = Duration::from_secs(5);
 
 /// Behind what would pause a first copy.
-const SETTLED: &str =
-    "This pauses nothing here: the link goes on from its checkpoint, or this cluster is no longer a standby.\n";
+const SETTLED: &str = "This does not pause replication: the link continues from its checkpoint, or this cluster is no \
+    longer a standby.\n";
 
 /// Files for a Secret: its keys, and where each file is.
 type Files<'a> = Vec<(&'static str, Option<&'a Path>, &'static str)>;
@@ -108,7 +108,9 @@ async fn encryption_secret(config: &mut Config, options: &BootstrapConfig, secre
             put(config, options, secret, content, |_| false).await?
         }
         None => {
-            print("This node has no file of --encryption-config: it is taken for a cluster that encrypts nothing.\n");
+            print(
+                "This node has no --encryption-config file, so the cluster is assumed not to use encryption at rest.\n",
+            );
             let content = BTreeMap::from([(key.to_owned(), NOTHING.as_bytes().to_vec())]);
             // Another node may have had it: what the pods read now is not taken from them.
             put(config, options, secret, content, |_| true).await?
@@ -140,7 +142,7 @@ async fn follow(mut config: Config, options: &BootstrapConfig) -> Result<Outcome
             };
             match done {
                 Ok(()) => copied = found,
-                Err(error) => print(&format!("warn: the Secret {secret} stays as it is: {error:#}\n")),
+                Err(error) => print(&format!("warn: the Secret {secret} was not updated: {error:#}\n")),
             }
         }
         tokio::select! {
@@ -219,7 +221,7 @@ async fn other_link(pair: &Pair) -> Result<Option<String>> {
 /// Tries the files before they take the place of others that work: an expired certificate, one with another key or an empty file
 /// would end the synchronization.
 async fn in_order(config: &Config, options: &BootstrapConfig) -> Result<()> {
-    let kept = "nothing was renewed: the files of this node are not in order";
+    let kept = "nothing was renewed, because the files on this node failed validation";
     if options.encryption_secret.is_some() && config.encryption_config.as_deref().is_some_and(Path::exists) {
         config.encryption().context(kept)?;
     }
@@ -239,7 +241,7 @@ fn lasts_longer(old: &Content, new: &BTreeMap<String, Vec<u8>>) -> bool {
 /// The content of a Secret.
 fn read(secret: &str, files: Files<'_>) -> Result<BTreeMap<String, Vec<u8>>> {
     let read = |(key, file, flag): (&str, Option<&Path>, &str)| {
-        let file = file.with_context(|| format!("{flag} is missing: the Secret {secret} is made of its file"))?;
+        let file = file.with_context(|| format!("{flag} is missing: the Secret {secret} is created from that file"))?;
         let bytes =
             read_bytes(file, CONFIG_BYTES_MAX).with_context(|| format!("cannot read {} ({flag})", file.display()))?;
         ensure!(!bytes.is_empty(), "{} ({flag}) is empty", file.display());
@@ -258,10 +260,12 @@ async fn put(
 ) -> Result<bool> {
     let Some(namespace) = &options.namespace else {
         bail!(
-            "a Secret can only be made by a pod, in its own namespace: run this in the cluster, with POD_NAMESPACE set"
+            "Secrets can be created only from a pod, in its own namespace: run this command in the cluster, with \
+             POD_NAMESPACE set"
         );
     };
-    let cluster = config.api_servers.standby_cluster().await?.context("the API server of this cluster is not known")?;
+    let cluster =
+        config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
     let written = write(&cluster, namespace, (secret, "Opaque"), content, better).await?;
     print(&format!("Secret {namespace}/{secret}: {written}\n"));
     Ok(written != Written::Foreign)

@@ -38,7 +38,7 @@ pub async fn run(config: Config, options: InstalledConfig) -> Result<Outcome> {
     if servers.standby.is_none() && servers.standby_kubeconfig.is_none() {
         servers.standby_kubeconfig = Some(options.kubeconfig);
     }
-    let cluster = servers.standby_cluster().await?.context("the API server of this cluster is not known")?;
+    let cluster = servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
     let pod = Pod::read(&cluster, options.namespace).await?;
     let folder = absolute(&options.folder).context("--folder")?;
     let (settings, omitted) = pod.settings(&cluster, &folder).await?;
@@ -95,7 +95,7 @@ impl Pod {
             settings.extend(access(cluster.access())?);
         }
         if !settings.contains_key("standby-endpoints") {
-            let why = "no node is labelled as a control plane: set the chart's value standby_cluster_etcd_endpoints";
+            let why = "no node has the control-plane label; set the chart value standby_cluster_etcd_endpoints";
             omitted.push(Omitted { key: "standby-endpoints".into(), why: why.into() });
         }
         Ok((settings, omitted))
@@ -189,5 +189,7 @@ fn write(path: &Path, content: &[u8]) -> Result<Written> {
 }
 
 fn text_of(path: &Path) -> Result<&str> {
-    path.to_str().with_context(|| format!("{} is no UTF-8, which the file of settings needs", path.display()))
+    path.to_str().with_context(|| {
+        format!("the path {} is not valid UTF-8, so it cannot be written to the config file", path.display())
+    })
 }

@@ -29,7 +29,7 @@ const POD: Duration = Duration::from_secs(100);
 
 /// A certificate of this authority.
 pub fn signed(authority: &TlsPair, key: &KeyPair) -> Result<Identity> {
-    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().context("it is no text in PEM form");
+    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().context("it is not in PEM format");
     let of_secret = || format!("the CA in the Secret {}", authority.place);
     let (ca, ca_key) = (text(&authority.cert).with_context(of_secret)?, text(&authority.key).map(Zeroizing::new));
     let cert = sign::sign(&key.public_key_pem(), &ca, &ca_key.with_context(of_secret)?, SystemTime::now());
@@ -49,7 +49,7 @@ pub async fn of_secrets(config: &Config, primary: &Cluster, key: &KeyPair) -> Re
     let mut found = match secrets::etcd_authorities(primary).await {
         Ok(found) => found,
         Err(error) if error.status() == Some(403) => {
-            print("The token may not read the Secrets of Cluster API: they are taken for none.\n");
+            print("The token is not allowed to read the Cluster API Secrets, so they are skipped.\n");
             return Ok(None);
         }
         Err(error) => return Err(error.into()),
@@ -61,27 +61,32 @@ pub async fn of_secrets(config: &Config, primary: &Cluster, key: &KeyPair) -> Re
     let accepted = join_all(tried).await.into_iter().flatten().next();
     let Some((at, identity)) = accepted else {
         if !found.is_empty() {
-            print(&format!("The primary's etcd accepts none of the {} CAs in Secrets of Cluster API.\n", found.len()));
+            print(&format!(
+                "The primary's etcd accepts none of the {} CAs found in Cluster API Secrets.\n",
+                found.len()
+            ));
         }
         return Ok(None);
     };
     let authority = found.swap_remove(at);
-    print(&format!("The CA of the primary's etcd, with its key, is in its Secret {}.\n", authority.place));
+    print(&format!("Found the CA of the primary's etcd, with its key, in the primary's Secret {}.\n", authority.place));
     Ok(Some(Made { identity, authority: Some(authority) }))
 }
 
 /// kubeadm's, on a control-plane node. The key does not leave it.
 pub async fn of_node(primary: &Cluster, image: &str, key: &KeyPair) -> Result<Identity> {
     let place = format!("{SIGNER_NAMESPACE}/{SIGNER}");
-    print(&format!("The key of the CA is on the primary's control-plane nodes: the pod {place} signs there.\n"));
+    print(&format!(
+        "The CA key is on the primary's control-plane nodes. The pod {place} signs the certificate there.\n"
+    ));
     let log = match run_once(primary, &signer(image, &key.public_key_pem()), POD).await? {
         Ended::Well(log) => log,
-        Ended::Failed(log) => bail!("the pod {place} of the primary failed: {}", log.trim()),
+        Ended::Failed(log) => bail!("the pod {place} on the primary failed: {}", log.trim()),
         Ended::NoImage(why) => bail!(
-            "the primary cannot pull the image {image} ({why}): name one that it can, with both programs of this version \
-             (bootstrap.primaryImage in the chart)"
+            "the primary cannot pull the image {image} ({why}). Set bootstrap.primaryImage in the chart to an image \
+             of this etcd-sync version that the primary can pull"
         ),
-        Ended::Late(why) => bail!("the pod {place} of the primary did not end within {}s: {why}", POD.as_secs()),
+        Ended::Late(why) => bail!("the pod {place} on the primary did not finish within {}s: {why}", POD.as_secs()),
     };
     let end = "-----END CERTIFICATE-----\n";
     let (cert, ca) =
@@ -91,16 +96,19 @@ pub async fn of_node(primary: &Cluster, image: &str, key: &KeyPair) -> Result<Id
 
 /// Tells whom this first connection trusts, and keeps it beside the token, for all others.
 pub async fn trusted(found: &[u8], servers: &ApiServers, options: &BootstrapConfig) -> Result<()> {
-    let der = CertificateDer::from_pem_slice(found).ok().context("the primary's API server names no CA certificate")?;
+    let der =
+        CertificateDer::from_pem_slice(found).ok().context("the primary's API server returned no CA certificate")?;
     let hash: Vec<String> = digest(&SHA256, &der).as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
     print(&format!(
-        "warn: nothing here says which CA the primary's API server has, so this first connection, with the token, took the one that it \
-         named. Its SHA-256 fingerprint is\n  {}\nand must be that of `openssl x509 -noout -fingerprint -sha256 -in \
-         /etc/kubernetes/pki/ca.crt` on the primary. If not, revoke the token.\n",
+        "warn: no CA is configured for the primary's API server, so this first connection sent the token and trusted \
+         the CA that the server returned. Its SHA-256 fingerprint is\n  \
+         {}\n\
+         Compare it with the output of `openssl x509 -noout -fingerprint -sha256 -in /etc/kubernetes/pki/ca.crt` on \
+         the primary. If they differ, revoke the token.\n",
         hash.join(":")
     ));
     let (Some(secret), Some(namespace)) = (&options.token_secret, &options.namespace) else { return Ok(()) };
-    let standby = servers.standby_cluster().await?.context("the API server of this cluster is not known")?;
+    let standby = servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
     secrets::complete(&standby, namespace, secret, "ca.crt", found.to_vec()).await?;
     print(&format!("Secret {namespace}/{secret}: ca.crt added\n"));
     Ok(())

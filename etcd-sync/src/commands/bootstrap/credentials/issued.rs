@@ -29,7 +29,7 @@ pub async fn issue(cluster: &Cluster, names: &Names, authority: &TlsPair) -> Res
         let [kind, name] = [&object["kind"], &object["metadata"]["name"]].map(|text| text.as_str().unwrap_or_default());
         let told = match cert_manager::create(cluster, &object).await {
             Ok(true) => "created".to_owned(),
-            Ok(false) => "taken as it is".to_owned(),
+            Ok(false) => "already exists, used unchanged".to_owned(),
             Err(error) => {
                 print(&format!("warn: {kind} {namespace}/{name}: {error}\n"));
                 return give_up(cluster, &created).await;
@@ -46,7 +46,7 @@ pub async fn issue(cluster: &Cluster, names: &Names, authority: &TlsPair) -> Res
         if let Some(made) = found.and_then(|found| TlsPair::of(String::new(), &found.content)) {
             print(&format!("Secret {namespace}/{client}: issued by cert-manager, which renews it\n"));
             let text =
-                |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().context("a certificate is no text in PEM form");
+                |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().context("a certificate is not in PEM format");
             let key = Zeroizing::new(text(&made.key)?);
             return Ok(Some(Identity { ca: text(&authority.cert)?, cert: text(&made.cert)?, key }));
         }

@@ -53,7 +53,8 @@ struct Made {
 pub async fn prepare(config: &mut Config, options: &BootstrapConfig, link: Option<&Link>) -> Result<()> {
     let Some(names) = &options.primary else { return Ok(()) };
     let Names { namespace, ca, client } = names;
-    let standby = config.api_servers.standby_cluster().await?.context("the API server of this cluster is not known")?;
+    let standby =
+        config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
     let (there, own) =
         (secrets::read(&standby, namespace, ca).await?, secrets::read(&standby, namespace, client).await?);
     let now_s = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs())?;
@@ -69,7 +70,9 @@ pub async fn prepare(config: &mut Config, options: &BootstrapConfig, link: Optio
         Err(error)
             if there.is_some() && ends_s.is_some_and(|ends_s| ends_s > now_s || link.is_some_and(Link::is_settled)) =>
         {
-            print(&format!("warn: the Secret {namespace}/{client} stays as it is, and should be renewed: {error:#}\n"));
+            print(&format!(
+                "warn: the Secret {namespace}/{client} needs renewal, but could not be renewed: {error:#}\n"
+            ));
             return Ok(());
         }
         Err(error) => return Err(not_made(names, &error)),
@@ -106,7 +109,8 @@ pub async fn prepare(config: &mut Config, options: &BootstrapConfig, link: Optio
 async fn put(cluster: &Cluster, namespace: &str, name: (&str, &str), files: &[(&str, &[u8])]) -> Result<()> {
     let files = files.iter().map(|(name, file)| ((*name).to_owned(), file.to_vec())).collect();
     let written = secrets::write(cluster, namespace, name, files, |_| false).await?;
-    let written = if written == Written::Foreign { "taken as it is".to_owned() } else { written.to_string() };
+    let written =
+        if written == Written::Foreign { "already exists, used unchanged".to_owned() } else { written.to_string() };
     print(&format!("Secret {namespace}/{}: {written}\n", name.0));
     Ok(())
 }
@@ -126,7 +130,7 @@ fn not_made(names: &Names, error: &Error) -> Error {
 
 /// A new key, and a certificate for it by whoever has the authority's key.
 async fn make(config: &mut Config, options: &BootstrapConfig, names: &Names, there: Option<&Found>) -> Result<Made> {
-    let key = KeyPair::generate().context("no key can be made")?;
+    let key = KeyPair::generate().context("cannot generate a private key")?;
     // People gave the authority itself.
     let place = format!("{}/{}", names.namespace, names.ca);
     if let Some(given) = there.filter(|there| !there.is_ours).and_then(|there| TlsPair::of(place, &there.content)) {
@@ -134,22 +138,23 @@ async fn make(config: &mut Config, options: &BootstrapConfig, names: &Names, the
     }
     let Some(server) = &mut config.api_servers.primary else {
         bail!(
-            "the address of the primary's API server is not known (--active-cluster-vip, active_cluster_vip in the chart)"
+            "the address of the primary's API server is not set (--active-cluster-vip, or active_cluster_vip in the \
+             chart)"
         );
     };
     if !server.token_file.as_ref().is_some_and(|file| file.exists()) {
         let (secret, namespace) =
             (options.token_secret.as_deref().unwrap_or("etcd-sync-active-cluster-token"), &names.namespace);
         bail!(
-            "there is no token of the primary's API server: make it known with `kubectl -n {namespace} create secret generic {secret} \
-             --from-literal=token=TOKEN`"
+            "there is no token for the primary's API server; create its Secret with `kubectl -n {namespace} create \
+             secret generic {secret} --from-literal=token=TOKEN`"
         );
     }
     if let Some(found) = common_kube::fetch_ca_certificates("primary", server, SIGNER_NAMESPACE).await? {
         server.cacert = Some(file("api-server-ca.crt", &found)?);
         authority::trusted(&found, &config.api_servers, options).await?;
     }
-    let primary = config.api_servers.primary_cluster()?.context("the primary's API server is not known")?;
+    let primary = config.api_servers.primary_cluster()?.context("no API server is configured for the primary")?;
     if let Some(made) = authority::of_secrets(config, &primary, &key).await? {
         return Ok(made);
     }
