@@ -42,13 +42,16 @@ pub enum Why {
 impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Why::Taken => "this cluster has a volume of its own under that name",
-            Why::Own => "this cluster has another object under that name: delete one of the two, then run `etcd-sync activate`",
-            Why::ClaimAbsent => {
-                "the claim it is bound to is not here or is being deleted, so the storage driver would destroy the real volume"
+            Why::Taken => "this cluster already has its own volume with that name",
+            Why::Own => {
+                "this cluster has a different object with that name; delete one of the two, then run `etcd-sync \
+                 activate`"
             }
-            Why::OwnerWithheld => "its owner never arrived, so the garbage collector would delete it",
-            Why::Unreadable => "its value cannot be decrypted: give --encryption-config",
+            Why::ClaimAbsent => {
+                "its claim is missing or being deleted, so the storage driver would destroy the real volume"
+            }
+            Why::OwnerWithheld => "its owner is missing, so the garbage collector would delete it",
+            Why::Unreadable => "its value cannot be decrypted: pass --encryption-config",
         })
     }
 }

@@ -47,11 +47,14 @@ pub enum Why {
 impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Why::NothingWaits => "nothing waits for the promotion",
+            Why::NothingWaits => "there are no waiting objects",
             Why::FirstSync => {
-                "volumes or claims go on waiting: the first sync was never complete, so this cluster cannot take over"
+                "volumes or claims are still waiting, but the first sync never finished, so this cluster cannot take \
+                 over"
             }
-            Why::OtherRole => "volumes or claims go on waiting: this cluster is neither a standby nor a primary",
+            Why::OtherRole => {
+                "volumes or claims are still waiting, but this cluster is neither a standby nor a primary"
+            }
         })
     }
 }
@@ -61,11 +64,11 @@ impl fmt::Display for Why {
 pub enum Refusal {
     /// The primary serves.
     #[error(
-        "{} for the promotion of this standby, and {alive}. Nothing was changed. Choose:\n  \
-         - this cluster takes over: `etcd-sync switchover`{}, then uninstall again\n  \
-         - this link is not needed any more: stop the synchronizer (`kubectl scale deployment etcd-sync --replicas=0`), drop what waits \
-         (`etcd-sync unlink {link}`), then uninstall again\n  \
-         - it is installed again later: {LEAVE}",
+        "{} for the promotion of this standby, but {alive}. Nothing was changed. Choose one:\n  \
+         - To make this cluster the primary, run `etcd-sync switchover`{}, then uninstall again.\n  \
+         - To remove this link, stop the synchronizer (`kubectl scale deployment etcd-sync --replicas=0`), delete the \
+         waiting objects (`etcd-sync unlink {link}`), then uninstall again.\n  \
+         - To install again later, {LEAVE}.",
         wait(*objects), if_gone(alive)
     )]
     Alive {
@@ -78,8 +81,9 @@ pub enum Refusal {
     },
     /// Another link would end, too.
     #[error(
-        "{} for the promotion of this standby, which would also end the link {other}: that one still receives from its primary. Nothing \
-         was changed. Drop what waits (`etcd-sync unlink {link}`, with its synchronizer stopped), or {LEAVE}",
+        "{} for the promotion of this standby. A promotion would also end the link {other}, which is still receiving \
+         from its primary. Nothing was changed. Stop this link's synchronizer and delete the waiting objects \
+         (`etcd-sync unlink {link}`), or {LEAVE}",
         wait(*objects)
     )]
     OtherLink {
@@ -92,8 +96,8 @@ pub enum Refusal {
     },
     /// A switch is under way.
     #[error(
-        "{} for the promotion of this standby, and run {run} is not finished: finish it, or give it up with `etcd-sync journal \
-         --abandon`, then uninstall again",
+        "{} for the promotion of this standby, but run {run} is not finished. Finish it, or abandon it with \
+         `etcd-sync journal --abandon`, then uninstall again",
         wait(*objects)
     )]
     OpenRun {
@@ -104,7 +108,8 @@ pub enum Refusal {
     },
     /// The standby is between two states.
     #[error(
-        "{} for the promotion of this standby, and nothing was changed: {unfit} to `etcd-sync failover`, then uninstall again; or {LEAVE}",
+        "{} for the promotion of this standby, and nothing was changed: {unfit} to `etcd-sync failover`, then \
+         uninstall again. Alternatively, {LEAVE}",
         wait(*objects)
     )]
     Unfit {
@@ -114,7 +119,7 @@ pub enum Refusal {
         unfit: Unfit,
     },
     /// Some could not be put in place.
-    #[error("not everything is in place: {done}. Solve that, then uninstall again; or {LEAVE}")]
+    #[error("some objects could not be activated: {done}. Fix the cause, then uninstall again. Alternatively, {LEAVE}")]
     Left {
         /// What was done, and what was not.
         done: String,
@@ -123,7 +128,7 @@ pub enum Refusal {
 
 /// How to uninstall all the same.
 pub const LEAVE: &str =
-    "let it go on waiting for a later installation: `helm uninstall --no-hooks`, or the value uninstall.activate=false";
+    "keep the waiting objects: run `helm uninstall --no-hooks`, or set the chart value uninstall.activate=false";
 
 fn wait(objects: u64) -> String {
     format!("{} {} (volumes, unbound claims)", count(objects, "object"), if objects == 1 { "waits" } else { "wait" })
@@ -135,7 +140,8 @@ fn if_gone(alive: &Alive) -> String {
         true => String::new(),
         false => {
             format!(
-                ", or if users are not served there: `etcd-sync failover --despite-live-primary \"{SERVES_NOTHING}\"`"
+                " (or, if the primary serves no users, `etcd-sync failover --despite-live-primary \
+                 \"{SERVES_NOTHING}\"`)"
             )
         }
     }

@@ -4,17 +4,17 @@ use common_text::{ago, count};
 use etcd_sync_core::link::read_back::ReadBack;
 
 /// What to do about them.
-pub const REMEDY: &str =
-    "give the standby's API server the primary's encryption configuration and restart it; its log names the key";
+pub const REMEDY: &str = "configure the standby's API server with the primary's encryption configuration and restart \
+    it; its log names the key";
 
 /// The record in one line.
 pub fn told(read: &ReadBack, now_ms: u64) -> String {
     match (&read.not_asked, unreadable(read)) {
         (_, Some(unreadable)) => format!("{unreadable}: {REMEDY}"),
-        (Some(why), None) => format!("the standby's API server was not asked: {why}"),
+        (Some(why), None) => format!("the standby's API server was not queried: {why}"),
         (None, None) => {
             let objects = count(read.objects, "object");
-            format!("the standby's API server read all that was copied ({objects}) {}", ago(now_ms, read.at_ms))
+            format!("the standby's API server read all copied data ({objects}) {}", ago(now_ms, read.at_ms))
         }
     }
 }
@@ -34,11 +34,11 @@ mod tests {
     #[test]
     fn what_is_known_is_told() {
         let good = ReadBack { at_ms: 0, objects: 2, ..ReadBack::default() };
-        assert!(told(&good, 60_000).contains("read all that was copied (2 objects)"));
+        assert!(told(&good, 60_000).contains("read all copied data (2 objects)"));
         let not_asked = ReadBack { not_asked: Some("no address".into()), ..good.clone() };
-        assert!(told(&not_asked, 0).ends_with("was not asked: no address") && unreadable(&not_asked).is_none());
+        assert!(told(&not_asked, 0).ends_with("was not queried: no address") && unreadable(&not_asked).is_none());
         let bad = Unreadable { resource: "secrets".into(), why: "500".into() };
         let text = told(&ReadBack { unreadable: vec![bad], ..good }, 0);
-        assert!(text.starts_with("the standby's API server cannot read secrets (500): give"), "{text}");
+        assert!(text.starts_with("the standby's API server cannot read secrets (500): configure"), "{text}");
     }
 }

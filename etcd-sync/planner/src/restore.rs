@@ -28,12 +28,12 @@ pub enum Refusal {
     #[error(transparent)]
     Role(#[from] NotStandby),
     /// Somebody else works on it.
-    #[error("the role of this cluster was changed by another client meanwhile: run it again")]
+    #[error("another client changed this cluster's role; run the command again")]
     RoleChanged,
     /// The file is another cluster's.
     #[error(
-        "the keys were saved from cluster {saved}, and this standby is cluster {found}: check --standby-endpoints, or give \
-         --accept-other-cluster"
+        "the keys were saved from cluster {saved}, but this standby is cluster {found}: check --standby-endpoints, or \
+         pass --accept-other-cluster"
     )]
     OtherCluster {
         /// Of the file.
@@ -43,7 +43,7 @@ pub enum Refusal {
     },
     /// The standby has no record of the link.
     #[error(
-        "nothing was ever synchronized into this standby by link {link}: check --standby-endpoints and --link, or start \
+        "link {link} has never synchronized into this standby: check --standby-endpoints and --link, or start \
          `etcd-sync run` first"
     )]
     NeverSynchronized {
@@ -52,8 +52,8 @@ pub enum Refusal {
     },
     /// The synchronizer brings keys itself.
     #[error(
-        "{} is not complete, so the standby does not have yet what the primary brings: put keys back when `etcd-sync status` \
-         says streaming",
+        "{} is not complete, so the standby does not have all of the primary's keys yet; wait until `etcd-sync \
+         status` shows streaming, then run the command again",
         phase.name()
     )]
     Copying {
@@ -146,15 +146,17 @@ impl State {
     /// What people read.
     pub fn text(self) -> &'static str {
         match self {
-            State::Absent => "to put back",
-            State::PutBack => "put back",
-            State::Same => "there already, with the same value",
-            State::Differs => "left alone: there with another value; delete it first if the saved one is the right one",
-            State::OnPrimary => "left alone: the primary has it, and the synchronizer brings it",
-            State::OutOfScope => "refused: out of scope, with these flags (--prefix, --rule, ...)",
+            State::Absent => "to restore",
+            State::PutBack => "restored",
+            State::Same => "already present with the same value",
+            State::Differs => {
+                "skipped: present with a different value; delete the key first to restore the saved value"
+            }
+            State::OnPrimary => "skipped: the primary has the key, so the synchronizer copies it",
+            State::OutOfScope => "refused: not in scope with the current flags (--prefix, --rule, ...)",
             State::Vanished => {
-                "put back and gone again: the standby's garbage collector takes its owner for deleted; restart the standby's \
-                 kube-controller-manager, then run this again"
+                "restored, but deleted again: the standby's garbage collector still treats its owner as deleted; \
+                 restart the standby's kube-controller-manager, then run the command again"
             }
         }
     }
@@ -313,8 +315,9 @@ impl Report {
         }
         if self.closed > 0 {
             text.push_str(&format!(
-                "Note: {} of these are encrypted, and nothing at hand opens them, so an owner may come back after what it owns and \
-                 the garbage collector may take that again: give --encryption-config, and see that its KMS answers\n",
+                "Note: {} of these are encrypted and cannot be decrypted, so their owners are unknown. If an object \
+                 is restored before its owner, the garbage collector may delete it again. Pass --encryption-config, \
+                 and check that its KMS is reachable.\n",
                 self.closed
             ));
         }
@@ -409,8 +412,13 @@ mod tests {
         assert!(!report.is_good());
         assert_eq!(
             report.text(1),
-            "        2  to put back\n             /a\n             … and 1 more (--limit 0 shows all)\n        1  left alone: there \
-             with another value; delete it first if the saved one is the right one\n             /c\n"
+            concat!(
+                "        2  to restore\n",
+                "             /a\n",
+                "             … and 1 more (--limit 0 shows all)\n",
+                "        1  skipped: present with a different value; delete the key first to restore the saved value\n",
+                "             /c\n",
+            )
         );
         assert_eq!(report.json()[0], json!({ "state": "absent", "count": 2, "keys": ["/a", "/b"] }));
     }

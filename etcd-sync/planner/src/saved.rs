@@ -70,29 +70,29 @@ struct End {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadFile {
     /// Something else.
-    #[error("it is no file of saved keys: its first line is not the one that `etcd-sync prune` writes")]
+    #[error("it is not a file of saved keys: the first line is not the header that `etcd-sync prune` writes")]
     NotSavedKeys,
     /// Written by another version.
-    #[error("its format is {found}, this program knows only {FORMAT}: run the version that wrote it")]
+    #[error("it has format {found}, but this version supports only format {FORMAT}: use the version that wrote it")]
     OtherFormat {
         /// The format found.
         found: u64,
     },
     /// A line that is no key.
-    #[error("line {line} is damaged: take another copy of the file")]
+    #[error("line {line} is damaged: use another copy of the file")]
     Damaged {
         /// Its number, from 1.
         line: u64,
     },
     /// The end is missing.
-    #[error("it is cut off after line {line}: take a complete copy of the file")]
+    #[error("it is truncated after line {line}: use a complete copy of the file")]
     CutOff {
         /// The number of the last line.
         line: u64,
     },
     /// The checksum or the count does not hold.
     #[error(
-        "its checksum does not match: it was changed or damaged after it was written; take another copy of the file"
+        "its checksum does not match: it was changed or damaged after it was written; use another copy of the file"
     )]
     Checksum,
 }
@@ -245,11 +245,20 @@ pub const IN_ETCD: &str = "the etcd of the cluster that loses them (there: `etcd
 /// See [`IN_ETCD`].
 pub const ON_STDOUT: &str = "what was written to stdout";
 
+/// Names a place for a sentence of `accept` or `prune`, which both save from the standby.
+pub fn describe_place(place: &str) -> &str {
+    match place {
+        IN_ETCD => "the standby's etcd; list them with `etcd-sync restore --saved --dry-run`",
+        ON_STDOUT => "this command's stdout",
+        file => file,
+    }
+}
+
 /// The command that restores the values at a place, ready for a shell.
 pub fn restore_command(place: &str) -> String {
     match place {
         IN_ETCD => "etcd-sync restore --saved".to_owned(),
-        ON_STDOUT => format!("etcd-sync restore FILE  # {ON_STDOUT}"),
+        ON_STDOUT => "etcd-sync restore FILE  # the file that stdout was redirected to".to_owned(),
         file => {
             format!("etcd-sync restore {}{}", if file.starts_with('-') { "./" } else { "" }, common_text::quoted(file))
         }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// There is nothing.
-    #[error("this cluster has no record of a link {link}; it has these: {known}")]
+    #[error("this cluster has no record of a link {link}; known links: {known}")]
     Unknown {
         /// The name.
         link: String,
@@ -20,7 +20,7 @@ pub enum Refusal {
         known: String,
     },
     /// Its synchronizer would write the record again, or stop.
-    #[error("a synchronizer of the link {link} is running ({holder}): uninstall it first, then run this again")]
+    #[error("a synchronizer of the link {link} is running ({holder}): uninstall it first, then run the command again")]
     Runs {
         /// The link.
         link: String,
@@ -29,7 +29,8 @@ pub enum Refusal {
     },
     /// A switch is under way.
     #[error(
-        "run {run} on the link {link} is not finished: finish it, or give it up with `etcd-sync journal --abandon --link {link}`"
+        "run {run} on the link {link} is not finished: finish it, or abandon it with `etcd-sync journal --abandon \
+         --link {link}`"
     )]
     OpenRun {
         /// The link.
@@ -38,7 +39,7 @@ pub enum Refusal {
         run: String,
     },
     /// The record has changed since it was shown.
-    #[error("the record of the link {link} has changed since it was shown: nothing was removed; run this again")]
+    #[error("the record of the link {link} changed after it was shown, so nothing was removed; run the command again")]
     Changed {
         /// The link.
         link: String,
@@ -88,12 +89,13 @@ impl Plan {
             None => "nothing was ever synchronized".to_owned(),
         });
         lines.push(format!(
-            "To remove: its record, {} below /etcd-sync/{link}/. Synchronized keys stay as they are.",
+            "To remove: its record, {} below /etcd-sync/{link}/. Synchronized keys are not changed.",
             count(*keys, "key")
         ));
         if *saved > 0 {
             lines.push(format!(
-                "With it go {}, saved before they were taken away: see `etcd-sync restore --saved --link {link}` first.",
+                "This also deletes {} saved by earlier commands. Check `etcd-sync restore --saved --link {link}` \
+                 first.",
                 count(*saved, "value")
             ));
         }
@@ -101,13 +103,13 @@ impl Plan {
             // A primary that serves uses them, and a standby puts nothing in place.
             let rest = match self.role {
                 Role::Primary => {
-                    format!("put them in place first, with the flags of this link: `etcd-sync activate --link {link}`.")
+                    format!("activate them first, with the flags of this link: `etcd-sync activate --link {link}`.")
                 }
                 _ => format!("promote this cluster first: `etcd-sync failover --link {link}`."),
             };
             lines.push(format!(
-                "With it go volumes and claims that are not live here ({waiting}). If the primary of this link serves, it has them, and \
-                 nothing is lost. If it is gone, {rest}"
+                "This also deletes waiting objects, such as volumes and claims ({waiting}). If the primary of this \
+                 link is running, it has them and nothing is lost. If it is gone, {rest}"
             ));
         }
         if self.role == Role::Primary && self.checkpoint.is_some() {
@@ -116,9 +118,9 @@ impl Plan {
             );
         }
         lines.push(match (others.is_empty(), self.ends_role()) {
-            (true, true) => "It is the last link: this cluster is no standby afterwards.".to_owned(),
-            (true, false) => "It is the last link; the role of this cluster stays.".to_owned(),
-            (false, _) => format!("Other links stay: {}.", others.join(", ")),
+            (true, true) => "This is the last link. The cluster will no longer be a standby.".to_owned(),
+            (true, false) => "This is the last link. The cluster keeps its role.".to_owned(),
+            (false, _) => format!("Remaining links: {}.", others.join(", ")),
         });
         lines.join("\n") + "\n"
     }
@@ -181,14 +183,14 @@ mod tests {
             text,
             "Link prod: /registry/\n\
              streaming, at revision 7 of cluster c1, last written 1.0 s ago\n\
-             To remove: its record, 12 keys below /etcd-sync/prod/. Synchronized keys stay as they are.\n\
-             Other links stay: default.\n"
+             To remove: its record, 12 keys below /etcd-sync/prod/. Synchronized keys are not changed.\n\
+             Remaining links: default.\n"
         );
         let promoted = Plan { saved: 1, waiting: 2, ..plan(Role::Primary, &[]) }.text();
-        assert!(promoted.contains("cannot rejoin") && promoted.contains("1 value, saved"), "{promoted}");
-        assert!(promoted.contains("not live here (2)"), "{promoted}");
+        assert!(promoted.contains("cannot rejoin") && promoted.contains("1 value saved"), "{promoted}");
+        assert!(promoted.contains("waiting objects, such as volumes and claims (2)"), "{promoted}");
         // Neither works while the primary of the link serves, and `activate` on no standby.
-        assert!(promoted.contains("If it is gone, put them in place first"), "{promoted}");
+        assert!(promoted.contains("If it is gone, activate them first"), "{promoted}");
         let standby = Plan { waiting: 2, ..plan(Role::Standby, &[]) }.text();
         assert!(standby.contains("`etcd-sync failover --link prod`") && !standby.contains("activate"), "{standby}");
     }

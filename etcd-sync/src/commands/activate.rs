@@ -15,8 +15,8 @@ pub async fn run(config: Config) -> Result<Outcome> {
     // After a failover of another link, this one's primary may live: it manages the same volumes.
     if let Ok(Role::None) = role(&config.primary.etcd()?).await {
         return refuse(format!(
-            "the primary of link {0} serves, and uses the volumes that wait here: stop it first; or, if it is to go on, remove the record of \
-             this link, and what waits with it: `etcd-sync unlink {0}`",
+            "the primary of link {0} is still running and uses the volumes that are waiting here. Stop that primary \
+             first. To keep it running instead, remove this link and its waiting objects with `etcd-sync unlink {0}`",
             config.link
         ));
     }

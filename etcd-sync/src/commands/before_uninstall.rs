@@ -57,8 +57,8 @@ pub async fn run(config: Config) -> Result<Outcome> {
 /// Says that nobody knows whether something waits, and forbids nothing: most likely this installation never worked.
 pub fn unknown(why: &str) -> Outcome {
     print(&format!(
-        "The synchronizer can be uninstalled, but whether volumes wait for the promotion is not known: {why}\n\
-         Did it ever synchronize, and shall this cluster take over? Then promote it (`etcd-sync failover`).\n"
+        "The synchronizer can be uninstalled, but the check for waiting volumes failed: {why}\n\
+         If this cluster was synchronized and must take over, promote it with `etcd-sync failover`.\n"
     ));
     Outcome::Success
 }
@@ -91,7 +91,7 @@ async fn promote(config: &Config, pair: &Pair, waiting: &Waiting) -> Result<Stri
         let contact_ms = record.primary_contact.as_ref().map(|contact| contact.at_ms);
         compared = match &verdict {
             Some(verdict) => Last { report: &verdict.report(), ended_ms: verdict.ended_ms, contact_ms }.found(),
-            None => "No comparison is on record: whether keys were missed is not known.".into(),
+            None => "No comparison is recorded, so it is unknown whether keys are missing.".into(),
         };
         // It may have come back meanwhile: to us, or to the synchronizer.
         let receiving = record.primary_contact != loss.seen;

@@ -17,8 +17,8 @@ use crate::flags::output::TableOutput;
 use crate::output::{Answer, Outcome, confirm, print, print_json, refuse};
 
 /// Said where more may be damaged.
-const GAP: &str = "What others deleted before that is NOT KNOWN: etcd has compacted a part of this standby's history that nobody\n\
-    had judged.\n";
+const GAP: &str = "Earlier deletions by other clients are NOT KNOWN: etcd compacted part of this\n\
+     standby's history before it was checked.\n";
 
 /// Keys shown.
 const SHOWN: usize = 50;
@@ -48,7 +48,7 @@ pub async fn run(config: Config, options: ConfirmArgs) -> Result<Outcome> {
         }
         return Ok(done(found.is_empty()));
     }
-    if let Answer::No(why) = confirm(found.len() as u64, "put them back", options.yes, options.output)? {
+    if let Answer::No(why) = confirm(found.len() as u64, "repair them", options.yes, options.output)? {
         return refuse(why);
     }
     let mut left = found.clone();
@@ -56,7 +56,9 @@ pub async fn run(config: Config, options: ConfirmArgs) -> Result<Outcome> {
         let (containers, rest): (Vec<Damaged>, Vec<Damaged>) =
             left.into_iter().partition(|one| one.is_container(&config.scope));
         for some in [containers, rest] {
-            put_back(&etcd, &keys, &encryption, &some).await.context("stopped in the middle: run it again to go on")?;
+            put_back(&etcd, &keys, &encryption, &some)
+                .await
+                .context("the repair did not finish; run the command again to continue")?;
         }
         tokio::time::sleep(CALM).await;
         left = look().await?.damaged;
@@ -65,8 +67,8 @@ pub async fn run(config: Config, options: ConfirmArgs) -> Result<Outcome> {
         }
     }
     match is_table {
-        true if left.is_empty() => print("All of them are back.\n"),
-        true => print(&format!("Not all are back. {}", text(&left, SHOWN))),
+        true if left.is_empty() => print("All keys were repaired.\n"),
+        true => print(&format!("Some keys were not repaired. {}", text(&left, SHOWN))),
         false => print_json(&json!({ "damaged": json(&found), "left": json(&left), "historyKnown": is_complete })),
     }
     Ok(done(left.is_empty()))

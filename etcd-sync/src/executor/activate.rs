@@ -65,9 +65,9 @@ impl Activated {
 
 impl fmt::Display for Activated {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} put in place", count(self.placed, "object"))?;
+        write!(f, "{} activated", count(self.placed, "object"))?;
         if self.dropped > 0 {
-            write!(f, "; {} dropped, because this cluster has its own", count(self.dropped, "object"))?;
+            write!(f, "; {} discarded (already present in this cluster)", count(self.dropped, "object"))?;
         }
         for (why, (number, keys)) in &self.kept {
             let more = if *number > keys.len() as u64 { ", …" } else { "" };
@@ -176,7 +176,7 @@ impl Activation<'_> {
     /// The first entries of a range, under the keys that they wait for.
     async fn read(&self, range: &KeyRange) -> Result<Vec<KeyValue>> {
         let request = ReadRange { range: range.clone(), limit: PAGE, keys_only: false, revision: 0 };
-        let page = self.etcd.read(request).await.context("what waits cannot be read")?;
+        let page = self.etcd.read(request).await.context("cannot read the waiting objects")?;
         let under_its_key = |kv: KeyValue| KeyValue { key: kv.key.slice(self.keys.waiting_prefix.len()..), ..kv };
         let entries: Vec<KeyValue> = page.kvs.into_iter().map(under_its_key).collect();
         self.encryption.unwrap_keys(&entries).await;
@@ -204,7 +204,7 @@ impl Activation<'_> {
                 return Ok(());
             }
         }
-        bail!("what waits keeps changing while it is put in place: give the same command again")
+        bail!("the waiting objects keep changing during activation; run the command again")
     }
 
     async fn decide(&self, kv: KeyValue) -> Result<(KeyValue, Fate)> {
@@ -234,7 +234,7 @@ impl Activation<'_> {
     }
 
     async fn live(&self, key: &Bytes) -> Result<Option<KeyValue>> {
-        let (found, _) = self.etcd.get(key).await.context("what is live cannot be read")?;
+        let (found, _) = self.etcd.get(key).await.context("cannot read the live objects")?;
         Ok(found)
     }
 
@@ -259,12 +259,12 @@ fn is_placed(outcome: Result<TxnReply, WriteError>) -> Result<bool> {
         }
         Err(failure) => {
             return Err(anyhow::Error::new(failure))
-                .context("what waits cannot be put in place (nothing of it is lost: give the same command again)");
+                .context("cannot activate the waiting objects (none are lost; run the command again)");
         }
     };
     let role = reply.gets.first().and_then(Option::as_ref).map(|kv| &kv.value[..]);
     if !reply.succeeded && role != Some(ROLE_PRIMARY) {
-        bail!("this cluster is not primary: nothing is put in place on a standby");
+        bail!("this cluster is not the primary; waiting objects can be activated only after the promotion");
     }
     Ok(reply.succeeded)
 }

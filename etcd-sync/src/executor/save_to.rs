@@ -53,7 +53,7 @@ impl SaveTo {
             Kept::Done => {}
             Kept::TooMany => return refuse(no_room),
             Kept::Changed => {
-                bail!("the role of this cluster was changed by another client meanwhile: nothing was changed")
+                bail!("another client changed this cluster's role, so this command changed nothing")
             }
         }
         std::fs::remove_file(file).with_context(|| format!("{} cannot be removed", file.display()))?;

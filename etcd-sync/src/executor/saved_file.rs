@@ -35,7 +35,7 @@ pub struct Saving {
 impl Saving {
     /// Makes the file; it must not exist.
     pub fn create(path: &Path, head: &Head) -> Result<Saving> {
-        let failed = || format!("cannot make the file {} (--backup FILE): nothing was deleted", path.display());
+        let failed = || format!("cannot create the file {} (--backup FILE): nothing was deleted", path.display());
         let file = OpenOptions::new().write(true).create_new(true).mode(MODE).open(path).with_context(failed)?;
         Saving::begin(Some(path.to_owned()), file, head)
     }
@@ -99,7 +99,7 @@ impl Saving {
     fn failed(&self) -> String {
         match (&self.path, self.kept) {
             (None, _) => "cannot write the saved values to stdout: nothing was deleted".to_owned(),
-            (Some(path), true) => format!("cannot write the file {}: make room there", path.display()),
+            (Some(path), true) => format!("cannot write the file {}: check the free disk space", path.display()),
             (Some(path), false) => {
                 format!("cannot write the file {} (--backup FILE): nothing was deleted", path.display())
             }
@@ -147,7 +147,7 @@ impl Saved {
         let mode = file.metadata().map(|data| data.permissions().mode()).unwrap_or(MODE);
         if mode & 0o077 != 0 {
             let mode = format!("{:04o}", mode & 0o7777);
-            tracing::warn!(file = %path.display(), mode, "others may read the values in this file: chmod 0600");
+            tracing::warn!(file = %path.display(), mode, "other users can read this file: run chmod 0600");
         }
         let unusable = || format!("{} cannot be used", path.display());
         let (mut decoder, mut head, mut start) = (Decoder::default(), None, 0);

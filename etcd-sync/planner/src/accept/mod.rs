@@ -30,8 +30,10 @@ pub enum Refusal {
     Role(#[from] NotStandby),
     /// It runs where files do not last, and there is too much for the standby's etcd.
     #[error(
-        "there are too many values, or values of an earlier command (`etcd-sync restore --saved`), to save them on the standby itself, and this runs in a pod, whose files are lost with it: give `--backup -` and redirect stdout to a file \
-         (`kubectl exec … -- etcd-sync accept --yes --backup - > saved.jsonl`), or --backup FILE on a volume that stays"
+        "the values cannot be saved in the standby's etcd: there are too many, or it still has values from an earlier \
+         command (`etcd-sync restore --saved`). A file in this pod would be lost with the pod. Use `--backup -` and \
+         redirect stdout to a file (`kubectl exec … -- etcd-sync accept --yes --backup - > saved.jsonl`), or use \
+         --backup FILE on a persistent volume"
     )]
     InPod,
     /// Values are secrets.
@@ -42,8 +44,9 @@ pub enum Refusal {
     TwoOnStdout,
     /// The question is about a primary that is not there now.
     #[error(
-        "the question is about a primary with cluster id {asked}, and --primary-endpoints lead to cluster {found}: wrong \
-         endpoints, or the primary was replaced since; a running synchronizer asks again within seconds"
+        "the pending approval is for a primary with cluster id {asked}, but --primary-endpoints point to cluster \
+         {found}. Check the endpoints. If the primary was replaced, a running synchronizer requests a new approval \
+         within seconds"
     )]
     OtherPrimary {
         /// Of the question.
@@ -52,10 +55,10 @@ pub enum Refusal {
         found: String,
     },
     /// The question was withdrawn meanwhile.
-    #[error("nothing is asked any more: see `etcd-sync status`")]
+    #[error("no approval is pending any more; see `etcd-sync status`")]
     Withdrawn,
     /// Something else is asked now.
-    #[error("the question is another one than the one that was shown: run it again to see the new one")]
+    #[error("the pending approval changed; run the command again to see the new one")]
     OtherQuestion,
 }
 

@@ -115,7 +115,7 @@ fn what_the_synchronizer_counted_is_shown_beside_it() {
     plan.question.losses = Some(losses.clone());
     let text = plan.text(9);
     for row in [
-        "   DELETED  REPLACED     ASKED  RESOURCE    NAMESPACE\n",
+        "   DELETED  REPLACED  REPORTED  RESOURCE    NAMESPACE\n",
         "         2         0         1  configmaps  apps\n",
         "         0         0         1  secrets     other\n",
     ] {
@@ -123,7 +123,7 @@ fn what_the_synchronizer_counted_is_shown_beside_it() {
     }
     let nothing_now = Plan { compared: true, ..Plan::new("default", plan.question.clone(), 1) };
     let text = nothing_now.text(9);
-    assert!(text.contains("secrets     other") && !text.contains("The first keys"), "{text}");
+    assert!(text.contains("secrets     other") && !text.contains("First keys"), "{text}");
 }
 
 fn checkpoint_at(primary: &str, revision: Revision) -> Checkpoint {
@@ -148,32 +148,32 @@ fn plan(topic: Topic) -> Plan {
 fn the_text_of_a_question() {
     let text = plan(Topic::OtherHistory).text(2);
     let expected = "\
-Link default is paused: the primary's history is not the one that this standby
-was synchronized from; it was restored from a backup most likely.
-Found: its revision went back from 153 to 60.
-Asked by pod-a at 1970-01-01T00:00:00Z, 1m ago.
+Link default is paused: the primary's history has diverged from the history that
+this standby copied; the primary was probably restored from a backup.
+Evidence: its revision went back from 153 to 60.
+Approval requested by pod-a at 1970-01-01T00:00:00Z, 1m ago.
 
-This standby would lose, by a comparison made now:
-  3  keys, deleted
-  1  values, replaced by those of the primary
-Of the deleted, 1 may be the standby's own and stay: its history is asked when
-the copy comes to them.
+Both clusters were compared just now. This standby would lose:
+  3  keys (deleted)
+  1  values (replaced by the primary's)
+Of the deleted keys, 1 may have been created on the standby. The resync checks
+the standby's history and keeps such keys.
 
    DELETED  REPLACED  RESOURCE    NAMESPACE
          2         0  configmaps  apps
          1         0  namespaces  -
   … and 1 more (--limit 0 shows all)
 
-The first keys:
+First keys:
   deleted   /registry/configmaps/apps/a
   deleted   /registry/configmaps/apps/b
   … and 2 more (--limit 0 shows all)
 
-The answer is good once and for 1h, for this primary as it is now, and for these
-resources and namespaces, however many keys of them.
+The approval can be used once, within 1h. It applies to this primary's current
+history and to any number of keys in these resources and namespaces.
 
-The other way out: if this standby holds the newer data, do not accept.
-`etcd-sync failover` promotes it and keeps the newer data.
+If this standby has the newer data, do not approve. Run `etcd-sync failover`
+instead: it promotes the standby and keeps that data.
 ";
     assert_eq!(text, expected);
     assert_eq!(plan(Topic::OtherHistory).confirmation(), "4");
@@ -223,7 +223,7 @@ fn too_many_groups_are_covered_in_all_namespaces() {
     assert!(answer.covers(&scope(), b"/registry/configmaps/elsewhere/a"));
     assert!(!answer.covers(&scope(), b"/registry/services/specs/apps/a"));
     let words = plan.text(1).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("it covers the resources in all namespaces"), "{words}");
+    assert!(words.replace('\n', " ").contains("covers these resources in all namespaces"), "{words}");
 }
 
 #[test]

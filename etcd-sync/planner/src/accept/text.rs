@@ -48,20 +48,19 @@ pub fn name(topic: Topic) -> &'static str {
 /// What a topic means, in one sentence without its full stop.
 pub fn meaning(topic: Topic) -> &'static str {
     match topic {
-        Topic::OtherPrimary => "the primary is another cluster than the one that this standby was synchronized from",
+        Topic::OtherPrimary => "the primary is not the cluster that this standby was synchronized from",
         Topic::OtherHistory => {
-            "the primary's history is not the one that this standby was synchronized from; it was restored from a backup most likely"
+            "the primary's history has diverged from the history that this standby copied; the primary was probably \
+             restored from a backup"
         }
-        Topic::StandbyRestored => {
-            "this standby's own etcd was restored from a backup, and the record of this link with it"
-        }
-        Topic::EmptyPrimary => "the primary has no key in scope",
-        Topic::Deletions => "a copy would take away more of this standby than the limit allows",
+        Topic::StandbyRestored => "this standby's etcd, including the record of this link, was restored from a backup",
+        Topic::EmptyPrimary => "the primary has no keys in scope",
+        Topic::Deletions => "a resync would remove more data from this standby than the limit allows",
         Topic::Unproved => {
-            "nothing proves that the primary's history is the one that this standby was synchronized from, and a copy would take \
-             away more than can be saved on the standby"
+            "the primary's history cannot be verified against this standby's checkpoint, and a resync would remove \
+             more data than can be saved on the standby"
         }
-        Topic::Brake => "the primary deletes more at once than the brake lets pass",
+        Topic::Brake => "the primary deleted more objects at once than the brake allows",
     }
 }
 
@@ -69,19 +68,19 @@ pub fn meaning(topic: Topic) -> &'static str {
 fn beware(topic: Topic) -> Option<&'static str> {
     match topic {
         Topic::OtherPrimary | Topic::OtherHistory => Some(
-            "The other way out: if this standby holds the newer data, do not accept. `etcd-sync failover` promotes it and keeps the \
-             newer data.",
+            "If this standby has the newer data, do not approve. Run `etcd-sync failover` instead: it promotes the \
+             standby and keeps that data.",
         ),
         Topic::StandbyRestored => Some(
-            "If this cluster was promoted since the moment that the record is from, do not stream into it: uninstall this \
-             synchronizer.",
+            "If this cluster was promoted after the backup was taken, do not approve. Uninstall this synchronizer \
+             instead.",
         ),
         Topic::EmptyPrimary => Some(
-            "Check --primary-endpoints and --prefix first: an empty primary is a mistake in one of them most of the time.",
+            "Check --primary-endpoints and --prefix first. An empty primary usually means that one of them is wrong.",
         ),
         Topic::Brake => Some(
-            "If the deletion on the primary was a mistake, do not accept: this standby still holds the objects, and `etcd-sync \
-             failover` keeps them.",
+            "If the deletion on the primary was a mistake, do not approve. This standby still has the objects, and \
+             `etcd-sync failover` keeps them.",
         ),
         Topic::Deletions | Topic::Unproved => None,
     }
@@ -94,12 +93,15 @@ impl Plan {
         let mut text = String::new();
         let lasts = ago(self.now_ms, question.asked_ms);
         paragraph(&mut text, &format!("Link {} is paused: {}.", self.link, meaning(question.topic)));
-        paragraph(&mut text, &format!("Found: {}.", question.evidence));
-        paragraph(&mut text, &format!("Asked by {} at {}, {lasts}.", question.holder, moment(question.asked_ms)));
+        paragraph(&mut text, &format!("Evidence: {}.", question.evidence));
+        paragraph(
+            &mut text,
+            &format!("Approval requested by {} at {}, {lasts}.", question.holder, moment(question.asked_ms)),
+        );
         if let Some((at_ms, by)) = &self.answered {
             paragraph(
                 &mut text,
-                &format!("Answered by {by} {} already; the answer is still good.", ago(self.now_ms, *at_ms)),
+                &format!("Already approved by {by} {}. That approval is still valid.", ago(self.now_ms, *at_ms)),
             );
         }
         text.push('\n');
@@ -113,7 +115,7 @@ impl Plan {
 
     fn losses(&self, text: &mut String, limit: usize) {
         if !self.compared {
-            text.push_str("The answer itself takes nothing away: the copy that follows may ask again.\n");
+            text.push_str("This approval deletes nothing. The resync that follows may need another one.\n");
             return;
         }
         let groups = self.all_groups().len();
@@ -122,26 +124,27 @@ impl Plan {
             return;
         }
         let Count { deleted, replaced } = self.total;
-        text.push_str("This standby would lose, by a comparison made now:\n");
+        text.push_str("Both clusters were compared just now. This standby would lose:\n");
         let width = deleted.max(replaced).to_string().len();
-        text.push_str(&format!("  {deleted:width$}  keys, deleted\n"));
-        text.push_str(&format!("  {replaced:width$}  values, replaced by those of the primary\n"));
+        text.push_str(&format!("  {deleted:width$}  keys (deleted)\n"));
+        text.push_str(&format!("  {replaced:width$}  values (replaced by the primary's)\n"));
         if self.undecided > 0 {
             let undecided = self.undecided;
             paragraph(
                 text,
                 &format!(
-                    "Of the deleted, {undecided} may be the standby's own and stay: its history is asked when the copy comes to them."
+                    "Of the deleted keys, {undecided} may have been created on the standby. The resync checks the \
+                     standby's history and keeps such keys."
                 ),
             );
         }
         text.push('\n');
         self.table(text, limit);
         if self.question.losses.is_some() {
-            paragraph(text, "ASKED: as the synchronizer counted it, which stops when it is too much.");
+            paragraph(text, "REPORTED: the synchronizer's count. It stops counting at the limit.");
         }
         if self.count() > 0 {
-            text.push_str("\nThe first keys:\n");
+            text.push_str("\nFirst keys:\n");
             for (key, loss) in self.first.iter().take(limit) {
                 let verb = if *loss == Loss::Replaced { "replaced" } else { "deleted " };
                 text.push_str(&format!("  {verb}  {key}\n"));
@@ -152,15 +155,18 @@ impl Plan {
         paragraph(
             text,
             &format!(
-                "The answer is good once and for {}, for this primary as it is now, and for these resources and namespaces, \
-                 however many keys of them.",
+                "The approval can be used once, within {}. It applies to this primary's current history and to any \
+                 number of keys in these resources and namespaces.",
                 age(Duration::from_millis(ACCEPTANCE_MS))
             ),
         );
         if groups > GROUPS_MAX {
             paragraph(
                 text,
-                &format!("These are too many pairs ({groups}) to list: it covers the resources in all namespaces."),
+                &format!(
+                    "There are too many resource and namespace pairs ({groups}) to record, so the approval covers \
+                     these resources in all namespaces."
+                ),
             );
         }
     }
@@ -169,7 +175,7 @@ impl Plan {
         let dash = |text: &str| if text.is_empty() { "-".to_owned() } else { text.to_owned() };
         let all = self.all_groups();
         let mut rows: Vec<[String; 5]> =
-            vec![["DELETED", "REPLACED", "ASKED", "RESOURCE", "NAMESPACE"].map(str::to_owned)];
+            vec![["DELETED", "REPLACED", "REPORTED", "RESOURCE", "NAMESPACE"].map(str::to_owned)];
         for (group, (Count { deleted, replaced }, asked)) in all.iter().take(limit) {
             let counts = [deleted, replaced, asked].map(u64::to_string);
             let [deleted, replaced, asked] = counts;
@@ -216,25 +222,25 @@ impl Given {
     /// The outcome for people.
     pub fn text(&self) -> String {
         let mut text = String::new();
-        if let Some(place) = &self.saved_in {
+        if let Some(place) = self.saved_in.as_deref().map(crate::saved::describe_place) {
             text.push_str(&format!("Saved: {} in {place}\n", count(self.saved, "value")));
         }
         let said = match &self.next {
-            None => "Not accepted.".to_owned(),
-            Some(Next::Continues) => "Accepted, and replication continues: see `etcd-sync status`.".to_owned(),
+            None => "Not approved.".to_owned(),
+            Some(Next::Continues) => "Approved. Replication continues: see `etcd-sync status`.".to_owned(),
             Some(Next::AsksAgain(topic)) => format!(
-                "Accepted. The link is paused again, because {}: run `etcd-sync accept` again.",
+                "Approved. The link is paused again, because {}. Run `etcd-sync accept` again.",
                 meaning(*topic)
             ),
             Some(Next::NoSynchronizer) => format!(
-                "Accepted. No synchronizer is running: the next one uses the answer if it starts within {}.",
+                "Approved. No synchronizer is running. The next one uses the approval if it starts within {}.",
                 age(Duration::from_millis(ACCEPTANCE_MS))
             ),
-            Some(Next::Waits) => "Accepted. The synchronizer has not continued yet: see `etcd-sync status`.".to_owned(),
+            Some(Next::Waits) => "Approved. The synchronizer has not continued yet: see `etcd-sync status`.".to_owned(),
         };
         paragraph(&mut text, &said);
         if let Some(place) = self.saved_in.as_ref().filter(|_| self.next.is_some()) {
-            text.push_str(&format!("To put deleted keys back: {}\n", crate::saved::restore_command(place)));
+            text.push_str(&format!("To restore deleted keys: {}\n", crate::saved::restore_command(place)));
         }
         text
     }

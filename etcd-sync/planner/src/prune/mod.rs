@@ -213,7 +213,7 @@ impl Fate {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The standby has no record of the link.
-    #[error("nothing was ever synchronized into this standby by link {link}: check --standby-endpoints and --link")]
+    #[error("link {link} has never synchronized into this standby: check --standby-endpoints and --link")]
     NeverSynchronized {
         /// The link.
         link: String,
@@ -223,8 +223,8 @@ pub enum Refusal {
     Role(#[from] NotStandby),
     /// What the synchronizer does not trust cannot show which keys are surplus.
     #[error(
-        "nothing was deleted: replication is paused, and which keys are surplus is certain only when it is not (a running `etcd-sync \
-         run` clears this state as soon as its reason is gone): {why}"
+        "nothing was deleted, because surplus keys cannot be identified reliably while replication is paused. A \
+         running `etcd-sync run` continues as soon as the cause is fixed. Cause: {why}"
     )]
     Paused {
         /// Why.
@@ -232,11 +232,12 @@ pub enum Refusal {
     },
     /// What only the standby has is not known yet.
     #[error(
-        "the first sync is not complete: what only the standby has is known when `etcd-sync status` says streaming"
+        "the first sync is not complete, so the surplus keys are not known yet; wait until `etcd-sync status` shows \
+         streaming"
     )]
     FirstSync,
     /// More than the limit.
-    #[error("{count} keys are more than --deletion-limit {limit}: read the plan, then give --accept-deletions {count}")]
+    #[error("{count} keys exceed --deletion-limit {limit}: review the plan, then pass --accept-deletions {count}")]
     TooMany {
         /// Keys of the plan.
         count: u64,
@@ -245,8 +246,9 @@ pub enum Refusal {
     },
     /// It runs where files do not last, and there is too much for the standby's etcd.
     #[error(
-        "nothing was deleted: there are too many values, or values of an earlier command (`etcd-sync restore --saved`), to save them on the standby itself, and this runs in a pod, whose files are lost \
-         with it: run `etcd-sync prune` on a machine whose files stay, or give --backup FILE on a volume that stays"
+        "nothing was deleted, because the values cannot be saved in the standby's etcd: there are too many, or it \
+         still has values from an earlier command (`etcd-sync restore --saved`). A file in this pod would be lost \
+         with the pod. Run `etcd-sync prune` outside a pod, or use --backup FILE on a persistent volume"
     )]
     InPod,
 }
@@ -276,8 +278,8 @@ pub fn may_delete(count: u64, limit: u64, accepted: Option<u64>) -> Result<(), R
 /// Only a standby may be written to.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the link's role in this cluster must be \"standby\", and is {found}: it was promoted and serves users, or it is the wrong \
-     cluster; nothing is deleted from it or put back into it (check --standby-endpoints and --link)"
+    "this cluster's role must be \"standby\", but is {found}. The cluster was promoted, or it is the wrong cluster, \
+     so this command does not change it. Check --standby-endpoints and --link"
 )]
 pub struct NotStandby {
     /// What the role key holds, for people.

@@ -48,7 +48,7 @@ pub(super) fn warnings(scope: &Scope, selected: &[Candidate], others: &[Candidat
             warn(WarningKind::Namespace, format!("{left} surplus keys in it are not selected"));
         }
         if relative.starts_with(CLAIMS.as_bytes()) {
-            warn(WarningKind::Claim, "what is on its volume is in no backup".to_owned());
+            warn(WarningKind::Claim, "the data on its volume is not saved".to_owned());
         }
         if relative.starts_with(CRDS.as_bytes())
             && let Some(name) = ObjectKey::parse(relative).map(|object| object.name)
@@ -73,23 +73,24 @@ impl WarningKind {
     pub fn text(self) -> &'static str {
         match self {
             WarningKind::Owner => {
-                "Owners: once they are gone, the standby's garbage collector deletes everything they own, selected or not"
+                "Owners: after they are deleted, the standby's garbage collector deletes all their dependents, \
+                 selected or not"
             }
             WarningKind::Namespace => {
-                "Namespaces: without its own object the rest of a namespace's content stays forever, also what is out of scope; \
-                 `kubectl delete namespace` on the standby removes both"
+                "Namespaces: deleting only the Namespace key leaves its contents in etcd forever, including objects \
+                 that are out of scope. Use `kubectl delete namespace` on the standby to delete both"
             }
             WarningKind::Definition => {
-                "Definitions: the custom resources of a CRD stay in etcd, out of everybody's reach; `kubectl delete crd` on the \
-                 standby removes both"
+                "CRDs: deleting only the CRD key leaves its custom resources in etcd, where the API server cannot \
+                 reach them. Use `kubectl delete crd` on the standby to delete both"
             }
             WarningKind::Claim => {
-                "Volumes: the standby's controller releases the volume of a claim that is gone, and destroys it where its reclaim \
-                 policy is Delete; no restore brings that back"
+                "Volumes: when a claim is deleted, the standby's controller releases its volume, and destroys it if \
+                 the reclaim policy is Delete. `etcd-sync restore` cannot undo that"
             }
             WarningKind::Finalizers => {
-                "Finalizers: nobody runs them for a key deleted in etcd, and what they would clean up outside stays; `kubectl \
-                 delete` on the standby does"
+                "Finalizers: they do not run when a key is deleted directly in etcd, so external resources are not \
+                 cleaned up. Use `kubectl delete` on the standby to run them"
             }
         }
     }
@@ -120,21 +121,26 @@ impl Plan {
         }
         let reasons: HashSet<&str> = shown.iter().map(|row| origin(row.candidate.reason)).collect();
         if reasons.contains("local") {
-            text.push_str("local: made on the standby, not by the synchronizer.\n");
+            text.push_str("local: created on the standby, not by the synchronizer.\n");
         }
         if reasons.contains("leftover") {
-            text.push_str("leftover: mirrored once and deleted on the primary since, or of unknown origin.\n");
+            text.push_str("leftover: replicated earlier and since deleted on the primary, or of unknown origin.\n");
         }
         if reasons.contains("orphan") {
-            text.push_str("orphan: the standby's own, in a namespace that was deleted. It is saved, but `restore` puts no pod or Lease back.\n");
+            text.push_str(
+                "orphan: created on the standby, in a namespace that was deleted. It is saved, but `restore` does not \
+                 restore pods or Leases.\n",
+            );
         }
         if surplus > KEPT_MAX as u64 {
-            text.push_str(&format!("Only the first {KEPT_MAX} surplus keys were read: prune again for the others.\n"));
+            text.push_str(&format!(
+                "Only the first {KEPT_MAX} surplus keys were read. Run prune again for the rest.\n"
+            ));
         }
         if self.age_unknown > 0 {
             let count = self.age_unknown;
             text.push_str(&format!(
-                "Not selected, because their age is not known: {count} (without --older-than they are)\n"
+                "Not selected, because their age is unknown: {count} (omit --older-than to select them)\n"
             ));
         }
         for key in &self.not_surplus {
@@ -230,11 +236,11 @@ impl Outcome {
 
     /// The outcome for people. `file` is where the keys are saved, if any are.
     pub fn text(&self, file: Option<&str>) -> String {
-        let saved = file.map(|file| format!(" (saved in {file})")).unwrap_or_default();
+        let saved = file.map(|file| format!(" (saved in {})", crate::saved::describe_place(file))).unwrap_or_default();
         let mut text = format!("Deleted: {}{saved}\n", self.count(Fate::Deleted));
         if self.count(Fate::Gone) > 0 {
             text.push_str(&format!(
-                "Gone meanwhile, by the garbage collector or another client: {}\n",
+                "Already deleted by the garbage collector or another client: {}\n",
                 self.count(Fate::Gone)
             ));
         }
@@ -245,7 +251,7 @@ impl Outcome {
             text.push_str(&format!("  {key}  ({})\n", fate.text()));
         }
         if let Some(file) = file {
-            text.push_str(&format!("To put them back: {}\n", crate::saved::restore_command(file)));
+            text.push_str(&format!("To restore them: {}\n", crate::saved::restore_command(file)));
         }
         text
     }
@@ -266,7 +272,7 @@ impl Fate {
     fn text(self) -> &'static str {
         match self {
             Fate::Deleted => "deleted",
-            Fate::Gone => "gone already",
+            Fate::Gone => "already deleted",
             Fate::Changed => "changed since the plan: check it, and prune again if it is still to be deleted",
             Fate::OnPrimary => "the primary has it now: it is no longer surplus",
         }

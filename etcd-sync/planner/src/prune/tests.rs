@@ -131,12 +131,12 @@ fn the_plan_reads_like_this() {
   leftover  secrets     apps       unknown  /registry/secrets/apps/encrypted
   local     Deployment  apps       2h       /registry/deployments/apps/web
   local     ReplicaSet  apps       2h       /registry/replicasets/apps/web-1
-local: made on the standby, not by the synchronizer.
-leftover: mirrored once and deleted on the primary since, or of unknown origin.
-Warning: Owners: once they are gone, the standby's garbage collector deletes everything they own, selected or not.
+local: created on the standby, not by the synchronizer.
+leftover: replicated earlier and since deleted on the primary, or of unknown origin.
+Warning: Owners: after they are deleted, the standby's garbage collector deletes all their dependents, selected or not.
   /registry/deployments/apps/web  (owns 1 of the selected keys, and 1 surplus keys that are not selected and not saved)
-Warning: Namespaces: without its own object the rest of a namespace's content stays forever, also what is out of scope; \
-`kubectl delete namespace` on the standby removes both.
+Warning: Namespaces: deleting only the Namespace key leaves its contents in etcd forever, including objects that are \
+out of scope. Use `kubectl delete namespace` on the standby to delete both.
   /registry/namespaces/shop  (1 surplus keys in it are not selected)
 "
     );
@@ -193,8 +193,9 @@ fn an_outcome_names_what_stays() {
     assert!(!outcome.is_complete());
     assert_eq!(
         outcome.text(Some("saved.jsonl")),
-        "Deleted: 1 (saved in saved.jsonl)\nGone meanwhile, by the garbage collector or another client: 1\nNot deleted: 1\n  /c\\xff  (changed since \
-         the plan: check it, and prune again if it is still to be deleted)\nTo put them back: etcd-sync restore saved.jsonl\n"
+        "Deleted: 1 (saved in saved.jsonl)\nAlready deleted by the garbage collector or another client: 1\n\
+         Not deleted: 1\n  /c\\xff  (changed since the plan: check it, and prune again if it is still to be deleted)\n\
+         To restore them: etcd-sync restore saved.jsonl\n"
     );
     assert_eq!(outcome.json(Some("f"))["notDeleted"], serde_json::json!([{ "key": "/c\\xff", "reason": "changed" }]));
 }

@@ -69,7 +69,7 @@ impl Command<'_> {
             return refuse(Refusal::Terminal);
         }
         let Some(asked) = self.ask().await? else {
-            self.show("Nothing is asked: this link waits for no answer.\n");
+            self.show("No approval is pending for this link.\n");
             return Ok(());
         };
         let encryption = self.config.encryption()?;
@@ -93,7 +93,7 @@ impl Command<'_> {
             return Ok(());
         }
         let expected = plan.confirmation();
-        let question = format!("Type {expected} to accept this, anything else to leave replication paused: ");
+        let question = format!("Type {expected} to approve this, anything else to leave replication paused: ");
         if let Answer::No(why) = typed(&question, &expected, self.options.yes, self.options.output)? {
             return refuse(why);
         }
@@ -160,7 +160,7 @@ impl Command<'_> {
             file.add(standby)
         })
         .await
-        .context("the values cannot be saved: nothing was accepted")?;
+        .context("cannot save the values, so nothing was approved")?;
         file.finish()?;
         given.saved = saved;
         given.saved_in = Some(match to_stdout {
@@ -187,11 +187,11 @@ impl Command<'_> {
                 Err(WriteError::NotApplied(error) | WriteError::Unknown(error)) => error,
             };
             if !error.is_transient() {
-                return Err(error).context("the answer cannot be written");
+                return Err(error).context("cannot write the approval");
             }
             sleep(retry::jitter(PAUSE)).await;
         }
-        bail!("the answer could not be written: nothing was accepted, or see `etcd-sync status`; run it again")
+        bail!("could not confirm that the approval was written; check `etcd-sync status`, then run the command again")
     }
 
     /// Waits until a synchronizer has taken the answer up.
@@ -250,7 +250,7 @@ impl Command<'_> {
                 }
                 or_refused(error, |refusal| {
                     tell(Some(&refusal.to_string()), None);
-                    refused(&format!("nothing was accepted: {refusal}"))
+                    refused(&format!("nothing was approved: {refusal}"))
                 })
             }
         }

@@ -184,8 +184,10 @@ async fn execute(
     }
     let Some(error) = first_error else { return Ok(Some(name)) };
     let told = format!(
-        "stopped in the middle, with {} keys deleted; all that may be gone are saved in {name}; another `etcd-sync prune` goes on",
-        done.count(Fate::Deleted)
+        "prune stopped after deleting {} keys. Every key that may have been deleted is saved in {}. Run \
+         `etcd-sync prune` again to continue",
+        done.count(Fate::Deleted),
+        etcd_sync_planner::saved::describe_place(&name)
     );
     Err((Some(name), error.context(told)))
 }

@@ -66,7 +66,7 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Outcome> {
             let checkpoint = fit(&pair, &config, head.as_ref(), options.accept_other_cluster).await?;
             match Primary::find(&pair.primary, &config.scope, &checkpoint.primary, options.without_primary).await {
                 Ok(primary) => primary,
-                Err(reason) => return Ok(refused(&format!("nothing was put back: {reason}"))),
+                Err(reason) => return Ok(refused(&format!("nothing was restored: {reason}"))),
             }
         }
     };
@@ -91,14 +91,14 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Outcome> {
     let count = plan.count(State::Absent);
     if options.dry_run || count == 0 {
         if source.head.is_none() && !items.is_empty() && count == 0 && options.output == TableOutput::Table {
-            print("Nothing is to be put back. `etcd-sync restore --saved --discard` deletes what is saved.\n");
+            print("Nothing to restore. To delete the saved values, run `etcd-sync restore --saved --discard`.\n");
         }
         tell(None, None, None, 0);
         return Ok(good(plan.is_good()));
     }
-    if let Answer::No(why) = confirm(count, "put them back", options.yes, options.output)? {
+    if let Answer::No(why) = confirm(count, "restore them", options.yes, options.output)? {
         tell(Some(&why.to_string()), None, None, 0);
-        return Ok(refused(&format!("nothing was put back: {why}")));
+        return Ok(refused(&format!("nothing was restored: {why}")));
     }
     let mut outcome = work.put_back(&mut states).await;
     let done = Report::new(items.iter().zip(states.iter().copied()));
@@ -115,14 +115,14 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Outcome> {
     if options.output == TableOutput::Table {
         print(&format!("Done:\n{}", done.text(options.limit.unwrap_or(usize::MAX))));
         if cleared > 0 {
-            print(&format!("{cleared:>9}  no longer saved\n"));
+            print(&format!("{cleared:>9}  removed from the saved values\n"));
         }
     }
     if config.log.detail {
         let after = items.iter().zip(&states);
         after.for_each(|(item, state)| tracing::info!(key = %printable(&item.key), ?state, "restored"));
     }
-    outcome.context("stopped in the middle; run it again to go on: what is back is left as it is")?;
+    outcome.context("the restore did not finish; run the command again to restore the remaining keys")?;
     Ok(good(done.is_good()))
 }
 
@@ -144,7 +144,7 @@ impl Source {
             Some(Head { link, at, cluster, .. }) => {
                 format!("{count} keys, saved at {at} from cluster {cluster} (link {link}):\n")
             }
-            None => format!("{count} values, saved before they were taken away:\n"),
+            None => format!("{count} values, saved before they were deleted or replaced:\n"),
         }
     }
 }
@@ -196,7 +196,7 @@ async fn discard(pair: &Pair, values: &SavedValues, items: &[Item], options: &Re
         tell(None, 0);
         return Ok(Outcome::Success);
     }
-    let action = "delete the saved values for good";
+    let action = "delete the saved values permanently";
     if let Answer::No(why) = confirm(items.len() as u64, action, options.yes, options.output)? {
         tell(Some(&why.to_string()), 0);
         return Ok(refused(&format!("nothing was deleted: {why}")));
@@ -261,7 +261,7 @@ impl Work<'_> {
             anyhow::Ok(item.state(self.scope, found.as_ref(), on_primary))
         };
         let states = iter(0..self.items.len()).map(state).buffered(READS_AT_ONCE);
-        states.try_collect().await.context("the clusters cannot be read: nothing was put back")
+        states.try_collect().await.context("the clusters cannot be read: nothing was restored")
     }
 
     /// Puts back what is absent, and tells in `states` what became of it.
@@ -371,7 +371,7 @@ impl Work<'_> {
             }
             tracing::warn!(
                 keys = gone.len(),
-                "gone again, by the standby's garbage collector most likely: putting back"
+                "restored keys were deleted again, probably by the standby's garbage collector: restoring them again"
             );
             self.put_in_order(&gone, states).await?;
             (calm_from, times) = (Instant::now(), times + 1);

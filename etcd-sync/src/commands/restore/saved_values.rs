@@ -62,5 +62,5 @@ async fn clear(pair: &Pair, entry: &KeyValue) -> Result<bool> {
             Err(error) => return Err(error).context("a saved value cannot be deleted"),
         }
     }
-    bail!("a saved value could not be deleted: run it again")
+    bail!("a saved value could not be deleted: run the command again")
 }

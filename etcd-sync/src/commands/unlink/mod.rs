@@ -69,17 +69,18 @@ pub async fn run(config: Config, options: UnlinkConfig) -> Result<Outcome> {
     if options.dry_run {
         return Ok(Outcome::Success);
     }
-    let question = format!("Type {} to remove this record, anything else to leave it: ", plan.link);
+    let question = format!("Type {} to remove this record, anything else to cancel: ", plan.link);
     if let Answer::No(why) = typed(&question, &plan.link, options.yes, options.output)? {
         return refuse(why);
     }
     migrate(&standby).await?;
     let txn = remove(&keys, scope.as_ref(), record.checkpoint.as_ref(), plan.ends_role());
-    let removed = standby.txn(txn).await.context("whether the record was removed is not known: run this again")?;
+    let removed =
+        standby.txn(txn).await.context("cannot tell whether the record was removed; run the command again")?;
     if !removed.succeeded {
         return refuse(Refusal::Changed { link: plan.link });
     }
-    clear(&standby, range, &marker).await.context("a part of the record is left: run this again")?;
+    clear(&standby, range, &marker).await.context("part of the record was not removed; run the command again")?;
     show(true);
     Ok(Outcome::Success)
 }
