@@ -1,4 +1,4 @@
-//! The documents: links lead somewhere, commands have the flags that they show, and what is marked to be run is run by a test.
+//! Checks the manual: links have targets, commands use existing flags, and every shell block is tested or marked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -10,10 +10,10 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Every page: of the top folder, of `docs`, of the decisions.
+/// Returns the path and the text of every page.
 fn pages() -> Result<Vec<(PathBuf, String)>> {
     let mut pages = Vec::new();
-    for folder in ["", "docs", "docs/decisions", "charts"] {
+    for folder in ["", "docs", "charts", "fuzz", "etcd-sync/compat"] {
         for entry in std::fs::read_dir(root().join(folder))? {
             let path = entry?.path();
             if path.extension().is_some_and(|extension| extension == "md") {
@@ -61,31 +61,152 @@ fn anchor(heading: &str) -> String {
     kept.map(|c| if c == ' ' { '-' } else { c }).collect()
 }
 
+/// Returns the headings of a page, without their `#` signs.
+fn headings(page: &Path) -> Result<Vec<String>> {
+    let (_, prose) = blocks(&std::fs::read_to_string(page)?, "none");
+    let lines = prose.lines().filter(|line| line.starts_with('#'));
+    Ok(lines.map(|line| line.trim_start_matches('#').trim().to_owned()).collect())
+}
+
+/// Checks that a `FILE`, `FILE#anchor` or `#anchor` link on this page has a target.
+fn has_target(page: &Path, link: &str) -> Result<bool> {
+    let (file, wanted) = link.split_once('#').unwrap_or((link, ""));
+    let target = if file.is_empty() { page.to_owned() } else { page.with_file_name(file) };
+    Ok(target.exists() && (wanted.is_empty() || headings(&target)?.iter().any(|heading| anchor(heading) == wanted)))
+}
+
 #[test]
 fn every_link_leads_to_a_page_and_a_heading_that_are_there() -> Result<()> {
     let mut broken = Vec::new();
     for (page, text) in pages()? {
         let (_, prose) = blocks(&text, "none");
         for link in prose.split("](").skip(1).filter_map(|rest| rest.split_once(')')).map(|(link, _)| link) {
-            if link.contains("://") {
-                continue;
-            }
-            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
-            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
-            let found = match (target.exists(), heading) {
-                (there, "") => there,
-                (false, _) => false,
-                (true, heading) => {
-                    let (_, prose) = blocks(&std::fs::read_to_string(&target)?, "none");
-                    prose.lines().any(|line| line.starts_with('#') && anchor(line.trim_start_matches('#')) == heading)
-                }
-            };
-            if !found {
+            if !link.contains("://") && !has_target(&page, link)? {
                 broken.push(format!("{}: {link}", page.file_name().unwrap_or_default().display()));
             }
         }
     }
     ensure!(broken.is_empty(), "these lead nowhere:\n{}", broken.join("\n"));
+    Ok(())
+}
+
+/// Returns the path and the text of every text file below these paths, except pages, recordings and dependencies.
+fn files(paths: &[&str]) -> Result<Vec<(PathBuf, String)>> {
+    let mut files = Vec::new();
+    let mut pending: Vec<PathBuf> = paths.iter().map(|path| root().join(path)).collect();
+    while let Some(path) = pending.pop() {
+        if ["testdata", "node_modules", "target"].iter().any(|name| path.ends_with(name)) {
+            continue;
+        }
+        if path.is_dir() {
+            for entry in std::fs::read_dir(&path)? {
+                pending.push(entry?.path());
+            }
+        } else if path.extension().is_none_or(|extension| extension != "md")
+            && let Ok(text) = String::from_utf8(std::fs::read(&path).with_context(|| path.display().to_string())?)
+        {
+            files.push((path, text));
+        }
+    }
+    Ok(files)
+}
+
+/// Returns the text of every Rust file below these paths.
+fn rust_sources(paths: &[&str]) -> Result<Vec<String>> {
+    let is_rust = |path: &Path| path.extension().is_some_and(|extension| extension == "rs");
+    Ok(files(paths)?.into_iter().filter(|(path, _)| is_rust(path)).map(|(_, text)| text).collect())
+}
+
+/// Directories with the programs and their tests.
+const CODE: [&str; 6] = ["common", "etcd-sync", "monitor", "packaging", "tests", "benches"];
+
+/// Pages and headings named by the messages, chart and systemd units of releases 14450b8 and c497b89. Never remove one.
+const RELEASED_LINKS: [&str; 12] = [
+    "drills.md",
+    "install.md",
+    "monitor.md",
+    "runbook.md",
+    "runbook.md#prerequisites",
+    "runbook.md#promotion-by-hand",
+    "runbook.md#rejoin",
+    "scope.md",
+    "security.md",
+    "troubleshooting.md#members-that-disagree",
+    "upgrades.md",
+    "waiting.md",
+];
+
+/// Anchors of `metrics.md` in the `runbook_url` of released alerts. Never remove one.
+const RELEASED_ALERTS: [&str; 21] = [
+    "etcdsynccertificateexpires",
+    "etcdsyncdaemonabsent",
+    "etcdsyncdrillfails",
+    "etcdsynchistoryheadroom",
+    "etcdsyncjobstopped",
+    "etcdsynclag",
+    "etcdsyncmembersdisagree",
+    "etcdsyncmismatchedkeys",
+    "etcdsyncmissedkeys",
+    "etcdsyncmonitorabsent",
+    "etcdsyncnoleader",
+    "etcdsyncnostandby",
+    "etcdsyncnoverdict",
+    "etcdsyncoldprimarywrites",
+    "etcdsyncpaused",
+    "etcdsyncpausedkinds",
+    "etcdsyncprimaryunreachable",
+    "etcdsyncreplayloop",
+    "etcdsyncrunopen",
+    "etcdsyncstandbyunreachable",
+    "etcdsyncsurpluskeys",
+];
+
+#[test]
+fn links_in_released_alerts_and_messages_have_targets() -> Result<()> {
+    let alerts = RELEASED_ALERTS.map(|alert| format!("metrics.md#{alert}"));
+    let mut broken = Vec::new();
+    for link in RELEASED_LINKS.into_iter().chain(alerts.iter().map(String::as_str)) {
+        if !has_target(&root().join("docs/metrics.md"), link)? {
+            broken.push(link);
+        }
+    }
+    ensure!(broken.is_empty(), "installed releases link to these missing targets in docs:\n{}", broken.join("\n"));
+    Ok(())
+}
+
+/// Finds the links to the manual in a line of source. Returns each link and the text after it.
+fn manual_links(line: &str) -> impl Iterator<Item = (&str, &str)> {
+    line.match_indices("docs/").filter_map(|(start, _)| {
+        let in_url = line[..start].rsplit(char::is_whitespace).next()?.contains("://");
+        let rest = &line[start..];
+        let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && !"/#-_.".contains(c)).unwrap_or(rest.len());
+        let link = rest[..end].trim_end_matches('.');
+        (!in_url && link.contains(".md")).then(|| (link, &rest[link.len()..]))
+    })
+}
+
+#[test]
+fn links_in_sources_and_charts_have_targets() -> Result<()> {
+    let others = ["charts", "scripts", ".ci", ".github", "Makefile", "Dockerfile"];
+    let (mut broken, mut seen) = (Vec::new(), 0);
+    for (path, text) in files(&[CODE, others].concat())? {
+        for (link, rest) in text.lines().flat_map(manual_links) {
+            seen += 1;
+            let mut found = has_target(&root().join("README.md"), link)?;
+            // Messages name a heading after a comma, as in "docs/runbook.md, Rejoin".
+            if found && let Some(title) = rest.strip_prefix(", ").filter(|rest| rest.starts_with(char::is_uppercase)) {
+                // The source may continue the message on its next line.
+                let title = title.trim_end_matches([' ', '\\']);
+                let matches = |heading: &String| title.starts_with(heading) || heading.starts_with(title);
+                found = headings(&root().join(link))?.iter().any(matches);
+            }
+            if !found {
+                broken.push(format!("{}: {link}{rest}", path.strip_prefix(root())?.display()));
+            }
+        }
+    }
+    ensure!(broken.is_empty(), "these name a missing page or heading:\n{}", broken.join("\n"));
+    ensure!(seen > 50, "only {seen} links were found: the sources are not read");
     Ok(())
 }
 
@@ -139,48 +260,64 @@ fn every_command_that_is_shown_has_its_flags() -> Result<()> {
     Ok(())
 }
 
+/// Returns the text of a line that is one HTML comment.
+fn marker(line: &str) -> Option<&str> {
+    line.trim().strip_prefix("<!-- ")?.strip_suffix(" -->")
+}
+
 #[test]
-fn what_is_marked_to_be_run_is_run_by_a_test() -> Result<()> {
-    let mut tests = String::new();
-    let mut folders = vec![root().join("tests/integration/tests")];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder)? {
-            let path = entry?.path();
-            match path.extension() {
-                _ if path.is_dir() => folders.push(path),
-                Some(extension) if extension == "rs" => tests += &std::fs::read_to_string(path)?,
-                _ => {}
+fn every_marker_names_an_existing_test() -> Result<()> {
+    let (integration, all) = (rust_sources(&["tests/integration/tests"])?.concat(), rust_sources(&CODE)?.concat());
+    let (mut wrong, mut runs) = (Vec::new(), 0);
+    for (page, text) in pages()? {
+        for marker in text.lines().filter_map(marker) {
+            let exists = match marker.split_once(": ") {
+                Some(("run", name)) => {
+                    runs += 1;
+                    integration.contains(&format!("{name:?}"))
+                }
+                Some(("tested by", script)) if script.starts_with("tests/") => root().join(script).is_file(),
+                Some(("tested by", function)) => all.contains(&format!("fn {function}(")),
+                _ => true,
+            };
+            if !exists {
+                wrong.push(format!("{}: {marker}", page.strip_prefix(root())?.display()));
             }
         }
     }
-    let mut marked = 0;
-    for (page, text) in pages()? {
-        for name in text.split("<!-- run: ").skip(1).filter_map(|rest| rest.split_once(" -->")).map(|(name, _)| name) {
-            marked += usize::from(name != "…");
-            ensure!(name == "…" || tests.contains(&format!("{name:?}")), "{}: nobody runs {name}", page.display());
-        }
-    }
-    ensure!(marked >= 3, "the marks are not read");
+    ensure!(wrong.is_empty(), "these markers name no test:\n{}", wrong.join("\n"));
+    ensure!(runs >= 3, "the markers are not read");
     Ok(())
 }
 
-/// All sources of the programs and of their tests.
-fn sources() -> Result<Vec<String>> {
-    let mut texts = Vec::new();
-    let mut folders = ["common", "etcd-sync", "monitor", "packaging", "tests/harness", "tests/integration", "benches"]
-        .map(|name| root().join(name))
-        .to_vec();
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder)? {
-            let path = entry?.path();
-            if path.is_dir() {
-                folders.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
-                texts.push(std::fs::read_to_string(path)?);
-            }
+/// Returns the line numbers of the shell blocks that have no marker and are not generated.
+fn unmarked_blocks(text: &str) -> Vec<usize> {
+    let (mut unmarked, mut generated, mut marked) = (Vec::new(), false, false);
+    for (index, line) in text.lines().enumerate() {
+        if matches!(line.trim(), "```sh" | "```bash" | "```shell") && !generated && !marked {
+            unmarked.push(index + 1);
         }
+        let marker = marker(line).unwrap_or_default();
+        generated = marker.starts_with("generated") || (generated && !marker.starts_with("end of "));
+        marked = marker == "untested" || marker.starts_with("run: ") || marker.starts_with("tested by: ");
     }
-    Ok(texts)
+    unmarked
+}
+
+#[test]
+fn every_shell_block_is_tested_or_marked_as_untested() -> Result<()> {
+    // A marker covers one block, and a generated section ends.
+    let sample = "<!-- untested -->\n```sh\n```\n```sh\n```\n\
+                  <!-- generated -->\n```sh\n```\n<!-- end of it -->\n```sh\n";
+    assert_eq!(unmarked_blocks(sample), [4, 10]);
+
+    let mut unmarked = Vec::new();
+    for (page, text) in pages()?.iter().filter(|(page, _)| !page.ends_with("docs/parameters.md")) {
+        let page = page.strip_prefix(root())?.display();
+        unmarked.extend(unmarked_blocks(text).iter().map(|line| format!("{page}:{line}")));
+    }
+    ensure!(unmarked.is_empty(), "these blocks need a marker (see CONTRIBUTING.md):\n{}", unmarked.join("\n"));
+    Ok(())
 }
 
 /// Whether a text has this phrase, and no longer name at its end.
@@ -189,7 +326,7 @@ fn holds(text: &str, phrase: &str) -> bool {
     text.match_indices(phrase).any(|(at, _)| ends(at + phrase.len()))
 }
 
-/// Whether a file defines this name: a function, a type, a constant, a module; of a type, where the file implements that.
+/// Checks that a source defines this item. If the owner is a type, the source must also implement it.
 fn defines(source: &str, owner: &str, name: &str) -> bool {
     let keywords = ["fn", "struct", "enum", "trait", "const", "type", "mod"];
     let is_type = owner.starts_with(|first: char| first.is_uppercase());
@@ -209,9 +346,9 @@ fn the_architecture_names_what_is_there() -> Result<()> {
             && (word.contains('/') || word.ends_with(".rs"))
     };
     let (mut paths, mut names, mut wrong) = (0, 0, Vec::new());
-    let sources = sources()?;
+    let sources = rust_sources(&CODE)?;
     for line in text.lines() {
-        // Names of the code stand between backquotes, and without them in the pictures.
+        // Backquotes and punctuation separate the names.
         let words: Vec<&str> = line.split(|c: char| c.is_whitespace() || "`(),;".contains(c)).collect();
         let bases: Vec<&str> =
             words.iter().copied().filter(|word| is_path(word) && root().join(word).exists()).collect();
