@@ -1,12 +1,17 @@
 //! Counts the user data on the primary that is not synchronized.
 
+mod by_content;
+
 use std::collections::BTreeMap;
 
 use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::{Decision, Reason, STATE_ROOT, Scope};
 use etcd_sync_planner::preflight::switch::{Cause, FilteredFact};
+
+use self::by_content::Candidates;
 
 /// Keys read at once.
 const PAGE: i64 = 10_000;
@@ -15,12 +20,19 @@ const PAGE: i64 = 10_000;
 const COMPACTOR: &[u8] = b"compact_rev_key";
 const DEFAULT_OBJECTS: [&[u8]; 2] = [b"namespaces/default", b"serviceaccounts/default/default"];
 
-/// Reads all keys in scope, without values. `elsewhere` are the ranges of other links.
+/// Reads all keys in scope, and the values of the objects that a `label=` or `owner=` rule can match. `elsewhere` are
+/// the ranges of other links.
 ///
 /// # Errors
 /// Why the primary cannot be read.
-pub async fn filtered(primary: &Etcd, scope: &Scope, elsewhere: &[KeyRange]) -> Result<FilteredFact, Error> {
+pub async fn filtered(
+    primary: &Etcd,
+    scope: &Scope,
+    encryption: &Encryption,
+    elsewhere: &[KeyRange],
+) -> Result<FilteredFact, Error> {
     let mut fact = FilteredFact::default();
+    let mut candidates = Candidates::new(scope);
     let bulk = scope.bulk_out_of_scope();
     for range in scope.ranges().iter().flat_map(|range| range.without(&bulk)) {
         let mut pages = primary.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
@@ -29,8 +41,10 @@ pub async fn filtered(primary: &Etcd, scope: &Scope, elsewhere: &[KeyRange]) -> 
                 .iter()
                 .filter_map(|kv| cause(scope, kv))
                 .for_each(|cause| *fact.counts.entry(cause).or_default() += 1);
+            page.kvs.iter().for_each(|kv| candidates.add(kv));
         }
     }
+    fact.counts.extend(candidates.count(primary, encryption).await?);
     let known =
         [scope.ranges(), elsewhere, &[KeyRange::prefix(STATE_ROOT), KeyRange::single(COMPACTOR.into())]].concat();
     match outside(primary, KeyRange::all().without(&known)).await {

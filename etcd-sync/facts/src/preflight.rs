@@ -156,6 +156,22 @@ pub async fn facts_of_standby(pair: Pair<'_>, allow_unproved_encryption: bool) -
     })
 }
 
+/// Whether this is a plain etcd pair: the scope has plain prefixes, and the standby holds no Kubernetes data.
+///
+/// # Errors
+/// The standby cannot be read.
+pub async fn is_plain_pair(standby: &Etcd, scope: &Scope) -> Result<bool, Error> {
+    if scope.plain_prefixes().next().is_none() {
+        return Ok(false);
+    }
+    for prefix in scope.kubernetes_prefixes() {
+        if holds_kubernetes(standby, prefix.as_bytes()).await? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 async fn idle_rules(pair: Pair<'_>) -> Result<Option<Vec<String>>, Error> {
     if pair.scope.rules().is_empty() {
         return Ok(None);
@@ -237,12 +253,14 @@ fn closed(locked: &Undecryptable) -> Decrypts {
         Undecryptable::NeedsKms(request) => {
             Decrypts::Unknown(format!("the KMS plugin {} did not unwrap its key", request.provider))
         }
-        Undecryptable::UnknownKey(_) | Undecryptable::NoConfig(_) => Decrypts::No("it has no such key".to_owned()),
-        Undecryptable::WrongKey(_) => Decrypts::No("its key of this name is another one".to_owned()),
-        Undecryptable::NotListed(_) | Undecryptable::NotEncrypted => {
-            Decrypts::No("it does not list that provider for this resource".to_owned())
+        Undecryptable::UnknownKey(_) | Undecryptable::NoConfig(_) => {
+            Decrypts::No("the file has no such key".to_owned())
         }
-        Undecryptable::Malformed(_) => Decrypts::No("the value is broken".to_owned()),
+        Undecryptable::WrongKey(_) => Decrypts::No("the file has a different key with this name".to_owned()),
+        Undecryptable::NotListed(_) | Undecryptable::NotEncrypted => {
+            Decrypts::No("the file does not list that provider for this resource".to_owned())
+        }
+        Undecryptable::Malformed(_) => Decrypts::No("the value is malformed".to_owned()),
     }
 }
 
@@ -254,7 +272,7 @@ fn plain(config: &EncryptionConfig, prefix: &str, kv: &KeyValue, api_version: Op
     let group = key.group.or_else(|| Some(api_version?.rsplit_once('/').map_or("", |(group, _)| group)));
     match group {
         Some(group) if !config.reads_plain(key.resource, group) => {
-            Decrypts::No(format!("it does not list the provider identity for {}", key.resource))
+            Decrypts::No(format!("the file does not list the identity provider for {}", key.resource))
         }
         _ => Decrypts::Yes,
     }

@@ -20,9 +20,9 @@ pub(crate) async fn idle(primary: &Etcd, scope: &Scope) -> Result<Vec<String>, E
     }
     let exactly =
         |key: String| scope.ranges_below(&key).into_iter().map(|range| KeyRange::single(range.start)).collect();
-    let has_namespaces =
-        has_any(primary, scope.ranges_below(NAMESPACES)).await? || scope.kubernetes_prefixes().count() == 0;
-    for name in scope.added_exclusions().filter(|_| has_namespaces) {
+    let checks_namespaces = scope.added_exclusions().next().is_some()
+        && (scope.kubernetes_prefixes().next().is_none() || has_any(primary, scope.ranges_below(NAMESPACES)).await?);
+    for name in scope.added_exclusions().filter(|_| checks_namespaces) {
         if !has_any(primary, exactly(format!("{NAMESPACES}{name}"))).await? {
             idle.push(format!("--exclude-namespace {name} has no effect: the primary has no such namespace"));
         }

@@ -9,8 +9,8 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::links::links;
+use etcd_sync_facts::preflight::is_plain_pair;
 use etcd_sync_planner::revisions::{Layout, Member, Refusal, Revisions, marking, steps};
-use etcd_sync_store::link::holds_kubernetes;
 use etcd_sync_store::link::record::Record;
 
 use self::flags::{EtcdLayout, RevisionsArgs};
@@ -65,7 +65,7 @@ async fn mark(standby: &Etcd, revisions: &Revisions) -> Result<()> {
     }
     let keys: Vec<StateKeys> = links.iter().map(|link| StateKeys::new(&link.name)).collect();
     let marked = standby.txn(marking(&keys, &revisions.mark(now_ms()))).await;
-    match marked.context("whether the mark was written is not known: run this again")?.succeeded {
+    match marked.context("it is not known whether the restore was announced; run this command again")?.succeeded {
         true => Ok(()),
         false => refuse(Refusal::NoStandby),
     }
@@ -76,13 +76,9 @@ fn member(MemberEntry { name, peer_urls, is_learner }: MemberEntry) -> Member {
 }
 
 async fn layout(config: &Config, standby: &Etcd, given: Option<EtcdLayout>) -> Result<Layout> {
-    let mut is_plain = config.scope.plain_prefixes().next().is_some();
-    for prefix in config.scope.kubernetes_prefixes() {
-        is_plain = is_plain && !holds_kubernetes(standby, prefix.as_bytes()).await?;
-    }
     Ok(match given {
         Some(EtcdLayout::Systemd) => Layout::Systemd,
-        None if is_plain => Layout::Systemd,
+        None if is_plain_pair(standby, &config.scope).await? => Layout::Systemd,
         Some(EtcdLayout::Kubeadm) | None => Layout::Kubeadm,
         Some(EtcdLayout::K3s) => Layout::K3s,
     })

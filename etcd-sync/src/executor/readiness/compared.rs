@@ -69,7 +69,7 @@ async fn compare(context: &Context<'_>, pair: &Pair, encryption: &Encryption) ->
     };
     match tokio::time::timeout(limit, pair.compare(&options)).await {
         Ok(compared) => compared.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("it did not end within {limit:?}: give it more --timeout")),
+        Err(_) => Err(format!("the comparison did not finish within {limit:?}; use a longer --timeout")),
     }
 }
 
@@ -94,7 +94,7 @@ async fn last(monitor: &Monitor) -> Result<Comparison> {
     if status != StatusCode::OK {
         bail!("{} answers {status}: {}", monitor.url, document["error"].as_str().unwrap_or("no reason is given"));
     }
-    comparison(&document).with_context(|| format!("{} answers with something else than a report", monitor.url))
+    comparison(&document).with_context(|| format!("the response from {} is not a comparison report", monitor.url))
 }
 
 fn comparison(document: &Value) -> Option<Comparison> {

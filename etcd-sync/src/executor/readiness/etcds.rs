@@ -141,7 +141,7 @@ impl Etcds {
         let primary = async {
             match (&self.primary, purpose) {
                 (Ok(_), For::Asked | For::Switchover | For::Drill) => agreement(&pair.primary).await,
-                (Ok(_), For::Failover) => Agreement::NotAsked("it matters no more".into()),
+                (Ok(_), For::Failover) => Agreement::NotAsked("not needed for a failover".into()),
                 (Err(_), _) => Agreement::NotAsked("it does not answer".into()),
             }
         };
@@ -156,11 +156,20 @@ impl Etcds {
     }
 
     /// Counts the user data of the primary that is not synchronized.
-    pub async fn filtered(&self, pair: &Pair, scope: &Scope, limit: Duration) -> Result<FilteredFact, String> {
+    pub async fn filtered(&self, context: &Context<'_>, pair: &Pair) -> Result<FilteredFact, String> {
         self.primary.as_ref().map_err(|_| "the primary does not answer")?;
         self.standby.as_ref().map_err(|_| "the standby does not answer")?;
-        within(limit, async { filtered(&pair.primary, scope, &other_ranges(&pair.standby, &pair.keys).await?).await })
-            .await
+        let count = async {
+            let elsewhere = other_ranges(&pair.standby, &pair.keys).await?;
+            filtered(&pair.primary, &context.config.scope, context.encryption, &elsewhere).await
+        };
+        within(context.readiness.timeout, count).await
+    }
+
+    /// Whether this is a plain etcd pair. False if the standby does not answer.
+    pub async fn is_plain(&self, pair: &Pair, scope: &Scope) -> bool {
+        let ask = || preflight::is_plain_pair(&pair.standby, scope);
+        self.standby.is_ok() && within(FIT_LIMIT, retry_broken(ask)).await.unwrap_or(false)
     }
 
     /// Reads the users and roles of both.
@@ -205,15 +214,15 @@ impl Etcds {
         let mut findings = judged::judge(&facts);
         if let Err(why) = &self.primary {
             findings.retain(|finding| finding.check != Check::Prefix);
-            let evidence = format!("the primary does not answer ({why}), so its prefixes are not known");
-            let fix = "what the synchronizer found at its first sync still holds; see its log".to_owned();
+            let evidence = format!("the primary's prefixes are not known: the primary does not answer ({why})");
+            let fix = "the synchronizer checked them before its first sync. See its log for the result".to_owned();
             let finding = Finding::new(Check::Prefix, Level::Warn, evidence, Some(fix));
             findings.push(Finding { is_silence: purpose == For::Failover, ..finding });
         }
         let holds = |side: fn(&judged::PrefixFact) -> bool| facts.prefixes.iter().any(side);
         let primary = self.primary.is_err() || holds(|fact| fact.primary);
         let outside = match purpose {
-            For::Failover => Err("not asked: the primary is gone".to_owned()),
+            For::Failover => Err("not checked before a failover".to_owned()),
             _ => {
                 let counted = outside(pair, &context.config.scope, encryption, &facts.primary_samples);
                 within(OUTSIDE_LIMIT, counted).await
@@ -302,8 +311,8 @@ async fn pace(pair: &Pair) -> Lag {
 fn not_looked_at(why: &str, purpose: For) -> Fit {
     let level = if purpose == For::Failover { Level::Warn } else { Level::Fail };
     let findings = [Check::Encryption, Check::Quota, Check::Alarms].map(|check| {
-        let fix = "see that both etcds answer, and run this again".to_owned();
-        Finding::new(check, level, format!("it is not known ({why})"), Some(fix))
+        let fix = "check that both etcd clusters answer, then run the command again".to_owned();
+        Finding::new(check, level, format!("the {} check could not run ({why})", check.name()), Some(fix))
     });
     Fit { findings: findings.into(), kubernetes: Sides { primary: true, standby: true }, outside: Err(why.to_owned()) }
 }

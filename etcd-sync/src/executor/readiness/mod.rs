@@ -21,7 +21,7 @@ use common_text::causes;
 use etcd_sync_compare::check::Report;
 use etcd_sync_config::Config;
 use etcd_sync_planner::preflight::switch::{self, Compared, Comparison, Facts, Last, Sides};
-use etcd_sync_planner::preflight::{Check, Finding, Level, apply_reviews, brief, text, worst};
+use etcd_sync_planner::preflight::{Check, Finding, Level, apply_reviews, text, worst};
 use etcd_sync_planner::procedure::Run;
 use serde_json::{Value, json};
 
@@ -84,24 +84,34 @@ pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
     let (etcds, servers, api_servers, machines, dns) = tokio::join!(
         async {
             let etcds = Box::pin(Etcds::ask(&pair, &config.scope, purpose)).await;
-            let (compared, lag, history, members, findings, filtered, users) = tokio::join!(
+            let (compared, lag, history, members, findings, filtered, users, is_plain) = tokio::join!(
                 compared::compared(context, &pair, encryption, &etcds),
                 etcds.lag(&pair, readiness.limits.lag),
                 etcds.history(&pair, &config.scope),
                 etcds.members(&pair, purpose),
                 Box::pin(etcds.fit(context, &pair, encryption, purpose)),
-                Box::pin(etcds.filtered(&pair, &config.scope, readiness.timeout)),
+                Box::pin(etcds.filtered(context, &pair)),
                 Box::pin(etcds.users(&pair)),
+                Box::pin(etcds.is_plain(&pair, &config.scope)),
             );
-            (etcds, compared, lag, history, members, findings, filtered, users)
+            (etcds, compared, lag, history, members, findings, filtered, users, is_plain)
         },
         server::look_at_all(config, &clusters, &pair),
         kubernetes::ready(&clusters),
         machines::machines(&clusters, config, &pair),
         domain::fact(*dns, context, purpose),
     );
-    let (etcds, (compared, report), lag, history, members, Fit { mut findings, kubernetes, outside }, filtered, users) =
-        etcds;
+    let (
+        etcds,
+        (compared, report),
+        lag,
+        history,
+        members,
+        Fit { mut findings, kubernetes, outside },
+        filtered,
+        users,
+        is_plain,
+    ) = etcds;
     let now_ms = now_ms();
     let mut certificates = certificates::of_files(config, &clusters, now_ms);
     certificates.extend(servers.certificates);
@@ -118,7 +128,7 @@ pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
         members,
         filtered,
         users,
-        is_plain: !kubernetes.standby && config.scope.plain_prefixes().next().is_some(),
+        is_plain,
         kubernetes,
         api_servers,
         certificates,
@@ -149,16 +159,6 @@ impl Readiness {
     /// For people.
     pub fn text(&self) -> String {
         text(&self.findings)
-    }
-
-    /// For people before a switch, who have accepted that these checks fail.
-    pub fn brief(&self, accepted: &[String]) -> String {
-        // In an emergency only what must stop it is read.
-        let (least, whole) = match self.facts.purpose {
-            For::Failover => (Level::Fail, "etcd-sync preflight --for failover"),
-            _ => (Level::Warn, "etcd-sync preflight"),
-        };
-        brief(&self.findings, least, accepted, whole)
     }
 
     /// For programs.

@@ -208,7 +208,7 @@ fn connector(server: &Server, seen: &Arc<Seen>) -> Result<(TlsConnector, ServerN
         None => builder.with_no_client_auth(),
     };
     let name = server.name.as_deref().unwrap_or(&server.host).to_owned();
-    let name = ServerName::try_from(name).map_err(|_| "its host is no name for a certificate".to_owned())?;
+    let name = ServerName::try_from(name).map_err(|_| "its host is not a valid TLS server name".to_owned())?;
     Ok((TlsConnector::from(Arc::new(config)), name))
 }
 

@@ -6,6 +6,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use etcd_sync_store::Side;
+use serde_json::json;
 
 async fn link() -> Result<Link> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
@@ -37,7 +38,7 @@ async fn filtered_user_data_is_named_until_it_is_reviewed() -> Result<()> {
     let reviewed =
         [scope, "--reviewed=revisions", "--reviewed=filtered:namespace default", "--reviewed=filtered:/other/"];
     let output = link.run("preflight", &reviewed).await?;
-    ensure!(output.code == Some(1) && output.says("Read before you go on: filtered."), "{output:?}");
+    ensure!(output.code == Some(1) && output.says("Nothing failed. Warnings: filtered."), "{output:?}");
     let output = link.run("preflight", &[&reviewed[..], &["--reviewed=filtered:with a lease"]].concat()).await?;
     ensure!(output.code == Some(0) && output.says("reviewed: not synchronized: 20 keys"), "{output:?}");
 
@@ -47,6 +48,51 @@ async fn filtered_user_data_is_named_until_it_is_reviewed() -> Result<()> {
     let (_, end) = output.stdout.split_once("Recovery point").with_context(|| format!("{output:?}"))?;
     ensure!(end.split_whitespace().collect::<Vec<_>>().join(" ").contains("20 keys with a lease"), "{end}");
     ensure!(!output.says("nothing was lost") && !output.says("nothing is lost"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn objects_excluded_by_label_or_owner_are_named() -> Result<()> {
+    let (link, folder) = (link().await?, tempfile::tempdir()?);
+    let scratch = json!({"labels": {"tier": "scratch"}});
+    let owned = json!({"ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": "tmp-1", "uid": "j"}]});
+    let lock =
+        json!({"labels": {"tier": "scratch"}, "annotations": {"control-plane.alpha.kubernetes.io/leader": "{}"}});
+    for (kind, path, mut metadata) in [
+        ("ConfigMap", "configmaps/team-a/one", scratch.clone()),
+        ("ConfigMap", "configmaps/team-a/plain", json!({})),
+        ("ConfigMap", "configmaps/team-b/two", scratch.clone()),
+        ("Secret", "secrets/team-a/owned", owned),
+        // The rule matches these two, but they are cluster-local anyway.
+        ("ConfigMap", "configmaps/kube-system/own", scratch),
+        ("ConfigMap", "configmaps/team-a/lock", lock),
+    ] {
+        metadata["uid"] = json!(path);
+        let object = json!({"apiVersion": "v1", "kind": kind, "metadata": metadata});
+        link.primary.put(format!("/registry/{path}"), object.to_string()).await?;
+    }
+    let rules = ["--rule=exclude configmaps label=tier=scratch", "--rule=exclude * owner=Job/tmp-*"];
+    let named = [
+        "2 keys excluded by the rule 'exclude configmaps label=tier=scratch'",
+        "1 key excluded by the rule 'exclude * owner=Job/tmp-*'",
+    ];
+    let _daemon = link.daemon(&rules)?;
+    link.await_caught_up(PATIENCE).await?;
+    ensure!(link.standby.get("/registry/configmaps/team-a/one").await?.is_none());
+
+    let output = link.run("preflight", &rules).await?;
+    ensure!(output.code == Some(1) && named.iter().all(|text| output.says(text)), "{output:?}");
+    ensure!(output.says("to include them, remove or narrow that rule"), "{output:?}");
+    let output = link.run("preflight", &[&rules[..], &["--reviewed=filtered:by the rule"]].concat()).await?;
+    ensure!(output.code == Some(0), "{output:?}");
+
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let flags = [&rules[..], &["--yes", "--stop-writers-command=true", &journal]].concat();
+    let output = link.run("switchover", &flags).await?;
+    let (_, end) = output.stdout.split_once("Recovery point").with_context(|| format!("{output:?}"))?;
+    let end = end.split_whitespace().collect::<Vec<_>>().join(" ");
+    ensure!(named.iter().all(|text| end.contains(text)), "{end}");
+    ensure!(!end.to_lowercase().contains("nothing was lost"), "{end}");
     Ok(())
 }
 

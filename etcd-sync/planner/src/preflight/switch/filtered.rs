@@ -27,6 +27,12 @@ pub enum Cause {
         /// The first of them.
         first: String,
     },
+    /// A rule excludes them by a label or an owner. This is a warning, because an object can start to match without
+    /// any change of the configuration.
+    Content {
+        /// The text of the rule.
+        rule: String,
+    },
     /// The operator has excluded them with this setting.
     Chosen(String),
 }
@@ -39,17 +45,22 @@ pub(super) fn judge(fact: &FilteredFact) -> Vec<Finding> {
             Cause::Lease => Finding::warn(
                 check,
                 format!("not synchronized: {keys} with a lease"),
-                "leases cannot be copied: check that their applications write these keys again after a switch",
+                "leases cannot be copied. Check that your applications write these keys again after a switch",
             ),
             Cause::DefaultNamespace => Finding::warn(
                 check,
                 format!("not synchronized: {keys} in the namespace default"),
-                "to include them, give --include-namespace default",
+                "to include them, use --include-namespace default",
             ),
             Cause::Outside { first } => Finding::warn(
                 check,
                 format!("not synchronized: {keys} outside the prefixes, such as {first}"),
-                "to include them, give --plain-prefix, or --prefix for an API server",
+                "to include them, use --plain-prefix (or --prefix for an API server's data)",
+            ),
+            Cause::Content { rule } => Finding::warn(
+                check,
+                format!("not synchronized: {keys} excluded by the rule '{rule}'"),
+                "to include them, remove or narrow that rule; `etcd-sync plan` lists them",
             ),
             Cause::Chosen(setting) => Finding::pass(check, format!("not synchronized: {keys} excluded by {setting}")),
         }
@@ -59,10 +70,7 @@ pub(super) fn judge(fact: &FilteredFact) -> Vec<Finding> {
         findings.push(Finding::pass(check, "keys outside the prefixes were not counted: this user may not read them"));
     }
     if findings.is_empty() {
-        findings.push(Finding::pass(
-            check,
-            "no user data is filtered by its key or lease; `etcd-sync plan` also checks contents",
-        ));
+        findings.push(Finding::pass(check, "no user data is filtered by its key, its lease or your rules"));
     }
     findings
 }
