@@ -1,5 +1,5 @@
-//! What a first sync or a resync would do with every key, counted, with the first keys of each outcome, and the conflicts
-//! that it would meet.
+//! The plan of a first sync or a resync: the number of keys with each outcome, the first of those keys, and the
+//! conflicts.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::conflicts::{Conflicts, Fate, Kind, Limits, Names, Report, ServedVersi
 pub use crate::group::Group;
 use crate::profiled::{Collector, Profiled};
 
-/// What becomes of a key.
+/// The planned outcome for a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
@@ -151,7 +151,7 @@ impl Plan {
         std::mem::replace(&mut self.conflicts, Conflicts::new(Limits::default())).finish(scope, served)
     }
 
-    /// What the resource profiles mean for what was taken.
+    /// The findings about resource profiles for the keys seen so far.
     pub fn profiled(&self) -> Profiled {
         self.profiled.report()
     }
@@ -271,7 +271,7 @@ fn why(reason: Reason<'_>) -> String {
 }
 
 impl Outcome {
-    /// What people read.
+    /// The label in the text report.
     pub fn name(self) -> &'static str {
         match self {
             Outcome::Create => "create",

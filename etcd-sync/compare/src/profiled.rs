@@ -1,4 +1,5 @@
-//! What the resource profiles mean for one pair: kinds without a profile, and live copies that a profile would not have written.
+//! Findings about resource profiles for one pair: kinds without a profile, and live copies that a profile would not
+//! have written.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -18,7 +18,8 @@ use serde_json::Value;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What to do about flags or files that no client can be made of.
-pub const UNUSABLE: &str = "fix the named file, or give another one; without authorities the system's are taken";
+pub const UNUSABLE: &str = "fix the named file, or use another one. If no CA file is set, the system's CA \
+                            certificates are used";
 
 /// Asks for the version and for what is served.
 pub async fn facts(cluster: Result<Option<Cluster>, ClusterError>) -> ApiFact {
@@ -93,9 +94,11 @@ async fn served(client: &Client) -> Result<BTreeSet<String>, kube::Error> {
 /// What to do about a server that does not answer.
 pub fn remedy(access: &Access, error: &anyhow::Error) -> String {
     let (address, token, cacert) = match access {
-        Access::Kubeconfig(_) => {
-            ("the server of --standby-kubeconfig", "the user of --standby-kubeconfig", "the authorities it holds")
-        }
+        Access::Kubeconfig(_) => (
+            "the server of --standby-kubeconfig",
+            "the user of --standby-kubeconfig",
+            "the CA certificates of --standby-kubeconfig",
+        ),
         Access::Server(server) => match server.flag {
             Some("active-cluster-vip") => {
                 ("--active-cluster-vip", "--active-cluster-token-file", "--active-cluster-cacert")
@@ -107,10 +110,13 @@ pub fn remedy(access: &Access, error: &anyhow::Error) -> String {
     let refused = matches!(error.downcast_ref::<kube::Error>(), Some(kube::Error::Api(status)) if matches!(status.code, 401 | 403));
     let text = format!("{error:#}").to_lowercase();
     if refused {
-        format!("check {token}: it is refused")
+        format!("check {token}: the API server rejects the credentials")
     } else if text.contains("certificate") {
-        format!("check {cacert}: it must hold the authorities of that server, and the certificate that address")
+        format!(
+            "check {cacert}. The CA must have signed the server's certificate, and that certificate must be valid \
+             for this address"
+        )
     } else {
-        format!("check {address}, {token} and {cacert}; the synchronization goes on without it")
+        format!("check {address}, {token} and {cacert}. Replication continues without this API server")
     }
 }

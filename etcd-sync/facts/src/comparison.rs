@@ -33,6 +33,6 @@ pub async fn compare(
     };
     let compared = tokio::time::timeout(timeout, pair.compare(&options)).await;
     compared
-        .with_context(|| format!("the comparison did not end within {timeout:?}: give it more --timeout"))?
+        .with_context(|| format!("the comparison did not finish within {timeout:?}. Use a longer --timeout"))?
         .context(cannot)
 }

@@ -41,7 +41,7 @@ pub struct Found {
 pub async fn damaged(standby: &Etcd, keys: &StateKeys, scope: &Scope, encryption: &Encryption) -> Result<Found> {
     let history = History { standby, keys, scope, encryption };
     let Ok(followed) = tokio::time::timeout(PATIENCE, history.follow()).await else {
-        bail!("the standby did not tell its history within {PATIENCE:?}");
+        bail!("the standby's history could not be read within {PATIENCE:?}");
     };
     let Followed { mut trail, is_complete, .. } = followed?;
     Ok(Found { damaged: history.judge(&mut trail).await?, is_complete })

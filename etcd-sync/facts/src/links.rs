@@ -104,8 +104,8 @@ pub async fn demoted_source(Pair { primary, standby, .. }: &Pair) -> Result<Opti
         }
     }
     Ok(Some(format!(
-        "the source of this link is no longer the primary: a switchover has demoted it (run {token}). Unless that is a switch to this cluster by \
-         hand, give --primary-endpoints the new primary"
+        "the source of this link is no longer the primary: a switchover has demoted it (run {token}). Set \
+         --primary-endpoints to the new primary, unless you are switching to this cluster manually"
     )))
 }
 

@@ -56,7 +56,7 @@ fn namespace(servers: &ApiServers) -> String {
 
 async fn probe(pair: Pair<'_>, namespace: &str) -> Result<Sample, String> {
     let cluster = pair.api_servers.standby_cluster().await.map_err(|error| error.to_string())?;
-    let cluster = cluster.ok_or("its API server is not known")?;
+    let cluster = cluster.ok_or("the address of the standby's API server is not set")?;
     let stored = secrets::with_probe(&cluster, namespace, look(pair, namespace)).await;
     stored.map_err(|error| error.to_string())?
 }
@@ -67,8 +67,10 @@ async fn look(pair: Pair<'_>, namespace: &str) -> Result<Sample, String> {
         let key = Bytes::from(format!("{prefix}secrets/{namespace}/{}", secrets::PROBE));
         if let Some(kv) = pair.standby.get(&key).await.map_err(|error| error.to_string())?.0 {
             pair.encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
-            return sample(prefix, &kv, true, pair.encryption).ok_or_else(|| "it is no object".to_owned());
+            return sample(prefix, &kv, true, pair.encryption)
+                .ok_or_else(|| "the test Secret's key is not that of a Kubernetes object".to_owned());
         }
     }
-    Err("the standby's etcd does not hold what this API server stores: it is another cluster's".to_owned())
+    Err("the test Secret did not appear in the standby's etcd, so this API server belongs to another cluster"
+        .to_owned())
 }

@@ -28,7 +28,7 @@ pub async fn keep(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> Result<K
     // There is one place for each key: the newest value takes it, and never that of another one that was saved before.
     let newest: BTreeMap<&[u8], &KeyValue> = values.iter().map(|kv| (&kv.key[..], *kv)).collect();
     let values: Vec<&KeyValue> = newest.into_values().collect();
-    let before = saved_values(&pair.standby, &pair.keys).await.context("what was saved before cannot be read")?;
+    let before = saved_values(&pair.standby, &pair.keys).await.context("the previously saved values cannot be read")?;
     if before.iter().any(|old| values.iter().any(|kv| kv.key == old.key && kv.value != old.value)) {
         return Ok(Kept::TooMany);
     }
@@ -44,7 +44,14 @@ pub async fn keep(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> Result<K
             success: some.iter().map(put).collect(),
             failure: vec![],
         };
-        if !pair.standby.txn_batch(&mut rest, txn).await.1.context("what is lost here cannot be saved")?.succeeded {
+        if !pair
+            .standby
+            .txn_batch(&mut rest, txn)
+            .await
+            .1
+            .context("the values that would be lost cannot be saved")?
+            .succeeded
+        {
             return Ok(Kept::Changed);
         }
     }

@@ -58,7 +58,7 @@ impl Bindings {
             }
         }
         if !self.crossing.is_complete() || !self.local_accounts.is_complete() {
-            gaps.push(format!("Bindings and accounts beyond {} were not checked.", self.crossing.max()));
+            gaps.push(format!("Only the first {} bindings and accounts were checked.", self.crossing.max()));
         }
     }
 }

@@ -52,19 +52,20 @@ impl Identities {
         replaced.sort_by_key(|(owned, key)| (owned.is_none(), *key));
         for (owned, key) in replaced {
             let Some(Owned { count, first }) = owned else {
-                found.add(Kind::OtherUid, key, &[], "no dependents of the old one on the standby");
+                found.add(Kind::OtherUid, key, &[], "the replaced object has no dependents on the standby");
                 continue;
             };
             let names: Vec<&[u8]> = first.iter().map(|key| &key[..]).collect();
-            let detail = format!("the standby's own dependents of the old one, which will be deleted: {count}");
+            let detail = format!("dependents of the replaced object that the standby will delete: {count}");
             found.add(Kind::OtherUid, key, &names, detail);
         }
         if !self.replaced.is_complete() {
-            gaps.push(format!("Objects with another UID beyond the first {} are not listed.", self.replaced.max()));
+            gaps.push(format!("Only the first {} objects with a different UID are listed.", self.replaced.max()));
         }
         if !self.owned.is_complete() {
             gaps.push(format!(
-                "The standby's own objects name more than {} owners: dependents of replaced objects may be missing.",
+                "The standby's own objects have more than {} owners, so some dependents of replaced objects may not \
+                 be listed.",
                 self.owned.max()
             ));
         }

@@ -107,63 +107,67 @@ impl Kind {
     pub fn will_happen(self) -> &'static str {
         match self {
             Kind::OtherUid => {
-                "The standby's object is replaced in place; what was made on the standby for the old one lives on until \
-                 kube-controller-manager restarts there, and is deleted then."
+                "The standby's object is replaced in place. Dependents of the old object stay until \
+                 kube-controller-manager restarts on the standby, and are then deleted."
             }
             Kind::OwnerAbsent => {
-                "The standby's garbage collector (for a token Secret: its token controller) deletes the copy, as none of its \
-                 owners is there."
+                "The standby's garbage collector deletes the copy, because none of its owners exists there. For a \
+                 token Secret, the token controller deletes it."
             }
             Kind::OwnerReferenceAbsent => {
-                "The standby's garbage collector takes the absent owners out of the copy, which differs from then on."
+                "The standby's garbage collector removes the missing owners from the copy, which then differs from \
+                 the primary's object."
             }
             Kind::ClusterIp => {
-                "Two Services of the standby have one address; which of them answers there is left to chance."
+                "Two Services on the standby have the same cluster IP. Either of them may receive the traffic."
             }
             Kind::NodePort => {
-                "Two Services of the standby have one port on every node; one of them does not answer there."
+                "Two Services on the standby have the same node port. One of them is not reachable on that port."
             }
             Kind::VolumeClaimAbsent => {
-                "The standby's volume controller finds no claim and releases the volume; with reclaim policy Delete the real \
-                 volume is destroyed, also for the primary where both use the same storage."
+                "The standby's volume controller finds no claim and releases the volume. With reclaim policy Delete, \
+                 the real volume is destroyed. If both clusters use the same storage, the primary loses it too."
             }
             Kind::VolumeClaimOtherUid => {
-                "As long as the standby's claim is not the one that the volume names, its volume controller releases the \
-                 volume; with reclaim policy Delete the real volume is destroyed."
+                "The standby's volume controller releases the volume while the standby's claim is not the one that \
+                 the volume refers to. With reclaim policy Delete, the real volume is destroyed."
             }
             Kind::VolumeName => {
-                "The primary's volume and the claim that is bound to it are not live on the standby, and go on waiting after a \
+                "The primary's volume and its claim are not live on the standby, and are not activated by a \
                  promotion."
             }
             Kind::WebhookFail => {
-                "The standby's API server calls a Service that is not synchronized. Where it does not answer, or not with a \
-                 certificate of the primary's CA, every write that the webhook is for is refused, after a failover too."
+                "The standby's API server calls a Service that is not synchronized. If that Service does not answer \
+                 with a certificate from the primary's CA, all writes that match the webhook are refused, even after \
+                 a failover."
             }
             Kind::WebhookIgnore => {
-                "The standby's API server calls a Service that is not synchronized. Where it does not answer, writes wait for \
-                 its time-out and go through unchecked."
+                "The standby's API server calls a Service that is not synchronized. If that Service does not answer, \
+                 writes wait for the webhook's timeout and are then accepted unchecked."
             }
             Kind::ConversionWebhook => {
-                "The standby's API server calls a Service that is not synchronized to convert objects. Where it does not \
-                 answer, they can be read and written in the stored version only, and not listed in others."
+                "The standby's API server converts objects through a Service that is not synchronized. If that \
+                 Service does not answer, the objects can be read, written and listed only in their stored version."
             }
             Kind::NamespaceDeleting => {
                 "The standby deletes everything in its copy of the namespace five seconds after it arrives."
             }
-            Kind::CrdDeleting => "The standby deletes all custom resources of the copy of the definition.",
+            Kind::CrdDeleting => "The standby deletes all custom resources of the copied CRD.",
             Kind::StorageVersion => {
-                "An API server that cannot decode one value stops serving the whole resource; this version was not found \
-                 among those that the standby's API server is known to read. Unless it serves a newer one, that kind is paused."
+                "The standby's API server is not known to read this version, and one value that it cannot decode \
+                 stops it from serving the whole resource. This kind is paused, unless the standby serves a newer \
+                 version."
             }
             Kind::CustomVersion => {
-                "The standby's API server cannot convert such an object: lists of the whole resource fail, and with them the deletion of namespaces. \
-                 Where the object is the standby's own, the definition is paused instead."
+                "The standby's API server cannot convert these objects, so listing the resource and deleting \
+                 namespaces fail. If the object is the standby's own, the CRD is paused instead."
             }
             Kind::NewerDefinition => {
-                "That definition is paused: the standby keeps its own. Its objects are synchronized."
+                "This CRD is paused, and the standby keeps its own. Its custom resources are still synchronized."
             }
             Kind::ReferenceAbsent => {
-                "It is filtered, because the standby's API server would refuse requests with it; after a switch it is not there."
+                "The object is filtered, because it would make the standby's API server refuse requests. It is \
+                 missing after a switch."
             }
             Kind::BindingAbsent => {
                 "The account lacks these rights on the standby. An aggregated API server or a controller that needs them does not start there."
@@ -171,10 +175,12 @@ impl Kind {
             Kind::AccountAbsent => {
                 "The binding has no effect on the standby until somebody creates an account of that name there."
             }
-            Kind::NamesPrimary => "It is copied as it is, and after a switch it still points at the old cluster.",
+            Kind::NamesPrimary => {
+                "The object is copied unchanged, so it still points at the old primary after a switch."
+            }
             Kind::ActsOutside => {
-                "The standby's controllers do what the primary's do: Jobs run twice, machines, certificates and load balancers are \
-                 made twice."
+                "The controllers of both clusters act on these objects. Jobs run twice, and machines, certificates \
+                 and load balancers are created twice."
             }
         }
     }
@@ -183,17 +189,19 @@ impl Kind {
     pub fn what_to_do(self) -> &'static str {
         match self {
             Kind::OtherUid => {
-                "Nothing, if the named dependents may be deleted. Otherwise save them first, or exclude the key with --rule."
+                "No action is needed if the listed dependents may be deleted. Otherwise, save them first, or exclude \
+                 the key with --rule."
             }
             Kind::OwnerAbsent => {
-                "Exclude the object with --rule, or bring its owner into the scope; where the primary lacks the owner \
-                 too, its own garbage collector is about to delete the object."
+                "Exclude the object with --rule, or include its owner. If the owner is missing on the primary too, \
+                 the primary's garbage collector will soon delete the object."
             }
-            Kind::OwnerReferenceAbsent => "Nothing, or bring the absent owner into the scope.",
+            Kind::OwnerReferenceAbsent => "No action is needed. To keep the references, include the missing owners.",
             Kind::ClusterIp => {
-                "Create the local Service again with another address, or give the clusters' local Services a range of their own."
+                "Recreate the standby's Service with another address, or reserve a separate address range for each \
+                 cluster's local Services."
             }
-            Kind::NodePort => "Give one of the two Services another node port.",
+            Kind::NodePort => "Change the node port of one of the two Services.",
             Kind::VolumeClaimAbsent => {
                 "Set persistentVolumeReclaimPolicy to Retain on the primary, or exclude the volume with --rule, before \
                  the first sync."
@@ -201,7 +209,7 @@ impl Kind {
             Kind::VolumeClaimOtherUid => {
                 "Set persistentVolumeReclaimPolicy to Retain on the primary before the first sync."
             }
-            Kind::VolumeName => "Make one of the two volumes again under another name.",
+            Kind::VolumeName => "Recreate one of the two volumes with another name.",
             Kind::WebhookFail => {
                 "Install the same service on the standby with the same CA, or exclude the configuration with --rule."
             }
@@ -213,27 +221,30 @@ impl Kind {
                 "Wait until the primary has deleted it, or find out which finalizer blocks the deletion there."
             }
             Kind::StorageVersion => {
-                "Bring the standby's API server to the primary's version, or migrate the stored objects on the primary first."
+                "Upgrade the standby's API server to the primary's version, or migrate the stored objects on the \
+                 primary first."
             }
             Kind::CustomVersion => {
-                "Have the cluster that these objects are from store them again in a version that the primary's definition names."
+                "On the cluster that these objects come from, migrate them to a version that the primary's CRD lists."
             }
             Kind::NewerDefinition => {
-                "Upgrade the primary too. To replace it all the same, include it by name with --rule."
+                "Upgrade the CRD on the primary too. To replace the standby's CRD anyway, include it by name with \
+                 --rule."
             }
             Kind::ReferenceAbsent => {
-                "Install the same on the standby, or bring what it refers to into the scope with --rule."
+                "Install the same component on the standby, or include the Service or the parameters with --rule."
             }
             Kind::BindingAbsent => {
                 "Include the binding and its Role by name with --rule, or create them on the standby."
             }
             Kind::AccountAbsent => "Install the same component on the standby, or exclude the binding with --rule.",
             Kind::NamesPrimary => {
-                "Use the platform's domain in it, or exclude it with --rule and give the standby its own."
+                "Use the platform's domain in the object. Or exclude it with --rule, and create a separate one on \
+                 the standby."
             }
             Kind::ActsOutside => {
-                "Keep them waiting for the promotion with --defer and the resources named, but no Services: others need them. Or stop their \
-                 controller on the standby."
+                "Use --defer to make the listed resources wait for the promotion, or stop their controllers on the \
+                 standby. Do not defer Services, because other objects need them."
             }
         }
     }

@@ -298,7 +298,7 @@ impl Conflicts {
         }
         if !self.deleting.is_complete() {
             gaps.push(format!(
-                "Namespaces and definitions being deleted beyond {} are not listed.",
+                "Only the first {} namespaces and CRDs that are being deleted are listed.",
                 self.deleting.max()
             ));
         }

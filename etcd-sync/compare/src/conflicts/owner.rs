@@ -79,7 +79,7 @@ impl Owners {
     pub fn finish(&mut self, found: &mut Collected, gaps: &mut Vec<String>) {
         if self.uids_overflowed {
             let most = self.uids_max;
-            gaps.push(format!("More than {most} objects: whether the owners of all are there was not checked."));
+            gaps.push(format!("More than {most} objects were found, so the owners of some were not checked."));
             return;
         }
         if self.waiting_overflowed {

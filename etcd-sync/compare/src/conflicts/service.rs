@@ -73,7 +73,10 @@ impl Services {
             found.add(kind, key, &[local], detail);
         }
         if !(self.written.is_complete() && self.local.is_complete() && self.local_keys.is_complete()) {
-            gaps.push(format!("Services beyond {} addresses and node ports were not compared.", self.written.max()));
+            gaps.push(format!(
+                "Only the first {} addresses and node ports of Services were compared.",
+                self.written.max()
+            ));
         }
     }
 }

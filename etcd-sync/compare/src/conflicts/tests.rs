@@ -71,9 +71,9 @@ fn another_uid_is_told_with_its_dependents_on_the_standby() {
     assert_eq!(
         bench.found(),
         [
-            "other-uid configmaps/apps/other [pods/apps/a pods/apps/b pods/apps/c] the standby's own \
-             dependents of the old one, which will be deleted: 4",
-            "other-uid configmaps/apps/bare [] no dependents of the old one on the standby",
+            "other-uid configmaps/apps/other [pods/apps/a pods/apps/b pods/apps/c] dependents of the replaced object \
+             that the standby will delete: 4",
+            "other-uid configmaps/apps/bare [] the replaced object has no dependents on the standby",
         ]
     );
 }
@@ -124,7 +124,7 @@ fn addresses_and_ports_of_local_services_collide_in_both_families() {
     assert_eq!(
         bench.found(),
         [
-            "other-uid services/specs/apps/both [] no dependents of the old one on the standby",
+            "other-uid services/specs/apps/both [] the replaced object has no dependents on the standby",
             "cluster-ip services/specs/apps/six [services/specs/kube-system/dns] fd00::a",
             "cluster-ip services/specs/apps/stored-as-json [services/specs/kube-system/dns] 10.0.0.10",
             "node-port services/specs/apps/port [services/specs/kube-system/dns] 30053",
@@ -281,8 +281,8 @@ fn versions_are_compared_with_the_standbys_own() {
     assert_eq!(
         found,
         [
-            "storage-version deployments/apps/b [] deployments in apps/v2, count 2: the standby's own are in apps/v1; that it \
-             cannot read the others is not proved",
+            "storage-version deployments/apps/b [] deployments in apps/v2, count 2: the standby stores its own in \
+             apps/v1, and may not be able to read other versions",
             "custom-version acme.io/widgets/apps/v1beta1 [] widgets in acme.io/v1beta1, count 1",
             "acts-outside jobs/apps/j [] 1 of jobs.batch",
         ]
@@ -323,9 +323,9 @@ fn beyond_a_limit_the_report_says_so() {
     bench.conflicts.unreadable();
     let report = bench.report();
     for part in [
-        "another UID beyond",
+        "objects with a different UID",
         "More than 1 objects",
-        "Services beyond",
+        "node ports of Services",
         "PersistentVolumes or",
         "being deleted",
         "decrypted",

@@ -91,7 +91,7 @@ impl Versions {
                 // What its API server stores it reads, served or not.
             } else if let Some(served) = served {
                 if !served.contains(version) {
-                    let how = "the standby's API server does not serve that version; whether it reads it is not proved";
+                    let how = "the standby's API server does not serve that version, and may not be able to read it";
                     found.add(Kind::StorageVersion, first, &[], format!("{what}: {how}"));
                 }
             } else {
@@ -103,8 +103,9 @@ impl Versions {
                     .min()
                 {
                     Some(other) => {
-                        let how =
-                            format!("the standby's own are in {other}; that it cannot read the others is not proved");
+                        let how = format!(
+                            "the standby stores its own in {other}, and may not be able to read other versions"
+                        );
                         found.add(Kind::StorageVersion, first, &[], format!("{what}: {how}"));
                     }
                     None => unknown.push(format!("{} {version}", resource.plural)),
@@ -113,12 +114,13 @@ impl Versions {
         }
         if !unknown.is_empty() {
             gaps.push(format!(
-                "That the standby can read these is not proved (it has none of them, and its API server was not asked): {}.",
+                "It is not known whether the standby can read these versions (it stores none of them, and its API \
+                 server was not queried): {}.",
                 unknown.join(", ")
             ));
         }
         if !(self.stored.is_complete() && self.standby.is_complete() && self.defined.is_complete()) {
-            gaps.push(format!("Storage versions beyond {} were not checked.", self.stored.max()));
+            gaps.push(format!("Only the first {} storage versions were checked.", self.stored.max()));
         }
     }
 }

@@ -100,9 +100,11 @@ impl Volumes {
         }
         let mut taken: Vec<&Bytes> = self.taken.iter().map(|(key, ())| key).collect();
         taken.sort();
-        taken.into_iter().for_each(|key| found.add(Kind::VolumeName, key, &[], "another volume on each side"));
+        taken.into_iter().for_each(|key| {
+            found.add(Kind::VolumeName, key, &[], "each cluster has a different volume with this name")
+        });
         if !(self.volumes.is_complete() && self.claims.is_complete()) {
-            gaps.push(format!("PersistentVolumes or claims beyond {} were not checked.", self.volumes.max()));
+            gaps.push(format!("Only the first {} PersistentVolumes or claims were checked.", self.volumes.max()));
         }
     }
 

@@ -42,7 +42,7 @@ impl Explanation {
     /// For people.
     pub fn text(&self) -> String {
         let verdict = if self.synchronized { "synchronized" } else { "not synchronized" };
-        let absent = if self.on_primary { "" } else { ". The primary has no such key: only its name was judged" };
+        let absent = if self.on_primary { "" } else { ". The primary has no such key, so only its name was checked" };
         format!("{}\n{}", self.key, wrap(&format!("{verdict}: {}{absent}", self.why), "  ", "  "))
     }
 }

@@ -62,7 +62,8 @@ fn excluded(scope: &Scope) -> String {
     let default = all.iter().filter(|name| *name == "default");
     let names: Vec<&str> = default.chain(all.iter().filter(|name| *name != "default")).map(String::as_str).collect();
     let text = format!(
-        "Not synchronized, because each cluster has its own: the namespaces {}. To synchronize one: --include-namespace; single objects there: --rule.",
+        "These namespaces are not synchronized, because each cluster has its own: {}. Use --include-namespace to \
+         include one, or --rule to include single objects.",
         names.join(", ")
     );
     wrap(&text, "", "") + "\n"
@@ -77,7 +78,7 @@ fn rules_table(plan: &Plan, scope: &Scope) -> String {
         format!("{keys:>9}  {rule}{idle}\n")
     };
     let rows: String = plan.rules(scope).map(row).collect();
-    format!("\nRules, with the number of the primary's keys that each decides for:\n{rows}")
+    format!("\nRules, with the number of the primary's keys that each one matches first:\n{rows}")
 }
 
 fn preflight_table(findings: &[Finding]) -> String {
@@ -89,7 +90,7 @@ fn preflight_table(findings: &[Finding]) -> String {
         }
     }
     if findings.iter().any(|finding| finding.level == Level::Fail) {
-        text.push_str("Nothing is written as long as something fails here.\n");
+        text.push_str("Nothing is written until the failed checks pass.\n");
     }
     text.push('\n');
     text
@@ -98,9 +99,9 @@ fn preflight_table(findings: &[Finding]) -> String {
 /// What the counts mean.
 fn first_line(paused: bool, phase: Option<&str>) -> String {
     match (paused, phase) {
-        (true, _) => "Replication is paused: what follows is only what a copy would do if it were not.\n".to_owned(),
-        (false, None) => "This link has never run: what follows is its first sync.\n".to_owned(),
-        (false, Some(phase)) => format!("The link is {phase}: what follows is a resync from scratch at this moment.\n"),
+        (true, _) => "Replication is paused. This plan shows what a copy would do otherwise.\n".to_owned(),
+        (false, None) => "This link has never run. This plan shows its first sync.\n".to_owned(),
+        (false, Some(phase)) => format!("Link phase: {phase}. This plan shows what a full resync would do now.\n"),
     }
 }
 
@@ -156,11 +157,7 @@ mod tests {
     fn default_is_named_first_where_there_is_kubernetes() {
         let told = |config: &ScopeConfig| excluded(&Scope::new(config).unwrap());
         let all = told(&ScopeConfig::default());
-        assert!(
-            all.contains("the namespaces default,\ncert-manager,")
-                || all.contains("the namespaces default, cert-manager,"),
-            "{all}"
-        );
+        assert!(all.replace('\n', " ").contains("has its own: default, cert-manager,"), "{all}");
         let included = ScopeConfig { included_namespaces: vec!["default".into()], ..ScopeConfig::default() };
         assert!(!told(&included).contains("default"));
         let plain = ScopeConfig { prefixes: vec![], plain_prefixes: vec!["/app/".into()], ..ScopeConfig::default() };

@@ -9,15 +9,17 @@ use etcd_sync_compare::profiled::{Copies, Profiled};
 pub(super) fn text(found: &Profiled) -> String {
     let mut text = String::new();
     if !found.without_profile.is_empty() {
-        text += "\nCustom resources without a profile. They are copied, and it is not known whether that is safe (docs/scope.md):\n";
+        text += "\nCustom resources without a profile. They are copied, but it is not known whether that is safe \
+                 (docs/scope.md):\n";
         text.extend(found.without_profile.iter().map(|(resource, count)| format!("{count:>9}  {resource}\n")));
     }
     text += &copies(
-        "Copies of resources that are local now. They are no longer written, and are not deleted:",
+        "Copies of resources that are now cluster-local. They are no longer updated, and are not deleted:",
         &found.now_local,
     );
     text + &copies(
-        "Live copies of resources that should wait. They stay live until you give --defer (docs/concepts.md):",
+        "Live copies of resources that should wait for the promotion. They stay live until you use --defer \
+         (docs/concepts.md):",
         &found.stays_live,
     )
 }

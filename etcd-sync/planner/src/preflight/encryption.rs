@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Check, Decrypts, Facts, Finding, Probe, Sample};
 use etcd_sync_core::object::encryption::{EncryptedBy, KeyUse};
 
-const SAME_CONFIG: &str = "give the --encryption-config that BOTH API servers run with, holding every key the primary's values \
-                           are encrypted with";
+const SAME_CONFIG: &str = "set --encryption-config to the file that BOTH API servers use. It must hold every key \
+                           that encrypts the primary's values";
 
 /// Judges what the samples tell.
 pub fn judge(facts: &Facts) -> Vec<Finding> {
@@ -23,15 +23,17 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
         let evidence = match (encrypted(&facts.primary_samples), encrypted(&facts.standby_samples)) {
             (true, _) => {
                 format!(
-                    "the standby's API server has the keys of the config given, which decrypts all {looked_at} values read"
+                    "the standby's API server has the keys of --encryption-config, which decrypts all {looked_at} \
+                     sampled values"
                 )
             }
             (false, true) => {
                 format!(
-                    "none of {looked_at} values read is encrypted, and the standby's API server reads such values too"
+                    "none of {looked_at} sampled values is encrypted, and the standby's API server can read \
+                     unencrypted values"
                 )
             }
-            (false, false) => format!("none of {looked_at} values read is encrypted"),
+            (false, false) => format!("none of {looked_at} sampled values is encrypted"),
         };
         findings.push(Finding::pass(Check::Encryption, evidence));
     }
@@ -56,7 +58,7 @@ fn with_config(facts: &Facts) -> Vec<Finding> {
         first_of_each_resource(&facts.primary_samples, |opens| matches!(opens, Decrypts::Unknown(_)))
     {
         let evidence = format!("the primary's {} could not be decrypted just now ({why}){more}", described(sample));
-        findings.push(unproved(facts, evidence, "see that the KMS plugin answers"));
+        findings.push(unproved(facts, evidence, "check that the KMS plugin answers"));
     }
     let undecryptable = first_of_each_resource(&facts.standby_samples, |opens| matches!(opens, Decrypts::No(_)));
     for (sample, why, more) in undecryptable {
@@ -64,14 +66,14 @@ fn with_config(facts: &Facts) -> Vec<Finding> {
         findings.push(match sample.own {
             true => Finding::fail(
                 Check::Encryption,
-                format!("{evidence}; so the config given is not the one of this standby's API server"),
+                format!("{evidence}. The standby's API server therefore uses a different configuration"),
                 SAME_CONFIG,
             ),
             // Mirrored before the primary's keys were changed.
             false => Finding::warn(
                 Check::Encryption,
                 evidence,
-                "it was copied from the primary before: this synchronization will write it again",
+                "this value is an earlier copy from the primary. The synchronizer will write it again",
             ),
         });
     }
@@ -103,31 +105,36 @@ fn not_proved(facts: &Facts) -> Option<Finding> {
     let own = facts.standby_samples.iter().filter(|sample| sample.own);
     let own: BTreeSet<&EncryptedBy> = own.filter_map(|sample| sample.seal.as_ref()).collect();
     let seen = match (&facts.probe, own.is_empty()) {
-        (_, false) => format!("it has encrypted its own values with {}", names(&own)),
-        (Probe::Made, true) => "it does not encrypt a new Secret".to_owned(),
+        (_, false) => format!("It has encrypted its own values with {}", names(&own)),
+        (Probe::Made, true) => "It does not encrypt a new Secret".to_owned(),
         (Probe::Failed(why), true) => {
-            format!("the standby holds no encrypted value of its own, and no Secret could be made there: {why}")
+            format!(
+                "The standby holds no encrypted value of its own, and a test Secret could not be created there: {why}"
+            )
         }
-        (Probe::Impossible | Probe::LeftToRun, true) => "the standby holds no encrypted value of its own".to_owned(),
+        (Probe::Impossible | Probe::LeftToRun, true) => "The standby holds no encrypted value of its own".to_owned(),
     };
     let evidence = format!(
-        "it is not proved that the standby's API server decrypts the primary's {resources}, encrypted with {}: {seen}",
+        "it is not proved that the standby's API server can decrypt the primary's {resources} (encrypted with {}). \
+         {seen}",
         names(&seals)
     );
-    let same = "give both API servers the same encryption configuration, and create a Secret on the standby after a change of its \
-                keys";
+    let same = "use the same encryption configuration for both API servers. After you change its keys, create a \
+                Secret on the standby";
     Some(match (&facts.probe, own.is_empty()) {
         (Probe::LeftToRun, _) => Finding::warn(
             Check::Encryption,
             evidence,
-            "before it copies, `run` makes a small Secret through the standby's API server to prove it, and deletes it",
+            "to prove it, `run` creates and deletes a test Secret through the standby's API server before it copies \
+             anything",
         ),
         // What was copied before is there already, and its API server is asked about it after the copy.
         _ if !facts.first => Finding::warn(Check::Encryption, evidence, same),
         (Probe::Impossible, true) => unproved(
             facts,
             evidence,
-            "create a Secret in kube-system of the standby, or give --standby-api-server, so that one can be made",
+            "create a Secret in kube-system on the standby, or set --standby-api-server so that `run` can create a \
+             test Secret",
         ),
         _ => unproved(facts, evidence, same),
     })
@@ -137,15 +144,15 @@ fn without_config(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     let (primary, standby) = (by_resource(&facts.primary_samples), by_resource(&facts.standby_samples));
     let none = Seen::default();
-    let give = "give --encryption-config with the EncryptionConfiguration of the API servers";
+    let give = "set --encryption-config to the EncryptionConfiguration of the API servers";
     let mut unproved_resources = Vec::new();
     for (resource, there) in &primary {
         let here = standby.get(resource).unwrap_or(&none);
         if there.seals.is_empty() {
             if !here.seals.is_empty() && !here.plain {
                 let evidence = format!(
-                    "{resource} are not encrypted on the primary, but on the standby ({}): it is not proved that its API server reads \
-                     them, which needs the provider identity",
+                    "{resource} are encrypted on the standby ({}), but not on the primary. It is not proved that the \
+                     standby's API server can read unencrypted values, which needs the identity provider",
                     names(&here.seals)
                 );
                 findings.push(unproved(facts, evidence, give));
@@ -154,8 +161,12 @@ fn without_config(facts: &Facts) -> Vec<Finding> {
             let here = if here.seals.is_empty() { "not encrypted".to_owned() } else { names(&here.seals) };
             findings.push(Finding::fail(
                 Check::Encryption,
-                format!("{resource} are encrypted differently: on the primary with {}, on the standby: {here}", names(&there.seals)),
-                "let both API servers use the primary's encryption configuration, then give it with --encryption-config",
+                format!(
+                    "{resource} are encrypted differently on the two clusters (primary: {}; standby: {here})",
+                    names(&there.seals)
+                ),
+                "use the primary's encryption configuration for both API servers, then pass it with \
+                 --encryption-config",
             ));
         } else {
             unproved_resources.push((*resource, there));
@@ -166,8 +177,8 @@ fn without_config(facts: &Facts) -> Vec<Finding> {
             unproved_resources.iter().flat_map(|(_, seen)| seen.seals.iter().copied()).collect();
         let resources: Vec<&str> = unproved_resources.iter().map(|(resource, _)| *resource).collect();
         let evidence = format!(
-            "the primary's {} are encrypted with {}, and it is not proved that the standby's API server decrypts them (same names \
-             do not prove the same key)",
+            "the primary's {} are encrypted with {}, and it is not proved that the standby's API server can decrypt \
+             them. Keys with the same name can still differ",
             resources.join(", "),
             names(&seals)
         );
@@ -179,11 +190,16 @@ fn without_config(facts: &Facts) -> Vec<Finding> {
 /// What cannot be proved stops, unless the operator knows better.
 fn unproved(facts: &Facts, evidence: String, fix: &str) -> Finding {
     match facts.allow_unproved_encryption {
-        true => Finding::warn(Check::Encryption, format!("{evidence}; accepted"), fix),
+        true => {
+            Finding::warn(Check::Encryption, format!("{evidence} (accepted with --allow-unproved-encryption)"), fix)
+        }
         false => Finding::fail(
             Check::Encryption,
             evidence,
-            format!("{fix}; if you know that it does, give --allow-unproved-encryption"),
+            format!(
+                "{fix}. If you are sure that the standby's API server can read these values, pass \
+                 --allow-unproved-encryption"
+            ),
         ),
     }
 }
@@ -236,8 +252,8 @@ fn described(sample: &Sample) -> String {
 
 fn cannot(sample: &Sample, why: &str) -> String {
     match sample.seal {
-        Some(_) => format!("cannot be decrypted with the config given ({why})"),
-        None => format!("cannot be read with the config given ({why})"),
+        Some(_) => format!("cannot be decrypted with --encryption-config ({why})"),
+        None => format!("cannot be read with --encryption-config ({why})"),
     }
 }
 

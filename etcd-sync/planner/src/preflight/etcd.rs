@@ -8,8 +8,8 @@ use etcd_sync_core::link::overlap::Overlap;
 use super::{Check, Facts, Finding, Member};
 
 /// The safety checks that need a member's status.
-const WITHOUT_STATUS: &str =
-    "its version, size and alarms are not checked, and its Raft log cannot reveal a restore from a backup";
+const WITHOUT_STATUS: &str = "Its version, size and alarms are not checked, and its Raft log cannot be used to \
+                              detect a restore from a backup";
 
 /// What etcd takes when nobody says otherwise.
 const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
@@ -20,18 +20,18 @@ pub fn links(facts: &Facts) -> Option<Finding> {
         return Some(Finding::fail(
             Check::Prefix,
             format!(
-                "the standby receives keys below {prefix} by its link {link} already: two links with the same keys would delete each \
-                 other's"
+                "the standby already receives keys below {prefix} through the link {link}. Two links with the same \
+                 keys would delete each other's keys"
             ),
             format!(
-                "give this one other prefixes, or uninstall one of the two; if that one is not used any more, remove its record: \
-                 etcd-sync unlink {link}"
+                "use other prefixes for this link, or uninstall one of the two. If the link {link} is no longer \
+                 used, remove its record: etcd-sync unlink {link}"
             ),
         ));
     }
     let names = facts.links.join(", ");
     (!names.is_empty())
-        .then(|| Finding::pass(Check::Prefix, format!("the standby has other links, with other keys: {names}")))
+        .then(|| Finding::pass(Check::Prefix, format!("the standby has other links, for other keys: {names}")))
 }
 
 /// Known bugs of the versions.
@@ -46,15 +46,15 @@ pub fn versions(facts: &Facts) -> Vec<Finding> {
         })
         .collect();
     for side in &facts.status_denied {
-        let evidence = format!("the {side}'s etcd denies its status to this user, so {WITHOUT_STATUS}");
+        let evidence = format!("the {side}'s etcd denies its status to this user. {WITHOUT_STATUS}");
         warned.push(Finding::warn(
             Check::EtcdVersions,
             evidence,
-            "upgrade it to 3.5.32, 3.6.12 or later, which need no root role for that",
+            "upgrade it to 3.5.32, 3.6.12 or later, where reading the status needs no root role",
         ));
     }
     match warned.is_empty() {
-        true => vec![Finding::pass(Check::EtcdVersions, "nothing is known against the versions of the members")],
+        true => vec![Finding::pass(Check::EtcdVersions, "no member runs a version with known problems")],
         false => warned,
     }
 }
@@ -65,28 +65,30 @@ pub fn quota(facts: &Facts) -> Vec<Finding> {
     // The member with the least room stops the whole cluster.
     let told = facts.standby_members.iter().filter_map(|member| member.quota_bytes).min();
     let quota = told.unwrap_or(DEFAULT_QUOTA_BYTES);
-    let fix = "raise --quota-backend-bytes of the standby's etcd, or make room there (compact, etcdctl defrag)";
+    let fix = "raise --quota-backend-bytes of the standby's etcd, or free space there (etcdctl compact, then etcdctl \
+               defrag)";
     let (primary, standby) = match (in_use(&facts.primary_members), in_use(&facts.standby_members)) {
         (Some(primary), Some(standby)) => (primary, standby),
         (None, Some(standby)) if facts.waiting_bytes > 0 && standby + facts.waiting_bytes > quota => {
             let (used, waits, quota) = (size(standby), size(facts.waiting_bytes), size(quota));
             let seen = format!(
-                "the standby uses {used} of its {quota}, and the promotion puts {waits} in place that wait: its etcd would refuse every write"
+                "the promotion would exceed the standby's quota, and its etcd would refuse all writes. It uses \
+                 {used} of {quota}, and the waiting objects need {waits} more"
             );
             return vec![match told {
                 Some(_) => Finding::fail(Check::Quota, seen, fix),
                 None => Finding::warn(
                     Check::Quota,
-                    format!("{seen}, if it has the default quota, which is only assumed"),
+                    format!("{seen}. The quota is not known, so etcd's default is assumed"),
                     fix,
                 ),
             }];
         }
-        _ => return vec![Finding::pass(Check::Quota, "the size of a side is not known")],
+        _ => return vec![Finding::pass(Check::Quota, "not checked: the database size of one cluster is not known")],
     };
     let need = primary + standby;
     let seen = format!(
-        "the primary uses {}, the standby {} of its {}{}",
+        "the primary uses {}, and the standby uses {} of its {}{} quota",
         size(primary),
         size(standby),
         if told.is_some() { "" } else { "(assumed) " },
@@ -96,8 +98,10 @@ pub fn quota(facts: &Facts) -> Vec<Finding> {
         false => Finding::pass(Check::Quota, seen),
         // A standby that cannot hold the primary's data can neither be filled nor take over. After the first time most of
         // it is there already.
-        true if told.is_some() && facts.first && primary > quota => Finding::fail(Check::Quota, seen, fix),
-        true => Finding::warn(Check::Quota, format!("{seen}, which may not be enough for both"), fix),
+        true if told.is_some() && facts.first && primary > quota => {
+            Finding::fail(Check::Quota, format!("the standby's quota is too small: {seen}"), fix)
+        }
+        true => Finding::warn(Check::Quota, format!("the standby's quota may be too small: {seen}"), fix),
     }]
 }
 
@@ -110,13 +114,13 @@ pub fn alarms(facts: &Facts) -> Vec<Finding> {
         findings.push(Finding::warn(
             Check::Alarms,
             evidence,
-            "see etcdctl alarm list there: with NOSPACE it takes no writes",
+            "run etcdctl alarm list on the primary. With NOSPACE, it refuses writes",
         ));
     }
     if alarms.is_empty() {
         if facts.status_denied.contains(&Side::Standby) {
             let evidence = "it is not known whether the standby's etcd has raised an alarm";
-            findings.push(Finding::warn(Check::Alarms, evidence, "run etcdctl alarm list there as root"));
+            findings.push(Finding::warn(Check::Alarms, evidence, "run etcdctl alarm list on the standby as root"));
         }
         if findings.is_empty() {
             findings.push(Finding::pass(Check::Alarms, "the standby's etcd has raised no alarm"));
@@ -126,7 +130,7 @@ pub fn alarms(facts: &Facts) -> Vec<Finding> {
     let fix = if alarms.iter().any(|alarm| alarm.contains("NOSPACE")) {
         "compact it, run etcdctl defrag on every member, then etcdctl alarm disarm; or raise --quota-backend-bytes"
     } else {
-        "see etcdctl alarm list and etcd's log, and repair that cluster first"
+        "run etcdctl alarm list, read etcd's log, and repair that cluster first"
     };
     let evidence = match fix.starts_with("compact") {
         true => "the standby etcd is out of space (alarm NOSPACE) and refuses writes".to_owned(),

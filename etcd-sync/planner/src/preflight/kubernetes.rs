@@ -15,7 +15,7 @@ pub fn prefix(facts: &Facts) -> Vec<Finding> {
         findings.push(Finding::fail(
             Check::Prefix,
             format!("the {side}'s etcd holds Kubernetes data, which --all-keys and --plain-prefix / would treat as plain keys"),
-            "give --prefix for Kubernetes, and --plain-prefix for each other program",
+            "use --prefix for Kubernetes, and --plain-prefix for each other program",
         ));
     }
     for fact in facts.prefixes.iter().filter(|fact| fact.primary && !fact.standby) {
@@ -24,16 +24,16 @@ pub fn prefix(facts: &Facts) -> Vec<Finding> {
             false => Finding::fail(
                 Check::Prefix,
                 format!(
-                    "the primary's Kubernetes lies below {prefix}, the standby's below {}",
+                    "the primary stores its Kubernetes data below {prefix}, but the standby below {}",
                     facts.other_prefixes.join(", ")
                 ),
-                "the standby's API server would see nothing of what is written: rebuild the standby with the primary's \
+                "the standby's API server would not see the copied objects. Rebuild the standby with the primary's \
                  --etcd-prefix, or check --standby-endpoints",
             ),
             true => Finding::warn(
                 Check::Prefix,
-                format!("the standby's etcd holds no Kubernetes, the primary's lies below {prefix}"),
-                "start the standby's API server on it first, or check --standby-endpoints",
+                format!("the standby's etcd holds no Kubernetes data, but the primary's does (below {prefix})"),
+                "start the standby's API server first, or check --standby-endpoints",
             ),
         });
     }
@@ -43,8 +43,8 @@ pub fn prefix(facts: &Facts) -> Vec<Finding> {
         findings.push(Finding::pass(
             Check::Prefix,
             match both.is_empty() {
-                true => "the primary holds no Kubernetes below the prefixes given".to_owned(),
-                false => format!("Kubernetes lies below {} on both sides", both.join(", ")),
+                true => "the primary holds no Kubernetes data below the configured prefixes".to_owned(),
+                false => format!("both clusters store Kubernetes data below {}", both.join(", ")),
             },
         ));
     }
@@ -58,7 +58,7 @@ pub fn versions(facts: &Facts) -> Vec<Finding> {
         if let ApiFact::Failed { why, fix } = api {
             findings.push(Finding::warn(
                 Check::ApiVersions,
-                format!("the {side}'s API server did not say what it serves ({why})"),
+                format!("the {side}'s API versions cannot be read ({why})"),
                 fix,
             ));
         }
@@ -70,10 +70,11 @@ pub fn versions(facts: &Facts) -> Vec<Finding> {
         }
         (Some(primary), Some(standby)) => findings.push(Finding::warn(
             Check::ApiVersions,
-            format!("the primary runs Kubernetes {primary}, the standby {standby}"),
-            "bring both to one minor version when you can: what one stores the other may not know",
+            format!("the primary runs Kubernetes {primary}, but the standby runs {standby}"),
+            "run the same minor version on both when you can. One version may not be able to read the objects that \
+             the other stores",
         )),
-        _ if findings.is_empty() => findings.push(Finding::pass(Check::ApiVersions, "not asked")),
+        _ if findings.is_empty() => findings.push(Finding::pass(Check::ApiVersions, "not checked")),
         _ => {}
     }
     findings
@@ -88,8 +89,8 @@ pub fn networks(facts: &Facts) -> Option<Finding> {
     }
     let [primary, standby] = [primary, standby].map(|addresses| addresses.join(" and "));
     let evidence = format!(
-        "Services keep their addresses, from {primary} on, and the standby's own are from {standby} on: a network plugin that routes by \
-         --service-cluster-ip-range must know both"
+        "the Service networks differ: the primary's starts at {primary}, the standby's at {standby}. Copied Services \
+         keep their addresses, so a network plugin that routes by --service-cluster-ip-range must know both networks"
     );
     Some(Finding::pass(Check::Networks, evidence))
 }
@@ -99,14 +100,15 @@ pub fn tokens(facts: &Facts) -> Option<Finding> {
     let [Some(primary), Some(standby)] = &facts.signers else { return None };
     let (what, fix) = if !primary.keys.is_subset(&standby.keys) {
         (
-            "lacks a key that the primary signs with",
+            "lacks one of the primary's signing keys",
             "add the primary's sa.pub to the standby's API servers with one more --service-account-key-file".to_owned(),
         )
     } else if primary.issuer != standby.issuer {
         (
-            "names another issuer",
+            "uses a different issuer",
             format!(
-                "see that the standby's API servers have --service-account-issuer={}, and the same in --api-audiences",
+                "set --service-account-issuer={} on the standby's API servers, and add the same value to \
+                 --api-audiences",
                 primary.issuer
             ),
         )
@@ -115,7 +117,7 @@ pub fn tokens(facts: &Facts) -> Option<Finding> {
     };
     Some(Finding::warn(
         Check::Tokens,
-        format!("the standby {what}: tokens of service accounts get 401 there after a switch"),
+        format!("service account tokens will get 401 after a switch, because the standby {what}"),
         fix,
     ))
 }
@@ -141,7 +143,8 @@ fn unserved(facts: &Facts) -> Vec<Finding> {
         );
         let rules: Vec<String> = resources.iter().map(|resource| format!("--rule 'exclude {resource}'")).collect();
         let fix = format!(
-            "unless it serves a newer one, these are paused: upgrade the standby's Kubernetes or enable that version there; or exclude these with {}",
+            "these resources are paused, unless the standby serves a newer version. Upgrade the standby's \
+             Kubernetes, enable that version there, or exclude them with {}",
             rules.join(" ")
         );
         Finding::warn(Check::ApiVersions, evidence, fix)

@@ -20,7 +20,7 @@ use serde::Serialize;
 
 pub use self::encryption::lacks_proof;
 pub use self::reviewed::apply_reviews;
-pub use self::text::{brief, text};
+pub use self::text::text;
 
 /// Everything that is looked at. What could not be found out is left empty: nothing is judged then.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -287,14 +287,20 @@ pub fn worst(findings: &[Finding]) -> Level {
 pub fn refusal(findings: &[Finding]) -> Option<String> {
     let failed = findings.iter().filter(|finding| finding.level == Level::Fail);
     let texts: Vec<String> = failed.map(Finding::text).collect();
-    (!texts.is_empty()).then(|| texts.join("; also: "))
+    (!texts.is_empty()).then(|| texts.join(". Also: "))
 }
 
 impl Finding {
-    /// Evidence and remedy in one line.
+    /// Evidence and remedy in one line, as two sentences.
     pub fn text(&self) -> String {
         match &self.fix {
-            Some(fix) => format!("{}: {fix}", self.evidence),
+            Some(fix) => {
+                let mut fix = fix.clone();
+                if let Some(first) = fix.get_mut(..1) {
+                    first.make_ascii_uppercase();
+                }
+                format!("{}. {fix}", self.evidence)
+            }
             None => self.evidence.clone(),
         }
     }

@@ -8,7 +8,11 @@ pub fn apply_reviews(findings: &mut Vec<Finding>, reviewed: &[String]) {
         let (name, text) = entry.split_once(':').unwrap_or((entry, ""));
         let Some(check) = Check::ALL.into_iter().find(|check| check.name() == name.trim()) else {
             let evidence = format!("--reviewed {entry} has no effect: no check has this name");
-            findings.push(Finding::warn(Check::Rules, evidence, "begin it with the name that the preflight shows"));
+            findings.push(Finding::warn(
+                Check::Rules,
+                evidence,
+                "start the value with the name of a check, as `etcd-sync preflight` shows it",
+            ));
             continue;
         };
         let is_named = |finding: &Finding| finding.check == check && finding.evidence.contains(text.trim());

@@ -9,7 +9,8 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
         return vec![Finding::pass(Check::Rules, "each --rule matches keys of the primary")];
     }
     let finding = |rule: &String| {
-        let fix = "compare its names with kubectl get; an earlier rule may match first; remove it if it is not needed";
+        let fix = "check its names with kubectl get, and check whether an earlier rule matches first. Remove the \
+                   rule if you do not need it";
         Finding::warn(Check::Rules, format!("this rule matches nothing on the primary: {rule}"), fix)
     };
     idle.iter().map(finding).collect()

@@ -74,7 +74,7 @@ fn encryption_with_a_config() {
     let (old, new) = (|| yes(secret("old"), 1, 0), || yes(secret("new"), 0, 0));
     for (primary, standby, level, part) in [
         (vec![clear()], vec![], Level::Pass, "none of 1"),
-        (vec![clear()], vec![new()], Level::Pass, "reads such values too"),
+        (vec![clear()], vec![new()], Level::Pass, "can read unencrypted values"),
         (vec![new()], vec![new()], Level::Pass, "has the keys"),
         (vec![old()], vec![new(), old()], Level::Pass, "has the keys"),
         // The standby uses the config's new key today, so it has the config.
@@ -91,8 +91,8 @@ fn encryption_with_a_config() {
             Level::Fail,
             "/registry/secrets/team-a/s, encrypted with aescbc key k",
         ),
-        (vec![new()], vec![opening(no(), secret("k"))], Level::Fail, "not the one of this standby's API server"),
-        (vec![clear()], vec![opening(no(), secret("k"))], Level::Fail, "not the one of this standby's API server"),
+        (vec![new()], vec![opening(no(), secret("k"))], Level::Fail, "therefore uses a different configuration"),
+        (vec![clear()], vec![opening(no(), secret("k"))], Level::Fail, "therefore uses a different configuration"),
         // Copied before the primary's keys were changed: this synchronization fixes it.
         (vec![new()], vec![new(), mirrored(opening(no(), secret("x")))], Level::Warn, "write it again"),
         // The config has no identity provider for the resource.
@@ -117,7 +117,7 @@ fn what_is_not_proved_asks_for_a_probe() {
     };
     let proof = yes(secret("k"), 0, 0);
     for (facts, lacks, level, part) in [
-        (facts(true, Probe::LeftToRun, &[]), true, Level::Warn, "`run` makes a small Secret"),
+        (facts(true, Probe::LeftToRun, &[]), true, Level::Warn, "`run` creates and deletes a test Secret"),
         (facts(true, Probe::Impossible, &[]), true, Level::Fail, "--standby-api-server"),
         (facts(true, Probe::Failed("refused".into()), &[]), true, Level::Fail, "refused"),
         (facts(true, Probe::Made, &[plain()]), true, Level::Fail, "does not encrypt a new Secret"),
@@ -128,13 +128,13 @@ fn what_is_not_proved_asks_for_a_probe() {
             facts(true, Probe::LeftToRun, &[opening(no(), secret("x"))]),
             false,
             Level::Fail,
-            "not the one of this standby's",
+            "therefore uses a different configuration",
         ),
     ] {
         let (got, text) = worst(&facts, Check::Encryption);
         assert!(got == level && text.contains(part) && lacks_proof(&facts) == lacks, "{facts:?}: {got:?} {text}");
         let allowed = worst(&Facts { allow_unproved_encryption: true, ..facts.clone() }, Check::Encryption).0;
-        assert_eq!(allowed == Level::Fail, part.contains("not the one"), "{text}");
+        assert_eq!(allowed == Level::Fail, part.contains("different configuration"), "{text}");
     }
 }
 
@@ -142,14 +142,14 @@ fn what_is_not_proved_asks_for_a_probe() {
 fn encryption_without_a_config() {
     for (primary, standby, level, part) in [
         (vec![plain()], vec![plain()], Level::Pass, "none of 1"),
-        (vec![secret("k")], vec![secret("k")], Level::Fail, "do not prove the same key"),
+        (vec![secret("k")], vec![secret("k")], Level::Fail, "same name can still differ"),
         (vec![secret("k")], vec![], Level::Fail, "not proved"),
         (vec![secret("k")], vec![mirrored(secret("k"))], Level::Fail, "not proved"),
         (vec![secret("k")], vec![secret("x")], Level::Fail, "encrypted differently"),
-        (vec![secret("k")], vec![plain()], Level::Fail, "on the standby: not encrypted"),
+        (vec![secret("k")], vec![plain()], Level::Fail, "; standby: not encrypted"),
         // A rotation under way on one side.
         (vec![secret("k"), secret("old")], vec![secret("k")], Level::Fail, "not proved"),
-        (vec![plain()], vec![secret("k")], Level::Fail, "needs the provider identity"),
+        (vec![plain()], vec![secret("k")], Level::Fail, "needs the identity provider"),
         (vec![plain()], vec![secret("k"), plain()], Level::Pass, "none of 1"),
         // Another resource proves nothing and accuses nothing.
         (vec![secret("k")], vec![sample("configmaps", "kube-system/c", None)], Level::Fail, "not proved"),
@@ -191,7 +191,7 @@ fn many_values_make_one_finding_a_resource() {
     assert_eq!(failed.len(), 2);
     assert!(failed[1].evidence.contains("secrets/a/1") && failed[1].evidence.contains("and 1 more of secrets"));
     let refusal = refusal(&findings).unwrap();
-    assert!(refusal.contains("configmaps/a/1") && refusal.contains("; also: "), "{refusal}");
+    assert!(refusal.contains("configmaps/a/1") && refusal.contains(". Also: "), "{refusal}");
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn api_versions() {
     let (old, new) = (Some(&["v1", "apps/v1"][..]), Some(&["v1", "apps/v1", "apps/v2"][..]));
     let failed = || ApiFact::Failed { why: "refused".into(), fix: "check the token".into() };
     let stored = [("secrets", "v1"), ("deployments", "apps/v2")];
-    assert_eq!(versions(ApiFact::NotAsked, ApiFact::NotAsked, &stored).1, "not asked");
+    assert_eq!(versions(ApiFact::NotAsked, ApiFact::NotAsked, &stored).1, "not checked");
     assert_eq!(versions(failed(), ApiFact::NotAsked, &stored).0, Level::Warn);
     assert_eq!(versions(api("v1.34.4", old), api("v1.34.1+k3s1", old), &stored[..1]).0, Level::Pass);
     assert_eq!(versions(api("v1.34.4", old), api("v1.36.3", new), &stored[..1]).0, Level::Warn);
@@ -257,7 +257,7 @@ fn api_versions() {
     // Every API server stores CRDs so, and none serves it.
     let crds = [("apiextensions.k8s.io/customresourcedefinitions", "apiextensions.k8s.io/v1beta1")];
     assert_eq!(versions(ApiFact::NotAsked, api("v1.34.4", old), &crds).0, Level::Pass);
-    assert_eq!(versions(ApiFact::NotAsked, api("v1.34.4", None), &stored).1, "not asked");
+    assert_eq!(versions(ApiFact::NotAsked, api("v1.34.4", None), &stored).1, "not checked");
     assert_eq!(versions(api("nonsense", None), api("nonsense", None), &[]).0, Level::Warn);
 }
 
@@ -297,7 +297,7 @@ fn room() {
     };
     assert_eq!(waits(1048).0, Level::Pass);
     let (level, text) = waits(1049);
-    assert!(level == Level::Fail && text.contains("1049 MiB in place") && text.contains("defrag"), "{text}");
+    assert!(level == Level::Fail && text.contains("need 1049 MiB more") && text.contains("defrag"), "{text}");
 }
 
 #[test]

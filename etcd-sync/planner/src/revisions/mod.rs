@@ -18,12 +18,14 @@ use common_text::wrap;
 pub enum Refusal {
     /// A member has not joined yet.
     #[error(
-        "the member {0} of the standby's etcd does not vote yet, or has never started: let it join, or remove it, then run this again"
+        "the member {0} of the standby's etcd is a learner, or has never started. Let it join or remove it, then run \
+         this command again"
     )]
     Joining(String),
     /// The cluster has no role, or another one.
     #[error(
-        "this cluster is no standby: only a standby is moved; after a switch the old primary is, once `etcd-sync rejoin` has made it one"
+        "this cluster is not a standby, so its revision cannot be raised. After a switch, run `etcd-sync rejoin` \
+         first to make the old primary a standby"
     )]
     NoStandby,
 }
@@ -52,10 +54,13 @@ impl Revisions {
     pub fn line(&self) -> String {
         let Revisions { primary, standby } = self;
         match self.survives() {
-            true => format!("standby {standby}, far above the primary's {primary}: clients survive a switch"),
+            true => format!(
+                "clients can resume their watches after a switch (standby revision {standby}, primary {primary})"
+            ),
             false => {
                 format!(
-                    "standby {standby}, primary {primary}: clients that resume a watch after a switch get neither changes nor an error, and must be restarted then"
+                    "clients with watches must be restarted after a switch. A resumed watch would get neither \
+                     changes nor an error (standby revision {standby}, primary {primary})"
                 )
             }
         }
@@ -74,13 +79,14 @@ impl Revisions {
         }
         text += "\n";
         text += &wrap(
-            "Raise the standby's revisions once, on the hosts of its etcd: its own data is restored with higher numbers. The standby is away \
-             meanwhile, users of the primary notice nothing, and the synchronizer goes on by itself.",
+            "Raise the standby's revision once, on its etcd hosts. The steps below restore its own data with higher \
+             revisions. The standby is down during these steps. Users of the primary are not affected, and the \
+             synchronizer resumes automatically.",
             "",
             "",
         );
         if marked {
-            text += "The synchronizer expects this within the next hour.\n";
+            text += "The synchronizer expects this restore within the next hour.\n";
         }
         for (index, step) in steps.iter().enumerate() {
             text += "\n";

@@ -107,24 +107,28 @@ pub fn steps(
     let [stop_what, start_what, proof_what] = match layout {
         Layout::Systemd => [
             "stop etcd",
-            "start etcd again, without a pause between the hosts",
-            "the proof, once etcd answers: exit code 0",
+            "start etcd again, without waiting between hosts",
+            "when etcd answers, verify the result (expect exit code 0)",
         ],
         Layout::Kubeadm | Layout::K3s => [
             "stop the API server and etcd",
-            "start both again, without a pause between the hosts",
-            "the proof, once the API server answers: exit code 0",
+            "start both again, without waiting between hosts",
+            "when the API server answers, verify the result (expect exit code 0)",
         ],
     };
     let mut steps = Vec::new();
     if !marked {
         let commands = lines(&["etcd-sync revisions --prepare"]);
-        steps.push(Step { on: vec![], what: "let the synchronizer expect it, for one hour", commands });
+        steps.push(Step {
+            on: vec![],
+            what: "announce the restore to the synchronizer (valid for one hour)",
+            commands,
+        });
     }
     let commands = lines(&["etcdutl snapshot restore --help | grep bump-revision"]);
     steps.push(Step {
         on: all.clone(),
-        what: "etcdutl must be there; it comes with etcd's release, take the version of your etcd",
+        what: "check that etcdutl is installed. It is part of the etcd release; use the same version as your etcd",
         commands,
     });
     let mut commands = vec![format!("mkdir -p -m 700 {ASIDE}")];
@@ -135,13 +139,14 @@ pub fn steps(
         let mut commands = vec![format!("cp {data}/member/snap/db {ASIDE}/db")];
         // One that was away for long has an old database, and nothing else would tell.
         commands.push(format!(
-            "[ \"$(etcdutl snapshot status {ASIDE}/db -w json | sed 's/.*\"revision\":\\([0-9]*\\).*/\\1/')\" -ge {revision} ] \
-             && echo complete || echo 'STOP: this member has not everything. Start all again, and see to it first'"
+            "[ \"$(etcdutl snapshot status {ASIDE}/db -w json | sed 's/.*\"revision\":\\([0-9]*\\).*/\\1/')\" -ge \
+             {revision} ] && echo complete || echo 'STOP: this member is behind. Start all members and let it catch \
+             up first'"
         ));
         commands.extend(others.iter().map(|member| format!("scp {ASIDE}/db {}:{ASIDE}/db", address(member))));
         let what = match others {
-            [] => "take a copy of the data",
-            _ => "take a copy of the data of the member that stopped last, for all",
+            [] => "copy the database",
+            _ => "copy the database of this member, which stopped last, to all hosts",
         };
         steps.push(Step { on: vec![last.name.clone()], what, commands });
     }
@@ -160,13 +165,13 @@ pub fn steps(
             member.name,
             member.peer_urls.join(",")
         );
-        steps.push(Step { on: vec![member.name.clone()], what: "restore it", commands: vec![restore] });
+        steps.push(Step { on: vec![member.name.clone()], what: "restore the database", commands: vec![restore] });
     }
     steps.push(Step { on: all.clone(), what: start_what, commands: lines(&[start]) });
     steps.push(Step { on: vec![], what: proof_what, commands: lines(&["etcd-sync revisions"]) });
     // Not with `rm -r`: where a host was forgotten, its manifests lie there.
     let commands = vec![format!("rmdir {ASIDE} && rm -r {data}/member-before {data}/band")];
-    steps.push(Step { on: all, what: "after the proof, remove the old data", commands });
+    steps.push(Step { on: all, what: "after a successful verification, remove the old data", commands });
     Ok(steps)
 }
 

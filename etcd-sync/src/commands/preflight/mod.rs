@@ -18,10 +18,11 @@ use crate::output::{Outcome, print, print_json, refused_as};
 /// Why there is nothing to check.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 enum Refusal {
-    #[error("this cluster serves users, and the other one is its standby: run it there")]
+    #[error("this cluster is the primary, and the other one is its standby. Run this command on the standby")]
     Followed,
     #[error(
-        "this cluster is the primary and has no standby, so no switch is possible: make the old primary its standby with `etcd-sync rejoin`"
+        "this cluster is the primary and has no standby, so no switch is possible. Run `etcd-sync rejoin` to make \
+         the old primary its standby"
     )]
     Promoted,
 }

@@ -92,7 +92,7 @@ async fn equal_names_of_keys_prove_nothing_without_the_config() -> Result<()> {
     link.primary.put(SECRET, encrypted("key-1")).await?;
     link.standby.put(OWN_SECRET, encrypted("key-1")).await?;
     let daemon = link.daemon(&[])?;
-    let line = await_held(&link, &daemon, "same names do not prove the same key").await?;
+    let line = await_held(&link, &daemon, "Keys with the same name can still differ").await?;
     assert!(line.contains("--encryption-config") && line.contains("--allow-unproved-encryption"), "{line}");
     assert!(daemon.terminate(PATIENCE).await?.success());
     let daemon = link.daemon(&["--allow-unproved-encryption"])?;
@@ -131,7 +131,7 @@ async fn control_planes_with_other_keys_are_held_until_the_standby_has_the_right
     // With the primary's config: its values open, the standby's own does not.
     let before = pair.standby_keys().await?.into_keys().filter(|key| key.starts_with(b"/registry/secrets/")).count();
     let daemon = pair.daemon(&[])?;
-    let held = daemon.wait_line("not the one of this standby's API server", PATIENCE).await;
+    let held = daemon.wait_line("therefore uses a different configuration", PATIENCE).await;
     let line = pair.explain(Some(&daemon), held)?;
     ensure!(line.contains("reason=\"preflight\"") && line.contains("/registry/secrets/kube-system/own"), "{line}");
     ensure!(!line.contains("hunter2") && !line.contains(KEY_1), "{line}");
@@ -200,7 +200,7 @@ async fn the_telling_values_are_found_among_many() -> Result<()> {
 async fn another_prefix_is_refused_and_named() -> Result<()> {
     let link = kubernetes("/kubernetes.io/").await?;
     let daemon = link.daemon(&[])?;
-    let line = await_held(&link, &daemon, "below /registry/, the standby's below /kubernetes.io/").await?;
+    let line = await_held(&link, &daemon, "below /registry/, but the standby below /kubernetes.io/").await?;
     assert!(line.contains("--etcd-prefix"), "{line}");
     let mut args = vec!["plan".to_owned()];
     args.extend(link.flags(&[]));

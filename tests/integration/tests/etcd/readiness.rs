@@ -122,31 +122,31 @@ async fn everything_good_passes() -> Result<()> {
     let certs = link.primary.certs().context("TLS is in use")?.ca.display().to_string();
     let text = normalized(&output.stdout).replace(&normalized(&certs), "CA");
     let expected = "\
-pass check nothing is missed, N keys compared at the primary's revision N \
-pass values all are as on the primary, but for statuses \
-pass synchronizer leader leads (epoch N) and streams; second is ready to take over \
+pass check no key is missing (N keys compared at the primary's revision N) \
+pass values all values match the primary's, apart from status fields \
+pass synchronizer leader is the leader (epoch N) and is streaming; second is ready to take over \
 pass lag the standby LAG \
-pass headroom the primary's history reaches N revisions back \
-pass role the standby has the role of one (link default), and was synchronized from this primary \
-pass encryption none of N values read is encrypted \
-pass prefix the primary holds no Kubernetes below the prefixes given \
-pass filtered no user data is filtered by its key or lease; `etcd-sync plan` also checks contents \
-pass api-versions not asked \
-pass etcd-versions nothing is known against the versions of the members \
-pass quota the primary uses N MiB, the standby N MiB of its N MiB \
+pass headroom the primary keeps N revisions before the checkpoint \
+pass role role: standby (link default), synchronized from this primary \
+pass encryption none of N sampled values is encrypted \
+pass prefix the primary holds no Kubernetes data below the configured prefixes \
+pass filtered no user data is filtered by its key, its lease or your rules \
+pass api-versions not checked \
+pass etcd-versions no member runs a version with known problems \
+pass quota the primary uses N MiB, and the standby uses N MiB of its N MiB quota \
 pass alarms the standby's etcd has raised no alarm \
-pass revisions no Kubernetes lies in the standby's etcd \
+pass revisions not checked: the standby's etcd holds no Kubernetes data \
 pass members the primary has one member, the standby has one member \
 pass users the standby has the primary's users and roles; passwords cannot be compared \
-pass api-servers no Kubernetes lies in the etcds \
-pass certificates all N are valid; the next one to expire does so on N-N-NTN:N:NZ (in N days): --primary-cacert CA \
-pass clocks the clocks of N others agree with this machine's \
+pass api-servers not checked: neither etcd holds Kubernetes data \
+pass certificates all N certificates are valid. The next one expires on N-N-NTN:N:NZ (in N days): --primary-cacert CA \
+pass clocks the clocks of N servers agree with this machine's \
 pass machines there are no Machines \
-pass outside nothing that is synchronized acts outside of the clusters \
-pass dns not asked: no --domain is given \
+pass outside no synchronized object is known to have effects outside the clusters \
+pass dns not checked: --domain is not set \
 pass client-port primary N.N.N.N:N: open, standby N.N.N.N:N: open \
 Everything passed.";
-    let lag = ["is where the primary is", "was N revision behind, and came up to the primary within N.N s"];
+    let lag = ["is caught up", "was N revision behind, and caught up within N.N s"];
     let text = lag.iter().fold(text, |text, one| text.replace(&format!("the standby {one}"), "the standby LAG"));
     assert_eq!(text, expected, "{}", output.stdout);
     let found = preflight(&link, &[]).await?;
@@ -169,14 +169,14 @@ async fn a_missed_key_fails_and_is_named() -> Result<()> {
     found.assert(
         "check",
         "fail",
-        &["1 key of the primary is missed", "team-a/settings-0007", "do not switch", "start it"],
+        &["1 key of the primary is missing", "team-a/settings-0007", "do not switch", "start it"],
     );
     found.assert("synchronizer", "fail", &["no synchronizer is running"]);
     found.assert_fails(&["check", "synchronizer"]);
     assert_eq!(found.document["comparison"]["localMissedKeys"], json!(["/registry/configmaps/team-a/settings-0007"]));
     let text = run(&link, &[]).await?;
     assert!(text.stdout.contains("only the standby has 1 key:"), "{}", text.stdout);
-    assert!(text.stdout.ends_with("\nFAILED: check, synchronizer. Do not go on before that is fixed.\n"));
+    assert!(text.stdout.ends_with("\nFAILED: check, synchronizer. Fix this before you continue.\n"));
     // Machines are what a switch could destroy for good.
     link.primary.put("/registry/platform.tkestack.io/machines/m1", "{}").await?;
     let found = preflight(&link, &[]).await?;
@@ -226,8 +226,8 @@ async fn lag_fails_until_it_is_gone() -> Result<()> {
         link.primary.put(key, "second").await?;
     }
     let found = preflight(&link, &["--max-lag=1s", "--timeout=20s"]).await?;
-    found.assert("lag", "fail", &["revisions behind, did not come where the primary was within 1.0 s", "--max-lag"]);
-    found.assert("synchronizer", "pass", &["leader leads"]);
+    found.assert("lag", "fail", &["revisions behind, and did not catch up within 1.0 s", "--max-lag"]);
+    found.assert("synchronizer", "pass", &["leader is the leader"]);
     found.assert_fails(&["lag"]);
     daemon.resume()?;
     link.await_caught_up(PATIENCE).await?;
@@ -258,7 +258,7 @@ async fn roles_that_are_not_what_they_should_be_fail() -> Result<()> {
     ];
     let output = run_command(&[&["preflight".to_owned()], &swapped[..]].concat()).await?;
     Found { code: output.code, document: serde_json::from_str(&output.stdout)? }
-        .assert_refused("the other one is its standby: run it there");
+        .assert_refused("the other one is its standby. Run this command on the standby");
 
     link.primary.put(&link.keys.role, "demoted:another-run").await?;
     let found = preflight(&link, &[]).await?;
@@ -287,21 +287,21 @@ async fn a_silent_primary_is_answered_for_by_the_monitor_in_time() -> Result<()>
     found.assert(
         "check",
         "warn",
-        &["the primary does not answer", "by the monitor's last comparison, ", "nothing is missed"],
+        &["the primary does not answer", "in the monitor's last comparison, ", "no key is missing"],
     );
     for check in ["lag", "headroom", "role", "prefix"] {
         found.assert(check, "warn", &["the primary does not answer"]);
     }
-    found.assert("lag", "warn", &["applied is everything up to its revision"]);
+    found.assert("lag", "warn", &["has all changes up to revision"]);
     assert_eq!(found.code, Some(1), "{:#}", found.document);
     assert_eq!(found.document["comparison"]["now"], json!(false));
 
     // Asked for a planned switch, it is a failure; and what was missed then counts in any case.
     let found = preflight(&link, &[&url]).await?;
-    found.assert("check", "fail", &["the primary does not answer", "nothing is missed"]);
+    found.assert("check", "fail", &["the primary does not answer", "no key is missing"]);
     // Without the monitor its record tells the same.
     let found = preflight(&link, &["--for=failover"]).await?;
-    found.assert("check", "warn", &["by the monitor's last comparison, ", "nothing is missed"]);
+    found.assert("check", "warn", &["in the monitor's last comparison, ", "no key is missing"]);
     link.standby.delete(&link.keys.verdict).await?;
     let found = preflight(&link, &["--for=failover"]).await?;
     found.assert("check", "warn", &["--monitor URL"]);
@@ -325,10 +325,10 @@ async fn a_domain_that_points_elsewhere_fails_and_one_remembered_for_long_is_war
         "--dns-from=10.0.0.1".to_owned(),
     ];
     for (name, level, code, parts) in [
-        ("good", "pass", 0, &["good.example.test points at 10.0.0.1, to be remembered for 60 s"][..]),
-        ("long", "warn", 1, &["by the authoritative server", "by the resolver", "may be remembered for 3600 s", "TTL"]),
+        ("good", "pass", 0, &["good.example.test points at 10.0.0.1, with a TTL of 60 s"][..]),
+        ("long", "warn", 1, &["to the authoritative server", "to the resolver", "a TTL of 3600 s", "Lower the TTL"]),
         ("elsewhere", "fail", 2, &["points at 10.9.9.9", "neither the primary's address (10.0.0.1) nor the standby's"]),
-        ("switched", "warn", 1, &["points at the standby already (10.0.0.2)"]),
+        ("switched", "warn", 1, &["already points at the standby (10.0.0.2)"]),
         ("unknown", "fail", 2, &["unknown.example.test has no address"]),
     ] {
         let domain = format!("--domain={name}.example.test");
@@ -342,6 +342,6 @@ async fn a_domain_that_points_elsewhere_fails_and_one_remembered_for_long_is_war
     let began = Instant::now();
     let found = preflight(&link, &flags).await?;
     ensure!(began.elapsed() < WORST, "it took {:?}", began.elapsed());
-    found.assert("dns", "fail", &["the authoritative server", "does not say where good.example.test points"]);
+    found.assert("dns", "fail", &["the authoritative server", "did not resolve good.example.test"]);
     owner.resume()
 }

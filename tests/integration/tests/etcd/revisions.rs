@@ -130,7 +130,7 @@ async fn a_promoted_cluster_is_not_raised() -> Result<()> {
     ensure!(daemon.terminate(PATIENCE).await?.success());
     link.standby.put(&link.keys.role, "primary").await?;
     let refused = link.run("revisions", &["--prepare"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("this cluster is no standby"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("this cluster is not a standby"), "{refused:?}");
     ensure!(refused.stdout.is_empty() && link.standby.get(&link.keys.band).await?.is_none(), "{refused:?}");
     Ok(())
 }

@@ -115,16 +115,16 @@ async fn api_servers_and_machines_are_asked() -> Result<()> {
     let outcome = async {
         asked_by_kubeconfig(&pair, &by_kubeconfig).await?;
         assert_found(&found(&args, "api-servers").await?, "pass", &["ready: the primary's", "the standby's"]);
-        assert_found(&found(&args, "clocks").await?, "pass", &["the clocks of 4 others agree"]);
-        assert_found(&found(&args, "certificates").await?, "pass", &["all 4 are valid"]);
+        assert_found(&found(&args, "clocks").await?, "pass", &["the clocks of 4 servers agree"]);
+        assert_found(&found(&args, "certificates").await?, "pass", &["all 4 certificates are valid"]);
         assert_found(&found(&args, "machines").await?, "pass", &["there are no Machines"]);
-        assert_found(&found(&args, "encryption").await?, "pass", &["has the keys of the config given"]);
+        assert_found(&found(&args, "encryption").await?, "pass", &["has the keys of --encryption-config"]);
         let wrong = primary.path().join("wrong.yaml");
         std::fs::write(&wrong, encryption(OTHER_KEY))?;
         let mut with_wrong_key: Vec<String> =
             args.iter().filter(|flag| !flag.starts_with("--encryption-config=")).cloned().collect();
         with_wrong_key.push(format!("--encryption-config={}", wrong.display()));
-        let parts = ["/registry/secrets/team-a/s", "its key of this name is another one"];
+        let parts = ["/registry/secrets/team-a/s", "the file has a different key with this name"];
         assert_found(&found(&with_wrong_key, "encryption").await?, "fail", &parts);
 
         pair.primary.api().create(&machine_crd()).await?;
@@ -140,12 +140,16 @@ async fn api_servers_and_machines_are_asked() -> Result<()> {
         etcd_sync_harness::compare::await_true("both serve Machines", wait, served).await?;
         pair.primary.api().create(&machine("m1", "Running")).await?;
         pair.caught_up().await?;
-        assert_found(&found(&args, "machines").await?, "pass", &["all run (2 on both sides together)"]);
+        assert_found(
+            &found(&args, "machines").await?,
+            "pass",
+            &["all Machines are running (2 on both clusters together)"],
+        );
         pair.primary.api().create(&machine("m2", "Initializing")).await?;
         assert_found(
             &found(&args, "machines").await?,
             "fail",
-            &["on the primary 1 Machine is not running: m2 (Initializing)"],
+            &["1 Machine is not running on the primary: m2 (Initializing)"],
         );
 
         pair.primary.api().create_all(&acting_outside()).await?;
@@ -167,9 +171,9 @@ async fn api_servers_and_machines_are_asked() -> Result<()> {
 async fn asked_by_kubeconfig(pair: &KubePair, args: &[String]) -> Result<()> {
     let url = format!("the standby's (https://{})", pair.standby.address());
     assert_found(&found(args, "api-servers").await?, "pass", &["ready: the primary's", &url]);
-    assert_found(&found(args, "clocks").await?, "pass", &["the clocks of 4 others agree"]);
+    assert_found(&found(args, "clocks").await?, "pass", &["the clocks of 4 servers agree"]);
     // What the servers present, the primary's authority, and the authority and the client of the kubeconfig.
-    assert_found(&found(args, "certificates").await?, "pass", &["all 5 are valid"]);
+    assert_found(&found(args, "certificates").await?, "pass", &["all 5 certificates are valid"]);
     assert_found(&found(args, "machines").await?, "pass", &["there are no Machines"]);
     assert_found(&found(args, "api-versions").await?, "pass", &["Kubernetes v", " and v"]);
 
@@ -182,7 +186,7 @@ async fn asked_by_kubeconfig(pair: &KubePair, args: &[String]) -> Result<()> {
     let flat = folder.path().join("flat.conf");
     std::fs::write(&flat, pair.standby.kubectl(&["config", "view", "--raw", "--flatten"]).await?)?;
     assert_found(&found(&with(&flat), "api-servers").await?, "pass", &[&url]);
-    assert_found(&found(&with(&flat), "certificates").await?, "pass", &["all 5 are valid"]);
+    assert_found(&found(&with(&flat), "certificates").await?, "pass", &["all 5 certificates are valid"]);
     let broken = folder.path().join("broken.conf");
     std::fs::write(&broken, "no kubeconfig")?;
     assert_found(&found(&with(&broken), "api-servers").await?, "fail", &["broken.conf cannot be used"]);

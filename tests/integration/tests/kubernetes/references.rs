@@ -57,7 +57,7 @@ async fn what_would_block_the_standby_s_api_server_stays_out() -> Result<()> {
             let explain = format!("--explain={}", String::from_utf8_lossy(&key_of(object)?));
             let told = pair.link.run("plan", &[&explain]).await?.stdout;
             let told = told.split_whitespace().collect::<Vec<_>>().join(" ");
-            ensure!(told.contains("the Service of this APIService, or the parameters"), "{told}");
+            ensure!(told.contains("out of scope (an APIService's Service, or an admission policy"), "{told}");
         }
         let plan = pair.link.run("plan", &[]).await?.stdout;
         ensure!(plan.contains("its Service or its parameters are not synchronized"), "{plan}");

@@ -21,7 +21,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     let evidence = match next {
         None => "no TLS is in use".to_owned(),
         Some((fact, certificate)) => format!(
-            "all {} are valid; the next one to expire does so on {} (in {}): {}",
+            "all {} certificates are valid. The next one expires on {} (in {}): {}",
             facts.certificates.len(),
             date(certificate.not_after_s),
             age(left(certificate, now_s)),
@@ -38,13 +38,13 @@ fn one(facts: &Facts, fact: &CertificateFact, now_s: i64) -> Option<Finding> {
     let certificate = match &fact.found {
         Ok(certificate) => certificate,
         Err(why) => {
-            let fix = "see that it is a PEM file with certificates, or that the server speaks TLS";
+            let fix = "check that it is a PEM file with certificates, or that the server uses TLS";
             return Some(Finding::warn(check, format!("the certificate of {place} cannot be read ({why})"), fix));
         }
     };
     let subject = &certificate.subject;
     let leftover = matches!(fact.use_, CertificateUse::Authority { others_valid: true });
-    let renew = "renew it before you switch, and give the new one to whoever uses it";
+    let renew = "renew it before you switch, and install the new certificate wherever it is used";
     if certificate.not_after_s < now_s {
         let ago = age(Duration::from_secs((now_s - certificate.not_after_s).unsigned_abs()));
         let evidence = format!("{place} expired on {} ({ago} ago; {subject})", date(certificate.not_after_s));
@@ -52,14 +52,19 @@ fn one(facts: &Facts, fact: &CertificateFact, now_s: i64) -> Option<Finding> {
             true => Finding::warn(
                 check,
                 evidence,
-                "others in that file are valid: remove this one when nothing is signed by it",
+                "other certificates in that file are valid. Remove this one when no certificate in use is signed by \
+                 it",
             ),
             false => Finding::fail(check, evidence, renew),
         });
     }
     if certificate.not_before_s > now_s {
         let evidence = format!("{place} is not valid before {} ({subject})", date(certificate.not_before_s));
-        return Some(Finding::fail(check, evidence, "see the clock of this machine, and of the one that signed it"));
+        return Some(Finding::fail(
+            check,
+            evidence,
+            "check the clocks of this machine and of the machine that signed the certificate",
+        ));
     }
     let left = left(certificate, now_s);
     (left < facts.limits.expiry).then(|| {

@@ -30,7 +30,7 @@ pub fn paused_kinds(facts: &Facts) -> Vec<Finding> {
     let Ok(standby) = &facts.standby else { return Vec::new() };
     let (withheld, others): (BTreeMap<_, _>, _) =
         standby.paused_kinds.0.clone().into_iter().partition(|(_, pause)| matches!(pause, Pause::Unreadable { .. }));
-    let fix = "give the standby the key; to switch without these changes, give --accept encryption";
+    let fix = "add the encryption key to the standby. To switch without these changes, pass --accept encryption";
     let mut findings: Vec<Finding> =
         withheld.iter().map(|(resource, pause)| Finding::fail(Check::Encryption, pause.line(resource), fix)).collect();
     let paused = Paused(others);
@@ -41,7 +41,7 @@ pub fn paused_kinds(facts: &Facts) -> Vec<Finding> {
             Check::ApiVersions,
             level,
             evidence,
-            Some("`etcd-sync status` names each".to_owned()),
+            Some("run `etcd-sync status` to list them".to_owned()),
         ));
     }
     findings
@@ -58,11 +58,15 @@ pub fn api_servers(facts: &Facts) -> Vec<Finding> {
         match fact {
             ApiServerFact::NotAsked(_) if !kubernetes => {}
             ApiServerFact::NotAsked(flag) => {
-                let evidence = format!("the address of the {side}'s API server is not given");
-                findings.push(Finding::warn(check, evidence, format!("give {flag}, and its token and authorities")));
+                let evidence = format!("the address of the {side}'s API server is not set");
+                findings.push(Finding::warn(
+                    check,
+                    evidence,
+                    format!("set {flag}, with the token and the CA certificate for that server"),
+                ));
             }
             ApiServerFact::Unusable { why, fix } => {
-                let evidence = format!("the {side}'s API server was not asked ({why})");
+                let evidence = format!("the {side}'s API server was not checked ({why})");
                 findings.push(Finding::new(check, level, evidence, Some(fix.clone())));
             }
             ApiServerFact::Failed { why, fix } => {
@@ -71,7 +75,7 @@ pub fn api_servers(facts: &Facts) -> Vec<Finding> {
             }
             ApiServerFact::Answered { url, unready: Some(says) } => {
                 let evidence = format!("the {side}'s API server {url} is not ready: {says}");
-                let fix = format!("see kubectl get --raw '/readyz?verbose' --server {url}");
+                let fix = format!("run kubectl get --raw '/readyz?verbose' --server {url}");
                 findings.push(Finding::new(check, severity(side), evidence, Some(fix)));
             }
             ApiServerFact::Answered { url, unready: None } => ready.push(format!("the {side}'s ({url})")),
@@ -83,7 +87,7 @@ pub fn api_servers(facts: &Facts) -> Vec<Finding> {
     }
     if findings.is_empty() {
         let evidence = match ready.is_empty() {
-            true => "no Kubernetes lies in the etcds".to_owned(),
+            true => "not checked: neither etcd holds Kubernetes data".to_owned(),
             false => format!("ready: {}", ready.join(", ")),
         };
         findings.push(Finding::pass(check, evidence));
@@ -112,8 +116,8 @@ pub fn clocks(facts: &Facts) -> Vec<Finding> {
         let side = if clock.ahead_ms < 0 { "behind" } else { "ahead of" };
         let time = age(Duration::from_millis(clock.ahead_ms.unsigned_abs()));
         let evidence = format!("the clock of {} is {time} {side} this machine's", clock.who);
-        let fix =
-            "set the clocks right (NTP, chrony) here and there: signed DNS updates and certificates depend on them";
+        let fix = "synchronize the clocks of both machines (NTP, chrony). Signed DNS updates and certificates depend \
+                   on them";
         findings.push(match apart > CLOCK_FAIL_MS {
             true => Finding::fail(check, evidence, fix),
             false => Finding::warn(check, evidence, fix),
@@ -125,7 +129,7 @@ pub fn clocks(facts: &Facts) -> Vec<Finding> {
             match facts.clocks.len() {
                 0 => "no other machine reports its time".to_owned(),
                 1 => format!("the clock of {} agrees with this machine's", facts.clocks[0].who),
-                count => format!("the clocks of {count} others agree with this machine's"),
+                count => format!("the clocks of {count} servers agree with this machine's"),
             },
         ));
     }
@@ -145,20 +149,21 @@ pub fn machines(facts: &Facts) -> Vec<Finding> {
                 if stored.is_none() && !kubernetes {
                     continue;
                 }
-                let many =
-                    stored.map_or_else(|| "Machines, if there are any,".into(), |number| count(number, "Machine"));
+                let many = stored.map_or_else(|| "Machines (if any)".into(), |number| count(number, "Machine"));
                 findings.push(Finding::warn(
                     check,
-                    format!("the {side}'s {many} cannot be checked: the address of its API server is not given"),
-                    format!("give {flag}, and its token and authorities"),
+                    format!("the {side}'s {many} cannot be checked: the address of its API server is not set"),
+                    format!("set {flag}, with the token and the CA certificate for that server"),
                 ));
             }
             MachinesFact::Failed { why, without_token } => findings.push(Finding::warn(
                 check,
                 format!("the {side}'s Machines cannot be read ({why})"),
                 match without_token {
-                    Some(flag) => format!("give {flag}: no token was given"),
-                    None => "kubectl get machines.platform.tkestack.io must work with the token given".to_owned(),
+                    Some(flag) => format!("set {flag}: no token is configured"),
+                    None => {
+                        "check that the configured token may run kubectl get machines.platform.tkestack.io".to_owned()
+                    }
                 },
             )),
             MachinesFact::Found(machines) => {
@@ -175,11 +180,12 @@ pub fn machines(facts: &Facts) -> Vec<Finding> {
                     findings.push(Finding::fail(
                         check,
                         format!(
-                            "on the {side} {} not running: {}",
+                            "{} not running on the {side}: {}",
                             if count == 1 { "1 Machine is".to_owned() } else { format!("{count} Machines are") },
                             first(&odd, count, NAMED_MAX)
                         ),
-                        "wait until it runs, or repair it; see kubectl get machines.platform.tkestack.io",
+                        "wait until every Machine is running, or repair it. Check with kubectl get \
+                         machines.platform.tkestack.io",
                     ));
                 }
             }
@@ -188,7 +194,7 @@ pub fn machines(facts: &Facts) -> Vec<Finding> {
     if findings.is_empty() {
         let evidence = match running {
             0 => "there are no Machines".to_owned(),
-            _ => format!("all run ({running} on both sides together)"),
+            _ => format!("all Machines are running ({running} on both clusters together)"),
         };
         findings.push(Finding::pass(check, evidence));
     }
@@ -208,14 +214,15 @@ pub fn client_port(facts: &Facts) -> Vec<Finding> {
     let closed = of_primary.clone().count() > 0 && of_primary.clone().all(|port| port.closed.is_some());
     if closed && streams(facts) {
         let evidence = format!(
-            "{}; yet a synchronizer streams from the primary ({})",
+            "the primary's client port is not reachable from here, but a synchronizer streams from it ({}; {})",
             described.join(", "),
             why.unwrap_or_default()
         );
-        let fix = "this machine is cut off from the primary, or --primary-endpoints is wrong: run this where the synchronizer runs";
+        let fix = "this machine cannot reach the primary, or --primary-endpoints is wrong. Run this command where \
+                   the synchronizer runs";
         return vec![facts.untold(check, Level::Fail, evidence, fix)];
     }
-    vec![Finding::pass(check, if described.is_empty() { "not asked".to_owned() } else { described.join(", ") })]
+    vec![Finding::pass(check, if described.is_empty() { "not checked".to_owned() } else { described.join(", ") })]
 }
 
 /// Whether a synchronizer reads from the primary, as the standby's record shows.

@@ -38,7 +38,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
         Compared::Not { why, last: Last::Known(comparison) } => {
             let ended =
                 comparison.ended_ms.map_or_else(String::new, |ended| format!(", {}", when(ended, facts.contact_ms())));
-            let prefix = format!("by the monitor's last comparison{ended}: ");
+            let prefix = format!("in the monitor's last comparison{ended}: ");
             let found = found(comparison, &prefix, facts);
             // Before a failover it is all that can be known.
             let counts = |finding: &Finding| finding.level == Level::Fail || facts.purpose == For::Failover;
@@ -46,27 +46,30 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
             findings.push(facts.silent(
                 Check::Comparison,
                 Level::Fail,
-                format!("nothing can be compared now ({why}); {prefix}{}", sum(comparison)),
-                "what the primary took after that moment is not known; see the lag",
+                format!("the clusters cannot be compared now ({why}); {prefix}{}", sum(comparison)),
+                "later writes to the primary were not compared. See the check `lag`",
             ));
             findings
         }
         Compared::Not { why, last } => {
             let monitor = match last {
-                Last::Unknown(why) => format!("; the monitor does not know it either ({why})"),
+                Last::Unknown(why) => format!(". The monitor has no result either ({why})"),
                 _ => String::new(),
             };
             // That the primary is gone needs no reason in a failover.
             let is_gone = facts.purpose == For::Failover && facts.primary.is_err();
             let why = if is_gone { String::new() } else { format!(" ({why})") };
             let fix = match last {
-                Last::NotAsked if is_gone => "--monitor URL gives the keys missed at the last comparison",
-                Last::NotAsked => {
-                    "fix that; if the primary is gone, --monitor URL gives the keys missed at the last comparison"
+                Last::NotAsked if is_gone => {
+                    "pass --monitor URL to see the keys that were missing at the last comparison"
                 }
-                _ => "fix that, and run this again",
+                Last::NotAsked => {
+                    "fix the cause. If the primary is down, pass --monitor URL to see the keys that were missing at \
+                     the last comparison"
+                }
+                _ => "fix the cause, then run the command again",
             };
-            let evidence = format!("it is not known whether keys are missed{why}{monitor}");
+            let evidence = format!("it is not known whether keys are missing{why}{monitor}");
             vec![facts.untold(Check::Comparison, Level::Fail, evidence, fix)]
         }
     }
@@ -78,15 +81,15 @@ fn found(comparison: &Comparison, prefix: &str, facts: &Facts) -> Vec<Finding> {
         let keys = first(&comparison.missed_keys, comparison.missed, NAMED_MAX);
         let are = if comparison.missed == 1 { "is" } else { "are" };
         let evidence =
-            format!("{prefix}{} of the primary {are} missed on the standby: {keys}", count(comparison.missed, "key"));
+            format!("{prefix}{} of the primary {are} missing on the standby: {keys}", count(comparison.missed, "key"));
         findings.push(Finding::fail(Check::Comparison, evidence, missed_fix(comparison, facts)));
     }
     if comparison.unproved > 0 {
         let evidence = format!("{prefix}{} were not examined", count(comparison.unproved, "difference"));
-        findings.push(Finding::fail(Check::Comparison, evidence, "see `etcd-sync check`, and give it more --timeout"));
+        findings.push(Finding::fail(Check::Comparison, evidence, "run `etcd-sync check` with a longer --timeout"));
     }
     if let Compared::Now(Comparison { mismatched: 0, .. }) = &facts.compared {
-        findings.push(Finding::pass(Check::Values, "all are as on the primary, but for statuses"));
+        findings.push(Finding::pass(Check::Values, "all values match the primary's, apart from status fields"));
     }
     if comparison.mismatched > 0 {
         let keys = first(&comparison.mismatched_keys, comparison.mismatched, NAMED_MAX);
@@ -95,7 +98,8 @@ fn found(comparison: &Comparison, prefix: &str, facts: &Facts) -> Vec<Finding> {
             Check::Values,
             evidence,
             format!(
-                "see `etcd-sync check --deep`: they would be the truth after the switch; if they may, give --accept-mismatched {}",
+                "a switch keeps the standby's values. Review them with `etcd-sync check --deep`. To keep them, pass \
+                 --accept-mismatched {}",
                 comparison.mismatched
             ),
         ));
@@ -103,7 +107,7 @@ fn found(comparison: &Comparison, prefix: &str, facts: &Facts) -> Vec<Finding> {
     if comparison.surplus > 0 {
         let keys = first(&comparison.surplus_keys, comparison.surplus, NAMED_MAX);
         let evidence = format!("{prefix}only the standby has {}: {keys}", count(comparison.surplus, "key"));
-        let fix = "they will be live after the switch: keep what is meant to be there, remove the rest with `etcd-sync prune`";
+        let fix = "these keys will be live after the switch. Remove any that you do not want with `etcd-sync prune`";
         findings.push(Finding::warn(Check::Comparison, evidence, fix));
     }
     if comparison.missed + comparison.unproved == 0 {
@@ -115,34 +119,35 @@ fn found(comparison: &Comparison, prefix: &str, facts: &Facts) -> Vec<Finding> {
 fn sum(comparison: &Comparison) -> String {
     let Comparison { keys, revision, missed, .. } = comparison;
     match missed {
-        0 => format!("nothing is missed, {} compared at the primary's revision {revision}", count(*keys, "key")),
-        _ => format!("{} missed at the primary's revision {revision}", count(*missed, "key")),
+        0 => format!("no key is missing ({} compared at the primary's revision {revision})", count(*keys, "key")),
+        _ => format!("{} missing at the primary's revision {revision}", count(*missed, "key")),
     }
 }
 
 fn missed_fix(comparison: &Comparison, facts: &Facts) -> String {
-    let mut fix = String::from("do not switch: the garbage collector would delete whatever the missed objects own. ");
+    let mut fix =
+        String::from("do not switch: the garbage collector would delete the dependents of the missing objects. ");
     if comparison.missed_keys.iter().any(|key| key.contains(MACHINES)) {
         fix.push_str("MACHINES ARE AMONG THEM: their virtual machines would be destroyed. ");
     }
     if let Some((key, bytes)) = &comparison.too_large {
         fix.push_str(&format!(
-            "{key} is {}: its value has {bytes} bytes; {}. ",
+            "{key} is {} ({bytes} bytes). To fix this, {}. ",
             too_large::REASON,
             too_large::remedy(*bytes)
         ));
         if comparison.missed == 1 {
             return fix.trim_end_matches(". ").to_owned();
         }
-        fix.push_str("The others: ");
+        fix.push_str("For the other keys: ");
     }
     fix.push_str(match (&facts.compared, comparison.synchronizer) {
-        (Compared::Not { .. }, _) => "See whether the primary can be brought back",
+        (Compared::Not { .. }, _) => "Check whether the primary can be recovered",
         (_, true) => {
-            "The synchronizer puts them back within seconds; if they stay, restart it (kubectl delete pod \
-             --all-namespaces --selector app=etcd-sync; under systemd: systemctl restart etcd-sync)"
+            "The synchronizer repairs them within seconds. If it does not, restart it (kubectl delete pod \
+             --all-namespaces --selector app=etcd-sync, or systemctl restart etcd-sync)"
         }
-        (_, false) => "No synchronizer is running: start it, and it puts them back",
+        (_, false) => "No synchronizer is running. To repair them, start it",
     });
     fix
 }

@@ -7,9 +7,10 @@ use etcd_sync_core::link::state::Phase;
 use super::{Facts, For, PrimaryFact, StandbyFact};
 use crate::preflight::{Check, Finding, Level};
 
-const UNREAD: &str = "check --standby-endpoints and its certificates: nothing can be done without the standby's etcd";
-const SILENT: &str =
-    "check --primary-endpoints and its certificates; if the primary is gone, this is a case for failover";
+const UNREAD: &str = "check --standby-endpoints and the standby's certificates. No switch is possible without the \
+                      standby's etcd";
+const SILENT: &str = "check --primary-endpoints and the primary's certificates. If the primary is lost, use \
+                      `etcd-sync failover`";
 
 /// Whether somebody leads and streams.
 pub fn synchronizer(facts: &Facts) -> Vec<Finding> {
@@ -17,16 +18,16 @@ pub fn synchronizer(facts: &Facts) -> Vec<Finding> {
     let Ok(standby) = &facts.standby else { return unread(facts, check) };
     let mut findings = Vec::new();
     match &standby.checkpoint {
-        Err(why) => findings.push(Finding::fail(check, why.clone(), "see `etcd-sync status`")),
+        Err(why) => findings.push(Finding::fail(check, why.clone(), "run `etcd-sync status`")),
         Ok(None) => findings.push(Finding::fail(
             check,
-            format!("nothing was ever synchronized over the link {}", facts.link),
-            "check --link and --standby-endpoints; or install the synchronizer and wait for its first sync",
+            format!("the link {} has never synchronized anything", facts.link),
+            "check --link and --standby-endpoints, or install the synchronizer and wait for its first sync",
         )),
         Ok(Some(checkpoint)) if checkpoint.phase != Phase::Streaming => findings.push(Finding::fail(
             check,
             format!(
-                "{} is under way: the standby is not consistent with any single revision of the primary",
+                "{} is in progress, so the standby is not consistent with any single revision of the primary",
                 checkpoint.phase.name()
             ),
             "wait until `etcd-sync status` says streaming",
@@ -36,22 +37,25 @@ pub fn synchronizer(facts: &Facts) -> Vec<Finding> {
     // What is gone cannot be synchronized from: before a failover neither is a reason to stop.
     if let Some(paused) = &standby.paused {
         let evidence = format!("replication is paused: {paused}");
-        findings.push(facts.untold(check, Level::Fail, evidence, "fix that; see `etcd-sync status`"));
+        findings.push(facts.untold(check, Level::Fail, evidence, "fix the cause. For details, run `etcd-sync status`"));
     }
     match &standby.leader {
         None => findings.push(facts.silent(
             check,
             Level::Fail,
             "no synchronizer is running",
-            "start it: kubectl get pods --all-namespaces --selector app=etcd-sync",
+            "start it. To find its pods: kubectl get pods --all-namespaces --selector app=etcd-sync",
         )),
         Some((holder, epoch)) if findings.is_empty() => {
             let others = match standby.others.len() {
                 0 => "no other replica is ready to take over".to_owned(),
                 1 => format!("{} is ready to take over", standby.others[0]),
-                count => format!("{count} replicas stand by"),
+                count => format!("{count} replicas are ready to take over"),
             };
-            findings.push(Finding::pass(check, format!("{holder} leads (epoch {epoch}) and streams; {others}")));
+            findings.push(Finding::pass(
+                check,
+                format!("{holder} is the leader (epoch {epoch}) and is streaming; {others}"),
+            ));
         }
         Some(_) => {}
     }
@@ -60,14 +64,13 @@ pub fn synchronizer(facts: &Facts) -> Vec<Finding> {
         findings.push(Finding::warn(
             check,
             evidence,
-            "review them with `etcd-sync restore --saved --dry-run`, then restore them or give --discard",
+            "review them with `etcd-sync restore --saved --dry-run`, then restore them or pass --discard",
         ));
     }
     if !standby.receiving_links.is_empty() {
         let links = standby.receiving_links.join(", ");
-        let evidence =
-            format!("a promotion ends every link of this cluster, and the primaries of others still serve: {links}");
-        let fix = "to end them too, see that their primaries stop, then give --accept synchronizer";
+        let evidence = format!("a promotion would also end these links, whose primaries are still serving: {links}");
+        let fix = "to end them too, stop their primaries, then pass --accept synchronizer";
         findings.push(Finding::fail(check, evidence, fix));
     }
     findings
@@ -77,7 +80,7 @@ pub fn synchronizer(facts: &Facts) -> Vec<Finding> {
 pub fn revisions(facts: &Facts) -> Vec<Finding> {
     let check = Check::Revisions;
     let Some(revisions) = facts.revisions() else {
-        return vec![Finding::pass(check, "no Kubernetes lies in the standby's etcd")];
+        return vec![Finding::pass(check, "not checked: the standby's etcd holds no Kubernetes data")];
     };
     if revisions.survives() {
         return vec![Finding::pass(check, revisions.line())];
@@ -86,11 +89,11 @@ pub fn revisions(facts: &Facts) -> Vec<Finding> {
     let fix = match facts.purpose {
         For::Failover => "restart these clients after the failover",
         _ if facts.is_plain => {
-            "raise the standby's with `etcd-sync revisions`, or restart these clients after a switch"
+            "raise the standby's revision with `etcd-sync revisions`, or restart these clients after a switch"
         }
         _ => {
-            "raise the standby's with `etcd-sync revisions`: until then a switchover stops here, or is given --accept revisions, and you restart \
-             these clients after it"
+            "raise the standby's revision with `etcd-sync revisions`. Until then, a switchover needs --accept \
+             revisions, and you must restart these clients after it"
         }
     };
     vec![Finding::new(check, level, revisions.line(), Some(fix.into()))]
@@ -102,15 +105,15 @@ pub fn lag(facts: &Facts) -> Vec<Finding> {
     let Ok(standby) = &facts.standby else { return unread(facts, check) };
     if let Err(why) = &facts.primary {
         let evidence =
-            format!("it cannot be measured, the primary does not answer ({why}){}", last_known(facts, standby));
+            format!("the lag cannot be measured: the primary does not answer ({why}){}", last_known(facts, standby));
         return vec![facts.silent(check, Level::Fail, evidence, SILENT)];
     }
     let Some(lag) = facts.lag else {
         return vec![facts.untold(
             check,
             Level::Fail,
-            "it cannot be measured: the standby is not consistent with any revision of the primary",
-            "see the synchronizer above",
+            "the lag cannot be measured: the standby is not consistent with any revision of the primary",
+            "see the check `synchronizer`",
         )];
     };
     let behind = count(lag.revisions, "revision");
@@ -118,7 +121,7 @@ pub fn lag(facts: &Facts) -> Vec<Finding> {
         let evidence = match lag.waited.is_zero() {
             true => format!("the standby is {behind} behind the primary, and no synchronizer is running"),
             false => format!(
-                "the standby, {behind} behind, did not come where the primary was within {}",
+                "the standby is {behind} behind, and did not catch up within {}",
                 age(lag.reached.unwrap_or(lag.waited))
             ),
         };
@@ -126,19 +129,19 @@ pub fn lag(facts: &Facts) -> Vec<Finding> {
             check,
             Level::Fail,
             evidence,
-            "see `etcd-sync status` and the synchronizer's log; or give a longer --max-lag",
+            "check `etcd-sync status` and the synchronizer's log, or use a longer --max-lag",
         )];
     };
     if lag.revisions > facts.limits.lag_revisions {
         return vec![Finding::warn(
             check,
-            format!("the standby was {behind} behind, and came up to the primary within {}", age(reached)),
-            "the primary takes many writes: stop what writes most before the switch",
+            format!("the standby was {behind} behind, and caught up within {}", age(reached)),
+            "the primary receives many writes. Stop the busiest writers before the switch",
         )];
     }
     let evidence = match lag.revisions {
-        0 => "the standby is where the primary is".to_owned(),
-        _ => format!("the standby was {behind} behind, and came up to the primary within {}", age(reached)),
+        0 => "the standby is caught up".to_owned(),
+        _ => format!("the standby was {behind} behind, and caught up within {}", age(reached)),
     };
     vec![Finding::pass(check, evidence)]
 }
@@ -149,18 +152,20 @@ fn last_known(facts: &Facts, standby: &StandbyFact) -> String {
     if let Some(checkpoint) = facts.checkpoint() {
         let (revision, age) = (checkpoint.revision, ago(facts.now_ms, checkpoint.at_ms));
         let applied = match (checkpoint.phase, revision, checkpoint.offset) {
-            (Phase::Streaming, _, 0) => format!("applied is everything up to its revision {revision}"),
+            (Phase::Streaming, _, 0) => format!("The standby has all changes up to revision {revision}"),
             (Phase::Streaming, _, offset) => {
                 let first = count(offset, "change");
-                format!("applied is everything before its revision {revision}, and of that one the first {first}")
+                format!(
+                    "The standby has all changes before revision {revision}, and the first {first} of that revision"
+                )
             }
-            (_, 0, _) => "it is not known what of it was applied".to_owned(),
-            _ => format!("applied is everything up to its revision {revision}, and a part of what came later"),
+            (_, 0, _) => "It is not known which changes the standby has".to_owned(),
+            _ => format!("The standby has all changes up to revision {revision}, and some later ones"),
         };
-        text.push_str(&format!("; {applied}, written {age}"));
+        text.push_str(&format!(". {applied} (checkpoint written {age})"));
         if let Some(seen) = &standby.primary_contact {
             let beyond = count((seen.revision - revision).max(0) as u64, "revision");
-            text.push_str(&format!(", {beyond} less than it had {}", ago(facts.now_ms, seen.at_ms)));
+            text.push_str(&format!(". The primary was {beyond} ahead of that {}", ago(facts.now_ms, seen.at_ms)));
         }
     }
     text
@@ -173,15 +178,20 @@ pub fn headroom(facts: &Facts) -> Vec<Finding> {
         let why = match (&facts.standby, &facts.primary) {
             (Err(_), _) => "the standby does not answer",
             (_, Err(_)) => "the primary does not answer",
-            _ => "the primary did not say in time, or the link is not streaming",
+            _ => "the primary did not answer in time, or the link is not streaming",
         };
-        return vec![facts.silent(check, Level::Warn, format!("it cannot be measured: {why}"), "fix that first")];
+        return vec![facts.silent(
+            check,
+            Level::Warn,
+            format!("the primary's remaining history cannot be measured: {why}"),
+            "fix the cause, then run the command again",
+        )];
     };
     if history.gone {
         return vec![facts.untold(
             check,
             Level::Fail,
-            "the primary's history behind the checkpoint is compacted: everything has to be read again",
+            "the primary has compacted past the checkpoint, so a resync is needed",
             "wait until the resync has ended and `etcd-sync status` says streaming",
         )];
     }
@@ -189,16 +199,22 @@ pub fn headroom(facts: &Facts) -> Vec<Finding> {
     match history.time {
         Some(time) if time < facts.limits.headroom => vec![Finding::warn(
             check,
-            format!("at the primary's pace compaction passes the checkpoint in {} ({revisions})", age(time)),
-            "see the lag; a resync in the middle of a switch would delay it",
+            format!(
+                "at the current write rate, the primary compacts past the checkpoint in {} ({revisions})",
+                age(time)
+            ),
+            "see the check `lag`. A resync during a switch would delay the switch",
         )],
         Some(time) => {
             vec![Finding::pass(
                 check,
-                format!("the primary's history reaches {revisions} back, {} at its pace", age(time)),
+                format!(
+                    "the primary keeps {revisions} before the checkpoint ({} at the current write rate)",
+                    age(time)
+                ),
             )]
         }
-        None => vec![Finding::pass(check, format!("the primary's history reaches {revisions} back"))],
+        None => vec![Finding::pass(check, format!("the primary keeps {revisions} before the checkpoint"))],
     }
 }
 
@@ -211,23 +227,23 @@ pub fn role(facts: &Facts) -> Vec<Finding> {
         Role::Standby => {}
         Role::None => findings.push(Finding::fail(
             check,
-            "the standby has no role: no synchronizer ever worked here",
+            "the standby has no role: no synchronizer has ever run on it",
             "check --link and --standby-endpoints",
         )),
         Role::Primary => findings.push(Finding::fail(
             check,
-            "the standby was promoted already: it is the primary now",
-            "nothing is left to switch; see `etcd-sync journal`, and `etcd-sync rejoin` for the old primary",
+            "the standby was already promoted, and is now the primary",
+            "no switch is needed. Check `etcd-sync journal`, and run `etcd-sync rejoin` for the old primary",
         )),
         Role::Demoted { token } => findings.push(Finding::fail(
             check,
-            format!("the standby was itself marked as a demoted primary by run {token}"),
-            "the flags may name the clusters the wrong way round; see `etcd-sync journal`",
+            format!("the standby was marked as a demoted primary by run {token}"),
+            "the primary and standby flags may be swapped. Check `etcd-sync journal`",
         )),
         Role::Other(value) => findings.push(Finding::fail(
             check,
-            format!("the standby's role is {value:?}, which none of these programs writes"),
-            "find out who wrote it before anything else",
+            format!("the standby has the unknown role {value:?}"),
+            "etcd-sync never writes this role. Find out who wrote it before you continue",
         )),
     }
     match &facts.primary {
@@ -237,10 +253,8 @@ pub fn role(facts: &Facts) -> Vec<Finding> {
         Ok(primary) => findings.extend(primary_role(facts, standby, primary)),
     }
     if findings.is_empty() {
-        findings.push(Finding::pass(
-            check,
-            format!("the standby has the role of one (link {}), and was synchronized from this primary", facts.link),
-        ));
+        findings
+            .push(Finding::pass(check, format!("role: standby (link {}), synchronized from this primary", facts.link)));
     }
     findings
 }
@@ -256,7 +270,7 @@ fn primary_role(facts: &Facts, standby: &StandbyFact, primary: &PrimaryFact) -> 
         findings.push(Finding::fail(
             check,
             format!(
-                "the primary asked is cluster {}, the standby was synchronized from cluster {recorded}",
+                "the primary is cluster {}, but the standby was synchronized from cluster {recorded}",
                 primary.cluster
             ),
             "check --primary-endpoints",
@@ -268,13 +282,15 @@ fn primary_role(facts: &Facts, standby: &StandbyFact, primary: &PrimaryFact) -> 
         findings.push(Finding::fail(
             check,
             format!("the primary was marked as demoted by another run ({token})"),
-            "see `etcd-sync journal`: go on with that run; if it was given up, `etcd-sync journal --abandon` clears its mark",
+            "find that run with `etcd-sync journal` and continue it. If it was given up, clear its mark with \
+             `etcd-sync journal --abandon`",
         ));
     }
     if let Some(denied) = &primary.unwatchable {
         findings.push(Finding::fail(
             check,
-            "the primary's user may not watch all synchronized prefixes, so it cannot be seen when its writers have stopped",
+            "the primary's user may not watch all synchronized prefixes, so a switchover cannot detect when the \
+             writers have stopped",
             denied,
         ));
     }
@@ -282,7 +298,7 @@ fn primary_role(facts: &Facts, standby: &StandbyFact, primary: &PrimaryFact) -> 
         findings.push(Finding::fail(
             check,
             format!("the primary is itself a standby (link {})", primary.standby_of.join(", ")),
-            "the flags may name the clusters the wrong way round: nothing may be switched from a standby",
+            "the primary and standby flags may be swapped. You cannot switch from a standby",
         ));
     }
     findings

@@ -25,32 +25,33 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
 }
 
 /// What to do with members that disagree.
-pub const REMEDY: &str = "take the wrong member out and add it again without its data (etcdctl member remove, etcdctl member add); \
-                          docs/troubleshooting.md, Members that disagree, has the steps";
+pub const REMEDY: &str = "remove the member that differs, and add it again without its data (etcdctl member remove, \
+                          etcdctl member add). For the steps, see \"Members that disagree\" in \
+                          docs/troubleshooting.md";
 
 /// One side's agreement, for people.
 pub fn words(side: Side, agreement: &Agreement) -> String {
     match agreement {
         Agreement::Alone => format!("the {side} has one member"),
         Agreement::Agree { asked, not_asked } if not_asked.is_empty() => {
-            format!("the {side}'s {asked} members hold the same")
+            format!("the {side}'s {asked} members hold the same data")
         }
         Agreement::Agree { asked, not_asked } => {
             let others = not_asked.iter().map(|(endpoint, why)| format!("{endpoint}: {why}"));
             let others: Vec<String> = others.collect();
-            format!("{asked} of the {side}'s members hold the same (not asked: {})", others.join("; "))
+            format!("{asked} of the {side}'s members hold the same data (not checked: {})", others.join("; "))
         }
         Agreement::Disagree { majority, odd } if majority.is_empty() => format!(
-            "the members of the {side}'s etcd do not hold the same, and no majority of them is known to: {}",
+            "the members of the {side}'s etcd hold different data, and no majority is known to agree: {}",
             odd.join(", ")
         ),
         Agreement::Disagree { majority, odd } => format!(
-            "the members of the {side}'s etcd do not hold the same: {} {} from the majority ({})",
+            "the members of the {side}'s etcd hold different data: {} {} from the majority ({})",
             odd.join(", "),
             if odd.len() == 1 { "differs" } else { "differ" },
             majority.join(", ")
         ),
-        Agreement::NotAsked(why) => format!("the {side}'s members were not asked ({why})"),
+        Agreement::NotAsked(why) => format!("the {side}'s members were not checked ({why})"),
     }
 }
 
@@ -64,8 +65,8 @@ mod tests {
         let one = Agreement::Disagree { majority: names(&["a", "b"]), odd: names(&["c"]) };
         assert!(words(Side::Primary, &one).ends_with("c differs from the majority (a, b)"));
         let none = Agreement::Disagree { majority: Vec::new(), odd: names(&["a", "b"]) };
-        assert!(words(Side::Standby, &none).ends_with("no majority of them is known to: a, b"));
+        assert!(words(Side::Standby, &none).ends_with("no majority is known to agree: a, b"));
         let part = Agreement::Agree { asked: 2, not_asked: vec![("c".into(), "away".into())] };
-        assert_eq!(words(Side::Standby, &part), "2 of the standby's members hold the same (not asked: c: away)");
+        assert_eq!(words(Side::Standby, &part), "2 of the standby's members hold the same data (not checked: c: away)");
     }
 }

@@ -44,7 +44,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     };
     findings.extend(match &facts.filtered {
         Ok(fact) => filtered::judge(fact),
-        Err(why) => unknown(Check::Filtered, "which user data is not synchronized", why, "see `etcd-sync plan`"),
+        Err(why) => unknown(Check::Filtered, "which user data is not synchronized", why, "run `etcd-sync plan`"),
     });
     findings.extend(match (&facts.users.primary, &facts.users.standby) {
         (Ok(primary), Ok(standby)) => users::judge(primary, standby),
@@ -52,7 +52,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
             Check::Users,
             "whether the standby has the primary's users",
             why,
-            "compare etcdctl user list and role list as root",
+            "as root, compare the output of etcdctl user list and etcdctl role list on both clusters",
         ),
     });
     findings.extend(dns::judge(facts));

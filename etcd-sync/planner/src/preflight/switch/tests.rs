@@ -166,32 +166,32 @@ fn everything_as_it_should_be_passes() {
     let findings = judge(&good());
     assert_eq!(worst(&findings), Level::Pass, "{findings:#?}");
     let expected = "\
-pass  check          nothing is missed, 18204 keys compared at the primary's
-                     revision 48211
-pass  values         all are as on the primary, but for statuses
-pass  synchronizer   etcd-sync-7d9f-x2k8p leads (epoch 51002) and streams;
-                     etcd-sync-7d9f-m4q1z is ready to take over
-pass  lag            the standby was 3 revisions behind, and came up to the
-                     primary within 0.4 s
-pass  headroom       the primary's history reaches 6120 revisions back, 8m 32s
-                     at its pace
-pass  role           the standby has the role of one (link default), and was
-                     synchronized from this primary
-pass  revisions      standby 1000000051940, far above the primary's 48214:
-                     clients survive a switch
+pass  check          no key is missing (18204 keys compared at the primary's
+                     revision 48211)
+pass  values         all values match the primary's, apart from status fields
+pass  synchronizer   etcd-sync-7d9f-x2k8p is the leader (epoch 51002) and is
+                     streaming; etcd-sync-7d9f-m4q1z is ready to take over
+pass  lag            the standby was 3 revisions behind, and caught up within
+                     0.4 s
+pass  headroom       the primary keeps 6120 revisions before the checkpoint (8m
+                     32s at the current write rate)
+pass  role           role: standby (link default), synchronized from this
+                     primary
+pass  revisions      clients can resume their watches after a switch (standby
+                     revision 1000000051940, primary 48214)
 pass  members        the primary has one member, the standby has one member
 pass  api-servers    ready: the primary's (https://10.0.0.10:6443), the
                      standby's (https://10.1.0.10:6443)
-pass  certificates   all 2 are valid; the next one to expire does so on
+pass  certificates   all 2 certificates are valid. The next one expires on
                      2027-04-15T08:00:00Z (in 90 days): etcd https://e:2379
-pass  clocks         the clocks of 2 others agree with this machine's
-pass  machines       all run (2 on both sides together)
-pass  outside        nothing that is synchronized acts outside of the clusters
-pass  filtered       no user data is filtered by its key or lease; `etcd-sync
-                     plan` also checks contents
+pass  clocks         the clocks of 2 servers agree with this machine's
+pass  machines       all Machines are running (2 on both clusters together)
+pass  outside        no synchronized object is known to have effects outside the
+                     clusters
+pass  filtered       no user data is filtered by its key, its lease or your
+                     rules
 pass  users          authentication is off in both etcds
-pass  dns            acp.example.com points at 10.0.0.10, to be remembered for
-                     60 s
+pass  dns            acp.example.com points at 10.0.0.10, with a TTL of 60 s
 pass  client-port    primary 10.0.0.10:2379: open, standby 10.1.0.1:2379: open
 
 Everything passed.
@@ -206,7 +206,7 @@ fn a_missed_key_stops_everything_and_a_machine_is_pointed_at() {
         &facts,
         Check::Comparison,
         Level::Fail,
-        &["1 key of the primary is missed", "apps/c7", "do not switch", "app=etcd-sync"],
+        &["1 key of the primary is missing", "apps/c7", "Do not switch", "app=etcd-sync"],
     );
     assert!(!found(&facts, Check::Comparison).1.contains("MACHINES"));
     let machine = "/registry/platform.tkestack.io/machines/m1";
@@ -237,16 +237,21 @@ fn without_a_verdict_the_monitors_last_one_counts() {
         };
         assert_found(&facts(Last::NotAsked), Check::Comparison, level, &["no route to host", "--monitor URL"]);
         let unknown = facts(Last::Unknown("it has none".into()));
-        assert_found(&unknown, Check::Comparison, level, &["does not know it either (it has none)"]);
+        assert_found(&unknown, Check::Comparison, level, &["has no result either (it has none)"]);
         let known = facts(Last::Known(missed(&[], ended)));
         assert_found(
             &known,
             Check::Comparison,
             level,
-            &["comparison, 20.0 s before the last contact with the primary: nothing is missed, 100"],
+            &["comparison, 20.0 s before the last contact with the primary: no key is missing (100"],
         );
         let known = facts(Last::Known(missed(&["/lost"], ended)));
-        assert_found(&known, Check::Comparison, Level::Fail, &["1 key of the primary is missed on the standby: /lost"]);
+        assert_found(
+            &known,
+            Check::Comparison,
+            Level::Fail,
+            &["1 key of the primary is missing on the standby: /lost"],
+        );
     }
 }
 
@@ -258,8 +263,8 @@ fn nobody_leads_or_replication_is_paused() {
     let paused = standby(|fact| fact.paused = Some("the primary is empty".into()));
     assert_found(&paused, check, Level::Fail, &["replication is paused: the primary is empty", "etcd-sync status"]);
     let copying = standby(|fact| fact.checkpoint = Ok(Some(checkpoint(Phase::Resync))));
-    assert_found(&copying, check, Level::Fail, &["resync is under way"]);
-    assert_found(&standby(|fact| fact.checkpoint = Ok(None)), check, Level::Fail, &["over the link default"]);
+    assert_found(&copying, check, Level::Fail, &["resync is in progress"]);
+    assert_found(&standby(|fact| fact.checkpoint = Ok(None)), check, Level::Fail, &["the link default has never"]);
     let alone = standby(|fact| fact.others.clear());
     assert_found(&alone, check, Level::Pass, &["no other replica"]);
 }
@@ -273,11 +278,16 @@ fn lag_is_measured_by_waiting() {
     };
     let check = Check::Lag;
     let stuck = lag(5, None, 10_000);
-    assert_found(&stuck, check, Level::Fail, &["5 revisions behind, did not come", "within 10.0 s", "--max-lag"]);
+    assert_found(
+        &stuck,
+        check,
+        Level::Fail,
+        &["5 revisions behind, and did not catch up", "within 10.0 s", "--max-lag"],
+    );
     assert_found(&lag(5, None, 0), check, Level::Fail, &["no synchronizer is running"]);
     assert_found(&lag(5, Some(11_000), 11_000), check, Level::Fail, &["within 11.0 s"]);
     assert_found(&lag(2_000, Some(900), 900), check, Level::Warn, &["2000 revisions", "many writes"]);
-    assert_found(&lag(0, Some(0), 0), check, Level::Pass, &["is where the primary is"]);
+    assert_found(&lag(0, Some(0), 0), check, Level::Pass, &["is caught up"]);
     assert_found(&with(|facts| facts.lag = None), check, Level::Fail, &["cannot be measured"]);
 }
 
@@ -296,7 +306,8 @@ fn a_silent_primary_is_expected_before_a_failover_only() {
         assert_found(&silent(For::Asked), check, Level::Fail, &["no answer within 5s", "--primary-endpoints"]);
         assert_found(&silent(For::Failover), check, Level::Warn, &["no answer within 5s"]);
     }
-    let known = ["everything up to its revision 48211, written 1.5 s ago, 9 revisions less than it had 1m ago"];
+    let known =
+        ["up to revision 48211 (checkpoint written 1.5 s ago). The primary was 9 revisions ahead of that 1m ago"];
     assert_found(&silent(For::Failover), Check::Lag, Level::Warn, &known);
     assert_found(&silent(For::Asked), Check::Headroom, Level::Warn, &["the primary does not answer"]);
 }
@@ -328,7 +339,7 @@ fn each_cluster_must_be_what_it_should_be() {
     let standby = |role: Role| with(|facts| facts.standby.as_mut().unwrap().role = role);
     for (role, part) in [
         (Role::None, "has no role"),
-        (Role::Primary, "promoted already"),
+        (Role::Primary, "already promoted"),
         (Role::Demoted { token: "r1".into() }, "marked as a demoted primary by run r1"),
         (Role::Other("odd".into()), "\"odd\""),
     ] {
@@ -369,7 +380,7 @@ fn the_standby_must_serve() {
         Level::Fail,
         &["the standby's", "refused"],
     );
-    assert_found(&with(|facts| facts.api_servers.primary = failed()), check, Level::Warn, &["the primary's", "fix it"]);
+    assert_found(&with(|facts| facts.api_servers.primary = failed()), check, Level::Warn, &["the primary's", "Fix it"]);
     let unready = ApiServerFact::Answered { url: "https://x".into(), unready: Some("500: etcd failed".into()) };
     assert_found(
         &with(|facts| facts.api_servers.standby = unready),
@@ -385,7 +396,7 @@ fn the_standby_must_serve() {
         })
     };
     assert_found(&untold(true), check, Level::Warn, &["--active-cluster-vip", "--standby-api-server"]);
-    assert_found(&untold(false), check, Level::Pass, &["no Kubernetes"]);
+    assert_found(&untold(false), check, Level::Pass, &["neither etcd holds Kubernetes"]);
 }
 
 #[test]
@@ -403,8 +414,8 @@ fn certificates_end() {
     assert_found(&one(29, identity), check, Level::Warn, &["--x f expires on 2027-02-13", "in 29 days"]);
     assert_found(&one(31, identity), check, Level::Pass, &["--x f"]);
     let leftover = CertificateUse::Authority { others_valid: true };
-    assert_found(&one(-2, leftover), check, Level::Warn, &["others in that file are valid"]);
-    assert_found(&one(-2, CertificateUse::Authority { others_valid: false }), check, Level::Fail, &["renew"]);
+    assert_found(&one(-2, leftover), check, Level::Warn, &["Other certificates in that file are valid"]);
+    assert_found(&one(-2, CertificateUse::Authority { others_valid: false }), check, Level::Fail, &["Renew"]);
     let early = with(|facts| facts.certificates[0].found.as_mut().unwrap().not_before_s = NOW_S + 60);
     assert_found(&early, check, Level::Fail, &["not valid before"]);
     let broken = with(|facts| facts.certificates[0].found = Err("not PEM".into()));
@@ -450,10 +461,10 @@ fn what_acts_on_both_clusters_is_named_and_what_is_unknown_is_a_warning() {
         found(&facts, Check::Outside).1
     };
     let counts = ["cronjobs.batch", "services of type LoadBalancer"].map(|name| (name.to_owned(), 3));
-    let both =
-        "3 cronjobs.batch, 3 services of type LoadBalancer act on the standby too: see docs/concepts.md (--defer)";
+    let both = "3 cronjobs.batch, 3 services of type LoadBalancer act on the standby too. To make them wait for the \
+                promotion, see --defer in docs/concepts.md";
     assert_eq!(told(Ok(OutsideFact { acting: counts.into(), ..OutsideFact::default() })), both);
-    assert!(told(Ok(OutsideFact::default())).starts_with("nothing"));
+    assert!(told(Ok(OutsideFact::default())).starts_with("no synchronized object"));
     let unknown = OutsideFact { without_profile: vec!["widgets.example.com".into()], ..OutsideFact::default() };
     assert!(told(Ok(unknown)).starts_with("widgets.example.com have no profile"));
     assert!(told(Err("no answer".into())).contains("not known"));
@@ -470,20 +481,20 @@ fn every_machine_must_run() {
         &odd,
         check,
         Level::Fail,
-        &["on the primary 2 Machines are not running: m2 (Initializing), m3 (no phase)"],
+        &["2 Machines are not running on the primary: m2 (Initializing), m3 (no phase)"],
     );
     let failed = |without_token| primary(MachinesFact::Failed { why: "403".into(), without_token });
-    assert_found(&failed(None), check, Level::Warn, &["cannot be read (403)", "with the token given"]);
+    assert_found(&failed(None), check, Level::Warn, &["cannot be read (403)", "the configured token"]);
     let flag = "--active-cluster-token-file";
     assert_found(
         &failed(Some(flag)),
         check,
         Level::Warn,
-        &["cannot be read (403)", "give --active-cluster-token-file:"],
+        &["cannot be read (403)", "Set --active-cluster-token-file:"],
     );
     let untold = |stored| primary(MachinesFact::NotAsked { flag: "--active-cluster-vip", stored });
     assert_found(&untold(Some(2)), check, Level::Warn, &["the primary's 2 Machines", "--active-cluster-vip"]);
-    assert_found(&untold(None), check, Level::Warn, &["if there are any"]);
+    assert_found(&untold(None), check, Level::Warn, &["Machines (if any) cannot be checked"]);
     assert_found(&untold(Some(0)), check, Level::Pass, &["there are no Machines"]);
 }
 
@@ -494,8 +505,18 @@ fn the_domain_must_point_at_one_of_the_two() {
     let (owner, resolver) = (Kind::Authoritative, Kind::Resolver);
     let elsewhere = answers(vec![answer(owner, "10.9.9.9", 60)]);
     assert_found(&elsewhere, check, Level::Fail, &["points at 10.9.9.9", "neither the primary's address (10.0.0.10)"]);
-    assert_found(&answers(vec![answer(owner, "10.1.0.10", 60)]), check, Level::Warn, &["the standby already"]);
-    assert_found(&answers(vec![answer(owner, "10.0.0.10", 301)]), check, Level::Warn, &["remembered for 301 s", "TTL"]);
+    assert_found(
+        &answers(vec![answer(owner, "10.1.0.10", 60)]),
+        check,
+        Level::Warn,
+        &["already points at the standby"],
+    );
+    assert_found(
+        &answers(vec![answer(owner, "10.0.0.10", 301)]),
+        check,
+        Level::Warn,
+        &["a TTL of 301 s", "Lower the TTL"],
+    );
     let saying = |kind, said| Answer { said, ..answer(kind, "10.0.0.10", 1) };
     let silent = |kind| answers(vec![saying(kind, Said::Failed("refused".into()))]);
     assert_found(&silent(owner), check, Level::Fail, &["authoritative server 10.0.0.53:53", "refused"]);
@@ -526,7 +547,7 @@ fn a_closed_port_is_bad_only_where_somebody_streams_through_it() {
         &closed(|_| {}),
         check,
         Level::Fail,
-        &["primary 10.0.0.10:2379: closed", "yet a synchronizer streams"],
+        &["primary 10.0.0.10:2379: closed", "but a synchronizer streams"],
     );
     let stopped = closed(|facts| facts.standby.as_mut().unwrap().leader = None);
     assert_found(&stopped, check, Level::Pass, &["primary 10.0.0.10:2379: closed, standby 10.1.0.1:2379: open"]);

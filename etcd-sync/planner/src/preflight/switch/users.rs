@@ -22,7 +22,7 @@ pub(super) fn judge(primary: &Accounts, standby: &Accounts) -> Vec<Finding> {
             return vec![Finding::warn(
                 check,
                 evidence,
-                "give both the same users and roles, and run etcdctl auth enable",
+                "create the same users and roles in both, and run etcdctl auth enable",
             )];
         }
     }
