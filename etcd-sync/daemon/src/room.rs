@@ -193,7 +193,7 @@ mod tests {
     #[test]
     fn the_text_says_when_it_goes_on() {
         let text = Room::new(5).text();
-        assert!(text.contains("less than 5% of its quota") && text.contains("when 8% are free"), "{text}");
+        assert!(text.contains("less than 5% of its quota") && text.contains("when 8% is free"), "{text}");
         assert_eq!(enough_again(90), 99);
     }
 }

@@ -288,7 +288,10 @@ fn what_kube_apiserver_refuses_is_refused() {
     assert!(
         field("  - aesgcm: {keys: [{name: a, secret: AAAA}]}\n").ends_with("secret must be 16, 24 or 32 bytes long")
     );
-    assert!(field("  - secretbox: {keys: [{name: a, secret: AAAAAAAAAAAAAAAAAAAAAA==}]}\n").ends_with("32 bytes"));
+    assert!(
+        field("  - secretbox: {keys: [{name: a, secret: AAAAAAAAAAAAAAAAAAAAAA==}]}\n")
+            .ends_with("must be 32 bytes long")
+    );
     let kms = |fields: &str| field(&format!("  - kms: {{apiVersion: v2, {fields}}}\n"));
     assert!(kms("name: a, endpoint: /run/x").contains("kms.endpoint"));
     assert!(kms("name: a:b, endpoint: 'unix:///run/x'").contains("kms.name"));

@@ -39,7 +39,7 @@ fn all_objects_of_a_resource_in_one_revision() {
     );
     assert_eq!(
         losses.summary(),
-        "18 deployments in a, 12 deployments in b; the first: /registry/deployments/a/0000, /registry/deployments/a/0001, /registry/deployments/a/0002, /registry/deployments/a/0003, /registry/deployments/a/0004"
+        "18 deployments in a, 12 deployments in b; first keys: /registry/deployments/a/0000, /registry/deployments/a/0001, /registry/deployments/a/0002, /registry/deployments/a/0003, /registry/deployments/a/0004"
     );
     assert_eq!(pair.count("/registry/deployments/"), 30);
 
