@@ -1,6 +1,7 @@
 //! The commands of `etcd-sync`. They gather facts, let [`etcd_sync_planner`] decide, and execute its plans.
 
 mod cli;
+mod color;
 mod commands;
 mod executor;
 mod flags;
@@ -13,6 +14,7 @@ use common_runtime::config::ConfigError;
 
 use crate::cli::dispatch::dispatch;
 use crate::cli::invocation::Invocation;
+pub use crate::commands::completion::script as completion_script;
 
 /// A key takes the standby longer than it takes us, so a second thread would only cost CPU time and memory.
 const WORKER_THREADS: usize = 1;
@@ -34,5 +36,5 @@ pub fn run() -> ExitCode {
 
 /// The definition of the command line, for documentation and completions.
 pub fn command_line() -> clap::Command {
-    cli::args::Cli::command()
+    cli::help::HELP.describe(&etcd_sync_config::SOURCES, cli::args::Cli::command())
 }

@@ -77,15 +77,23 @@ pub fn or_refused(error: Error, tell: impl FnOnce(&Refused) -> Outcome) -> Resul
     }
 }
 
-/// Writes a command's data to stdout. A reader that went away early is no error.
-pub fn print(data: &str) {
+/// Writes a report to stdout. On a terminal, its status words are coloured.
+pub fn print(report: &str) {
+    match common_runtime::color::is_enabled(&std::io::stdout()) {
+        true => print_data(&crate::color::paint(report)),
+        false => print_data(report),
+    }
+}
+
+/// Writes data to stdout unchanged. A reader that went away early is no error.
+pub fn print_data(data: &str) {
     let mut stdout = std::io::stdout().lock();
     let _ = stdout.write_all(data.as_bytes()).and_then(|()| stdout.flush());
 }
 
 /// One JSON document, as `-o json` prints it.
 pub fn print_json(value: &serde_json::Value) {
-    print(&format!("{value:#}\n"));
+    print_data(&format!("{value:#}\n"));
 }
 
 /// A refusal, reported on stderr.
@@ -115,10 +123,10 @@ pub enum Answer {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unconfirmed {
     /// The document on stdout would be mixed with a question.
-    #[error("JSON output cannot ask: read the plan, then give --yes")]
+    #[error("JSON output cannot ask for confirmation. Read the plan, then pass --yes")]
     JsonOutput,
     /// Nobody is there to answer.
-    #[error("this is no terminal to ask on: read the plan, then give --yes")]
+    #[error("there is no terminal to ask on. Read the plan, then pass --yes")]
     NoTerminal,
     /// Something else was typed.
     #[error("the answer was not {expected}")]
@@ -134,14 +142,9 @@ pub enum Unconfirmed {
 /// The terminal cannot be read or written.
 pub fn confirm(count: u64, action: &str, yes: bool, output: TableOutput) -> Result<Answer> {
     if count == 0 {
-        return typed(
-            &format!("Type yes to {action}, anything else to leave everything as it is: "),
-            "yes",
-            yes,
-            output,
-        );
+        return typed(&format!("Type yes to {action}, or press Enter to cancel: "), "yes", yes, output);
     }
-    let question = format!("Type the number of keys ({count}) to {action}, anything else to leave them: ");
+    let question = format!("Type the number of keys ({count}) to {action}, or press Enter to cancel: ");
     typed(&question, &count.to_string(), yes, output)
 }
 
@@ -161,7 +164,7 @@ pub fn typed(question: &str, expected: &str, yes: bool, output: TableOutput) -> 
     }
     let ask = |question: &str| -> Result<String> {
         let mut stderr = std::io::stderr();
-        write!(stderr, "{question}").and_then(|()| stderr.flush()).context("cannot ask")?;
+        write!(stderr, "{question}").and_then(|()| stderr.flush()).context("cannot show the question")?;
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
         Ok(answer.trim().to_owned())
@@ -169,7 +172,7 @@ pub fn typed(question: &str, expected: &str, yes: bool, output: TableOutput) -> 
     let mut answer = ask(question)?;
     // A slip, or the word of another question: what was found until here took its time.
     if answer != expected && !["", "n", "no", "q"].contains(&&*answer) {
-        answer = ask(&format!("That was not the word. Type {expected} to go on, or press Enter to stop: "))?;
+        answer = ask(&format!("That does not match. Type {expected} to continue, or press Enter to cancel: "))?;
     }
     Ok(match answer == expected {
         true => Answer::Yes,

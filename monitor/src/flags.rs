@@ -7,15 +7,34 @@ use std::time::Duration;
 use clap::{Args, Parser};
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::{bytes, duration, duration_or_never, listen, number, some_text};
+use common_runtime::help::{Help, Page};
 use etcd_sync_config::args::GlobalArgs;
 use etcd_sync_config::environment::console;
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
 
-/// Shows which keys of the primary are missing in the standby's etcd: /check for scripts, / for people, /metrics.
+/// The examples and exit codes of the help.
+pub const HELP: Help = Help {
+    groups: &[],
+    shared_headings: &[],
+    pages: &[Page {
+        command: "etcd-sync-monitor",
+        own_headings: &[],
+        examples: [
+            ("Use the synchronizer's configuration", "etcd-sync-monitor --config /etc/etcd-sync/config.yaml"),
+            (
+                "Serve this host only, and compare every 5 minutes",
+                "etcd-sync-monitor --listen 127.0.0.1:8081 --check-interval 5m",
+            ),
+        ],
+        exit_codes: &[(0, "Stopped by a signal."), (2, "Invalid settings or another error.")],
+    }],
+};
+
+/// Compare the standby's etcd with the primary's, and serve the result.
 ///
-/// It only reads. Every flag may also be given in the environment or in the file of --config, where its key is the flag
-/// without the dashes in front. The flag wins over the environment, the environment over the file. An empty environment
-/// variable counts as not given; in the environment, a list that cannot be written with commas takes one entry a line.
+/// The monitor serves a dashboard at /, a report for scripts at /check, and metrics at /metrics. It changes no
+/// synchronized data. It writes one key to the standby's etcd: the result of its last comparison, which `etcd-sync
+/// failover` uses when the primary is down.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "etcd-sync-monitor", version, max_term_width = 120)]
 pub struct MonitorCli {
@@ -31,47 +50,66 @@ pub struct MonitorCli {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Monitor")]
 pub struct MonitorArgs {
-    /// Address and port of the dashboard, /check, /metrics, /healthz and /readyz; `[::]` accepts IPv4 too
+    /// Address of the dashboard and /check.
+    ///
+    /// It also serves /metrics, /healthz and /readyz. `[::]` accepts IPv4 too.
     #[arg(long, value_name = "ADDR:PORT", default_value = "[::]:8081", value_parser = listen)]
     pub listen: SocketAddr,
 
-    /// How often the keys of both clusters are compared (1s to 1d)
+    /// How often to compare keys.
+    ///
+    /// From 1s to 1d.
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration("1s", "1d"))]
     pub check_interval: Duration,
 
-    /// How often the values are compared too (10s to 7d); 0: only on request
+    /// How often to compare values too.
+    ///
+    /// From 10s to 7d; 0 compares them only on request.
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration_or_never("10s", "7d"))]
     pub deep_check_interval: Duration,
 
-    /// How often the members of each etcd are compared with one another (1s to 30d); 0: never. Each reads its whole database for it, one
-    /// after the other
+    /// How often to compare each etcd's members.
+    ///
+    /// The members read their whole database for this, one after the other. From 1s to 30d; 0 means never.
     #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = duration_or_never("1s", "30d"))]
     pub members_check_interval: Duration,
 
-    /// Time limit of a comparison of keys (1s to 1d); one of values may take six times as long
+    /// Time limit of a comparison of keys.
+    ///
+    /// A comparison of values may take six times as long. From 1s to 1d.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration("1s", "1d"))]
     pub check_timeout: Duration,
 
-    /// Maximum keys per second that comparisons read, from the two clusters together; 0: no limit
+    /// Rate limit of comparisons in keys (0: none).
+    ///
+    /// It applies to both clusters together.
     #[arg(long, value_name = "KEYS", default_value = "200000", value_parser = number(0, u64::MAX))]
     pub check_keys_per_second: u64,
 
-    /// Maximum bytes per second that comparisons read from the primary, as in 500K, 2M or 1G (powers of 1024); 0: no limit. The default is
-    /// a sixth of 100 Mbit/s. A comparison that somebody asks for may be faster
+    /// Rate limit of comparisons in bytes (0: none).
+    ///
+    /// It applies to reads from the primary, as in 500K, 2M or 1G (powers of 1024). The default is a sixth of 100
+    /// Mbit/s. A comparison that a user requests may be faster.
     #[arg(long, value_name = "BYTES", default_value = "2M", value_parser = bytes)]
     pub check_bytes_per_second: u64,
 
-    /// File with a token; with it, everything but /healthz, /readyz and comparisons of keys by /check needs `Authorization: Bearer TOKEN`
-    /// (a browser shows a login page). Read again at every use
+    /// File with a token that clients must send.
+    ///
+    /// With it, requests need `Authorization: Bearer TOKEN`, and a browser shows a login page. /healthz, /readyz and
+    /// comparisons of keys by /check need no token. The file is read again at every use.
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
 
-    /// Names under which the monitor may be reached without the token, comma separated or repeated. IP addresses, names without a dot,
-    /// and those that end with .svc or .svc.cluster.local always work
+    /// Host names that work without the token.
+    ///
+    /// IP addresses, names without a dot, and names that end in .svc or .svc.cluster.local always work. Comma-separated
+    /// or repeated.
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = some_text)]
     pub allowed_host: Vec<String>,
 
-    /// Certificate for HTTPS, with its intermediates, in PEM form. Read again when it changes, like its key
+    /// PEM certificate chain for HTTPS.
+    ///
+    /// The certificate and its key are read again when they change.
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
 
@@ -113,7 +151,7 @@ impl MonitorConfig {
     /// Reads and validates the command line, environment and file of this process.
     pub fn load() -> Result<Self, ConfigError> {
         let environment = etcd_sync_config::environment::read();
-        MonitorConfig::new(SOURCES.parse(std::env::args_os(), &environment)?, &environment)
+        MonitorConfig::new(HELP.parse(&SOURCES, std::env::args_os(), &environment)?, &environment)
     }
 
     fn new(cli: MonitorCli, environment: &Environment) -> Result<Self, ConfigError> {
@@ -148,6 +186,21 @@ mod tests {
     #[test]
     fn clap_finds_no_fault_with_the_definition() {
         SOURCES.document(crate::command_line()).debug_assert();
+    }
+
+    #[test]
+    fn the_short_help_fits_one_screen_and_its_examples_are_valid() {
+        use common_runtime::help::{LINES, WIDTH};
+
+        let help = |flag| HELP.parse::<MonitorCli>(&SOURCES, ["etcd-sync-monitor", flag], &env(&[])).unwrap_err();
+        let (short, long) = (help("-h").to_string(), help("--help").to_string());
+        assert!(short.lines().count() <= LINES && short.lines().all(|line| line.len() <= WIDTH), "{short}");
+        assert!(short.contains("--check-interval") && !short.contains("--primary-endpoints"), "{short}");
+        assert!(["--primary-endpoints", "Exit codes:", "writes"].iter().all(|part| long.contains(part)), "{long}");
+        for (_, example) in HELP.pages[0].examples {
+            assert!(short.contains(example), "{short}");
+            crate::command_line().try_get_matches_from(example.split(' ')).unwrap();
+        }
     }
 
     fn monitor(args: &[&str], environment: &Environment) -> Result<MonitorConfig, ConfigError> {

@@ -37,7 +37,7 @@ pub fn run() -> ExitCode {
 
 /// The definition of the command line, for documentation and completions.
 pub fn command_line() -> clap::Command {
-    flags::MonitorCli::command()
+    flags::HELP.describe(&etcd_sync_config::SOURCES, flags::MonitorCli::command())
 }
 
 /// Observes, compares and answers until SIGTERM or SIGINT, or until one of the clusters is another one than before.

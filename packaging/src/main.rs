@@ -2,17 +2,18 @@
 
 use std::path::PathBuf;
 
-use clap_complete::{Shell, generate_to};
+use clap_complete::{Generator, Shell};
 
 fn main() -> std::io::Result<()> {
     let folder = PathBuf::from(std::env::args_os().nth(1).unwrap_or_else(|| "target/packaging".into()));
     let (completions, pages) = (folder.join("completions"), folder.join("man"));
     std::fs::create_dir_all(&completions)?;
     std::fs::create_dir_all(&pages)?;
-    for mut command in [etcd_sync::command_line(), etcd_sync_monitor::command_line()] {
-        let name = command.get_name().to_owned();
+    let programs = [("etcd-sync", etcd_sync::command_line()), ("etcd-sync-monitor", etcd_sync_monitor::command_line())];
+    for (name, command) in programs {
         for shell in [Shell::Bash, Shell::Fish, Shell::Zsh] {
-            generate_to(shell, &mut command, &name, &completions)?;
+            let script = etcd_sync::completion_script(shell, name, &command);
+            std::fs::write(completions.join(shell.file_name(name)), script)?;
         }
         clap_mangen::generate_to(command, &pages)?;
     }

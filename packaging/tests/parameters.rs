@@ -1,33 +1,52 @@
-//! docs/parameters.md, made from the command lines themselves. `UPDATE_DOCS=1 cargo test -p etcd-sync-packaging --test parameters` renews it.
+//! Generates docs/parameters.md from the command lines. Run the test with `UPDATE_DOCS=1` to update the page.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::PathBuf;
 
+use clap::builder::StyledStr;
 use clap::{Arg, Command};
 use common_runtime::config::file_keys;
-use etcd_sync_config::FILE_KEYS;
+use etcd_sync_config::{FILE_KEYS, SOURCES};
+
+/// Headings of the flags that several commands share. The page lists each of these groups once.
+const SHARED: [&str; 5] = ["Plan and confirmation", "Switchover and failover", "Preflight", "DNS", "Restarts"];
 
 const HEAD: &str = "\
 # Parameters
 
-Every flag of both programs, made from the code (`UPDATE_DOCS=1 cargo test -p etcd-sync-packaging --test parameters` renews this page).
+This page lists every command and flag of both programs. It is generated from the code; to update it, run
+`UPDATE_DOCS=1 scripts/suite -E 'package(etcd-sync-packaging)'`. On the command line, `-h` shows a summary and `--help`
+shows everything.
 
-A flag may be given in four places; the first one that has it wins:
+## Flags, variables and the configuration file
 
-1. the command line: `--primary-endpoints=https://10.0.0.1:2379`
-2. the environment: `ETCD_SYNC_` and the flag in capitals, `ETCD_SYNC_PRIMARY_ENDPOINTS`. Empty counts as not given; a list that cannot be
-   written with commas takes one entry a line
-3. the YAML file of `--config`: a mapping whose keys are the flags without their dashes, `primary-endpoints: [https://10.0.0.1:2379]`. One file
-   serves all commands and both programs: keys of other commands are passed over, unknown ones are an error
-4. the default
+A setting comes from the first of these that has it:
 
-What confirms a plan (`--yes`, `--accept…`, `--despite-live-primary`, `--discard`, `--abandon`) counts on the command line only.
+1. The command line: `--primary-endpoints=https://10.0.0.1:2379`.
+2. An environment variable: `ETCD_SYNC_` and the flag in upper case, such as `ETCD_SYNC_PRIMARY_ENDPOINTS`. An empty
+   variable counts as not set. A list that cannot be written with commas takes one entry per line. An unknown
+   `ETCD_SYNC_…` variable causes a warning.
+3. The YAML file of `--config`. Each key is a flag without the leading dashes:
+   `primary-endpoints: [https://10.0.0.1:2379]`. One file serves all commands and both programs. Keys of other commands
+   are ignored, a key without a value is not set, and an unknown key is an error.
+4. The default.
 
-Durations are written `90s`, `5m`, `1h30m`. In sizes, `8G`, `8Gi`, `8GB` and `8GiB` are the same power of 1024. An unknown `ETCD_SYNC_…` variable gets
-a warning, and a key without a value is not set.
+Flags that confirm a plan work only on the command line, so that a shared file cannot confirm every plan. In a variable
+or in the file they are ignored with a warning:
+{confirmations}.
+Arguments such as `FILE` also work only on the command line, and `--config` has no key in the file.
 
-Text files may have any line ends and a byte order mark, in UTF-8 or UTF-16. Larger input than this is refused:
+The `--primary-api-*` and `--active-cluster-*` names are equivalent as flags, variables and keys. It is an error to
+use two names of one setting on the command line, or to give them different values in the environment or in the file.
+
+A `BOOL` flag is turned on with `--flag` and off with `--flag=false`. Durations are written as `90s`, `5m` or `1h30m`.
+In sizes, `8G`, `8Gi`, `8GB` and `8GiB` all mean the same power of 1024.
+
+On a terminal, status words such as pass, warn and FAIL are coloured. Set `NO_COLOR=1` or `TERM=dumb` to turn this off.
+
+Text files may use UTF-8 or UTF-16, with any line endings and with or without a byte order mark. Input above these
+limits is refused:
 
 | Input | Limit |
 |---|---|
@@ -58,73 +77,118 @@ fn the_shared_file_has_the_keys_of_all_programs() {
     assert_eq!(FILE_KEYS, Vec::from_iter(keys), "update etcd-sync/config/src/file_keys.rs");
 }
 
-fn page() -> String {
-    let (mut cli, monitor) = (etcd_sync::command_line(), etcd_sync_monitor::command_line());
-    cli.build();
-    let mut page = HEAD.to_owned();
-    page += "\n## Of every command, and of `etcd-sync-monitor`\n";
-    page += &tables(cli.get_arguments().filter(|arg| arg.is_global_set()));
-    for command in cli.get_subcommands().filter(|command| command.get_name() != "help") {
-        page += &section("etcd-sync", command);
+#[test]
+fn each_shared_group_is_on_the_page_once() {
+    let page = page();
+    for flag in ["--primary-endpoints", "-y, --yes", "--accept", "--max-lag", "--domain", "--restart-labels"] {
+        assert_eq!(page.matches(&format!("\n| `{flag} ")).count(), 1, "{flag}");
     }
-    page += "\n## `etcd-sync-monitor`\n\n";
-    page += &about(&monitor);
-    page += &tables(monitor.get_arguments().filter(|arg| !arg.is_global_set()));
+}
+
+fn page() -> String {
+    let (cli, monitor) = (etcd_sync::command_line(), etcd_sync_monitor::command_line());
+    let confirmations: Vec<String> = SOURCES.confirmations.iter().map(|flag| format!("`--{flag}`")).collect();
+    let mut page = HEAD.replace("{confirmations}", &confirmations.join(", "));
+    page += &format!("\n## Exit codes\n{}", exit_codes(&cli));
+
+    let mut shared = BTreeMap::new();
+    page += "\n## Commands\n\nThe Helm chart also runs internal commands, which are not listed here: ";
+    let (internal, commands): (Vec<&Command>, Vec<&Command>) = cli.get_subcommands().partition(|c| c.is_hide_set());
+    page += &internal.iter().map(|command| format!("`{}`", command.get_name())).collect::<Vec<_>>().join(", ");
+    page += ".\nEach has a `--help`.\n";
+    for command in commands {
+        page += &section(&format!("etcd-sync {}", command.get_name()), command, &mut shared);
+    }
+    page += &section("etcd-sync-monitor", &monitor, &mut shared);
+
+    page += "\n## Shared flags\n";
+    for heading in SHARED {
+        page += &format!("\n### {heading} flags\n{}", table(&shared[heading]));
+    }
+    page += "\n## Global flags\n\nEvery command accepts these flags. So does `etcd-sync-monitor`, except for `--by`.\n";
+    for (heading, rows) in groups(cli.get_arguments().filter(|arg| arg.is_global_set())) {
+        page += &format!("\n### {heading}\n{}", table(&rows));
+    }
     page
 }
 
-fn section(program: &str, command: &Command) -> String {
-    let name = format!("{program} {}", command.get_name());
-    let mut text = format!("\n## `{name}`\n\n{}", about(command));
-    text += &tables(command.get_arguments().filter(|arg| !arg.is_global_set()));
-    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
-        text += &section(&name, inner).replace("\n## ", "\n### ");
+/// The section of a command, or those of its subcommands. The rows of shared groups go to `shared`.
+fn section<'a>(name: &str, command: &'a Command, shared: &mut BTreeMap<&'a str, String>) -> String {
+    if command.has_subcommands() {
+        let inner = command.get_subcommands();
+        return inner.map(|inner| section(&format!("{name} {}", inner.get_name()), inner, shared)).collect();
+    }
+    let (mut own, mut links) = (String::new(), Vec::new());
+    for (heading, rows) in groups(command.get_arguments().filter(|arg| !arg.is_global_set())) {
+        if SHARED.contains(&heading) {
+            assert_eq!(
+                *shared.entry(heading).or_insert_with(|| rows.clone()),
+                rows,
+                "{name} has other {heading} flags"
+            );
+            links.push(format!("[{heading}](#{}-flags)", heading.to_lowercase().replace(' ', "-")));
+        } else {
+            own += &rows;
+        }
+    }
+    let mut text = format!("\n### `{name}`\n\n{}\n", sentences(command.get_long_about().or(command.get_about())));
+    if !own.is_empty() {
+        text += &table(&own);
+    }
+    if !links.is_empty() {
+        text += &format!("\nShared flags: {}.\n", links.join(", "));
     }
     text
 }
 
-fn about(command: &Command) -> String {
-    let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-    format!("{}.\n", about.trim_end_matches('.'))
+/// The table of exit codes, from the long help.
+fn exit_codes(command: &Command) -> String {
+    let help = command.get_after_long_help().unwrap().to_string();
+    let codes = help.split_once("Exit codes:\n").unwrap().1.split("\n\n").next().unwrap().replace("\n     ", " ");
+    let rows: String = codes.lines().map(|line| format!("| {} |\n", line.trim().replacen("  ", " | ", 1))).collect();
+    format!("\n| Code | Meaning |\n|---|---|\n{rows}\nThe `--help` of each command explains its own exit codes.\n")
 }
 
-/// A table for each heading, in the order of the help.
-fn tables<'a>(args: impl Iterator<Item = &'a Arg>) -> String {
-    let mut headings: Vec<&str> = Vec::new();
-    let mut rows: BTreeMap<&str, String> = BTreeMap::new();
-    for arg in args.filter(|arg| !arg.is_hide_set() && !["help", "version"].contains(&arg.get_id().as_str())) {
-        let heading = arg.get_help_heading().unwrap_or("Options");
-        if !headings.contains(&heading) {
-            headings.push(heading);
+/// A help text on one line, with a full stop.
+fn sentences(help: Option<&StyledStr>) -> String {
+    let help = help.map(ToString::to_string).unwrap_or_default();
+    format!("{}.", help.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.'))
+}
+
+/// The rows under each heading, in the order of the help.
+fn groups<'a>(args: impl Iterator<Item = &'a Arg>) -> Vec<(&'a str, String)> {
+    let mut groups: Vec<(&str, String)> = Vec::new();
+    for arg in args.filter(|arg| !arg.is_hide_set()) {
+        let heading = arg.get_help_heading().unwrap_or("General");
+        match groups.iter_mut().find(|(known, _)| *known == heading) {
+            Some((_, rows)) => *rows += &row(arg),
+            None => groups.push((heading, row(arg))),
         }
-        rows.entry(heading).or_default().push_str(&row(arg));
     }
-    let table = |heading| format!("\n**{heading}**\n\n| flag | default | what |\n|---|---|---|\n{}", rows[heading]);
-    headings.into_iter().map(table).collect()
+    groups
+}
+
+fn table(rows: &str) -> String {
+    format!("\n| Flag | Default | Description |\n|---|---|---|\n{rows}")
 }
 
 fn row(arg: &Arg) -> String {
-    let value = arg.get_value_names().filter(|_| arg.get_action().takes_values()).map(|names| names[0].to_string());
-    let name = match (arg.get_long(), value) {
-        (Some(long), Some(value)) => format!("--{long} {value}"),
-        (Some(long), None) => format!("--{long}"),
-        (None, value) => value.unwrap_or_else(|| arg.get_id().to_string()),
-    };
-    let defaults: Vec<String> =
-        arg.get_default_values().iter().map(|value| value.to_string_lossy().into_owned()).collect();
-    let default = if defaults.is_empty() { String::new() } else { format!("`{}`", defaults.join(",")) };
-    let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
-    let mut what = help.split_whitespace().collect::<Vec<_>>().join(" ");
+    let value = &arg.get_value_names().expect("every argument names its value")[0];
+    let short = arg.get_short().map(|short| format!("-{short}, ")).unwrap_or_default();
+    let name = arg.get_long().map_or_else(|| value.to_string(), |long| format!("{short}--{long} {value}"));
+    let defaults: Vec<String> = arg.get_default_values().iter().map(|value| format!("`{}`", value.display())).collect();
+    let mut description = sentences(arg.get_long_help().or(arg.get_help()));
+    // The values of a boolean have no help, and need no mention.
     let possible = arg.get_possible_values();
-    // Those of a boolean say nothing.
-    let named: Vec<String> = possible
-        .iter()
-        .filter(|value| value.get_help().is_some())
-        .map(|value| format!("`{}`", value.get_name()))
-        .collect();
-    if !named.is_empty() {
-        let _ = write!(what, ": {}", named.join(", "));
+    let values = possible.iter().filter(|value| value.get_help().is_some());
+    let values: Vec<String> = values.map(|value| format!("`{}`", value.get_name())).collect();
+    let aliases = arg.get_visible_aliases().unwrap_or_default();
+    let aliases: Vec<String> = aliases.iter().map(|alias| format!("`--{alias}`")).collect();
+    for (label, list) in [("Values", values), ("Also named", aliases)] {
+        if !list.is_empty() {
+            let _ = write!(description, " {label}: {}.", list.join(", "));
+        }
     }
-    let escaped = |text: &str| text.replace('|', "\\|").replace('<', "&lt;");
-    format!("| `{}` | {} | {} |\n", name.replace('|', "\\|"), escaped(&default), escaped(&what))
+    let cells = [format!("`{name}`"), defaults.join(", "), description];
+    format!("| {} |\n", cells.map(|cell| cell.replace('|', "\\|")).join(" | "))
 }

@@ -29,8 +29,10 @@
 //! ```
 
 pub mod clock;
+pub mod color;
 pub mod config;
 pub mod flags;
+pub mod help;
 pub mod input;
 pub mod logging;
 pub mod metrics;

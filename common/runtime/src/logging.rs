@@ -1,7 +1,5 @@
 //! Log lines, on stderr.
 
-use std::io::IsTerminal;
-
 use clap::ValueEnum;
 use opentelemetry_sdk::trace::SdkTracer;
 use tracing::Subscriber;
@@ -21,7 +19,7 @@ pub const DETAIL: &str = "detail";
 /// The flags of the log.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct LogArgs {
-    /// Form of the log lines on stderr
+    /// Format of the log lines on stderr
     #[arg(long, global = true, value_name = "FORMAT", default_value = "text", help_heading = "Logging")]
     pub log_format: LogFormat,
 
@@ -33,22 +31,22 @@ pub struct LogArgs {
 /// Form of the log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Plain text.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
 /// Minimum log level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogLevel {
-    /// What failed.
+    /// Failures only.
     Error,
-    /// What needs attention.
+    /// Also conditions that need attention.
     Warn,
-    /// What happened.
+    /// Also normal events.
     Info,
-    /// How it happened.
+    /// Also details for troubleshooting.
     Debug,
     /// Everything.
     Trace,
@@ -77,12 +75,12 @@ impl From<LogArgs> for LogConfig {
 pub(crate) fn init(config: LogConfig, tracer: Option<SdkTracer>) {
     let own = Targets::new().with_target(SPANS, LevelFilter::INFO);
     let spans = tracer.map(|tracer| tracing_opentelemetry::layer().with_tracer(tracer).with_filter(own));
-    let subscriber = subscriber(config, std::io::stderr().is_terminal(), std::io::stderr);
+    let subscriber = subscriber(config, crate::color::is_enabled(&std::io::stderr()), std::io::stderr);
     // A second call comes from a test in the same process.
     let _ = subscriber.with(spans).try_init();
 }
 
-fn subscriber<W>(config: LogConfig, terminal: bool, writer: W) -> impl Subscriber + for<'a> LookupSpan<'a> + Send + Sync
+fn subscriber<W>(config: LogConfig, color: bool, writer: W) -> impl Subscriber + for<'a> LookupSpan<'a> + Send + Sync
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
@@ -108,7 +106,7 @@ where
         .with_target(DETAIL, keys);
     let lines = tracing_subscriber::fmt::layer().with_writer(writer);
     let lines = match format {
-        LogFormat::Text => lines.with_ansi(terminal).with_target(false).boxed(),
+        LogFormat::Text => lines.with_ansi(color).with_target(false).boxed(),
         LogFormat::Json => {
             lines.json().flatten_event(true).with_target(false).with_current_span(false).with_span_list(false).boxed()
         }

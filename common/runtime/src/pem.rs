@@ -12,15 +12,15 @@ use x509_parser::x509::X509Version;
 
 use crate::input::{BUNDLE_BYTES_MAX, decode, read_bytes};
 
-/// Why PEM text cannot be used.
+/// An error in PEM text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PemError {
-    /// It has no certificate.
+    /// The text contains no certificate.
     #[error(
         "it holds no certificate; expected -----BEGIN CERTIFICATE-----. Convert a binary file with `openssl x509 -inform der -in FILE`"
     )]
     NoCertificate,
-    /// It has no private key.
+    /// The text contains no private key.
     #[error("it holds no private key; expected an unencrypted PKCS#8, PKCS#1 or SEC1 key in PEM form")]
     NoKey,
     /// A block cannot be decoded.
@@ -40,7 +40,7 @@ pub enum PemError {
 /// Reads a PEM file, without byte order marks and indentation.
 ///
 /// # Errors
-/// It cannot be read, or is larger than [`BUNDLE_BYTES_MAX`].
+/// The file cannot be read, or is larger than [`BUNDLE_BYTES_MAX`].
 pub fn read(path: &Path) -> io::Result<String> {
     // Text between the blocks may have any encoding.
     let text =
@@ -51,7 +51,7 @@ pub fn read(path: &Path) -> io::Result<String> {
 /// Decodes all certificates.
 ///
 /// # Errors
-/// There is none, or one is damaged.
+/// The text contains no certificate, or a damaged one.
 pub fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, PemError> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     Some(found.map_err(|_| PemError::Damaged)?).filter(|found| !found.is_empty()).ok_or(PemError::NoCertificate)
@@ -65,7 +65,7 @@ pub fn is_version_1(certificate: &CertificateDer<'_>) -> bool {
 /// Combines a certificate chain with its private key. Unlike rustls itself, this accepts version 1 certificates, as Go does.
 ///
 /// # Errors
-/// What is wrong with the key.
+/// The key is missing, damaged, encrypted or unsupported, or does not match the certificate.
 pub fn identity(chain: Vec<CertificateDer<'static>>, key_pem: &str) -> Result<Arc<SingleCertAndKey>, PemError> {
     if key_pem.contains("ENCRYPTED PRIVATE KEY-----") || key_pem.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(PemError::Passphrase);

@@ -10,7 +10,7 @@ use opentelemetry_sdk::trace::{SdkTracer, SdkTracerProvider};
 /// The flag for traces.
 #[derive(Clone, Debug, clap::Args)]
 pub struct TraceArgs {
-    /// Send OpenTelemetry traces to this collector, by gRPC without TLS: `http://collector:4317`
+    /// Send OpenTelemetry traces to this collector (gRPC without TLS), as in `http://collector:4317`
     #[arg(long, global = true, value_name = "URL", help_heading = "Logging")]
     pub otlp_endpoint: Option<String>,
 }
@@ -22,7 +22,7 @@ pub const SPANS: &str = "spans";
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
-#[error("--otlp-endpoint: give the collector's gRPC port, as in http://collector:4317")]
+#[error("--otlp-endpoint: expected the collector's gRPC address, as in http://collector:4317")]
 pub(crate) struct EndpointError(#[from] ExporterBuildError);
 
 /// Sends spans in the background, and the last ones when it is dropped.

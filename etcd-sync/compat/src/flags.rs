@@ -16,7 +16,7 @@ pub const DEPRECATED: &[Deprecated] = &[
 ];
 
 const ACCEPT: &str =
-    "`etcd-sync accept`; the flag counts once, for a question that is pending when a leader first sees it";
+    "`etcd-sync accept`; the flag works only once, for an approval that is pending when a leader first sees the flag";
 
 const fn renamed(flag: &'static str, new_name: &'static str) -> Deprecated {
     Deprecated { flag, successor: Successor::Flag(new_name) }

@@ -12,6 +12,7 @@ pub const SOURCES: Sources = Sources {
     // The commands of --dns-command and --stop-writers-command get these, and may call this program.
     other_variables: &["RUN", "DNS_ACTION", "DNS_ADDRESSES", "DNS_NAME", "DNS_OLD_ADDRESSES", "DNS_RUN"],
     file_creator: Some("config"),
+    standalone: &["completion"],
     deprecated: etcd_sync_compat::flags::DEPRECATED,
 };
 

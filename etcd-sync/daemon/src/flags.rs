@@ -15,101 +15,135 @@ use etcd_sync_session::BrakeLimits;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Synchronization")]
 pub struct RunArgs {
-    /// Address and port of /healthz, /readyz and /metrics
+    /// Address of /healthz, /readyz and /metrics
     #[arg(long, value_name = "ADDR:PORT", default_value = "0.0.0.0:8080", value_parser = listen)]
     pub listen: SocketAddr,
 
-    /// Identity of this replica in the election; default: the environment's POD_NAME, else host name and process id
+    /// This replica's name in the leader election.
+    ///
+    /// Default: the variable POD_NAME, or else the host name and process ID.
     #[arg(long, value_name = "NAME", value_parser = some_text)]
     pub holder: Option<String>,
 
-    /// Lease (coordination.k8s.io) in the namespace of this pod that names the leader by its --holder; `none`: no Lease; outside
-    /// of a cluster there is none [default: etcd-sync-mirror]
+    /// Kubernetes Lease that names the leader.
+    ///
+    /// It is in this pod's namespace and holds the leader's --holder. With `none`, or outside a cluster, there is no
+    /// Lease. Default: etcd-sync-mirror.
     #[arg(long, value_name = "NAME", value_parser = some_text)]
     pub lease: Option<String>,
 
-    /// Leader lease TTL: the time after which another replica takes over from a leader that is gone (5s to 60s)
+    /// Leader lease TTL.
+    ///
+    /// Another replica takes over this long after the leader has failed. From 5s to 60s.
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration("5s", "60s"))]
     pub leader_ttl: Duration,
 
-    /// Transactions in flight to the standby (1 to 64)
+    /// Concurrent transactions on the standby.
+    ///
+    /// From 1 to 64.
     #[arg(long, value_name = "N", default_value = "8", value_parser = number(1, 64))]
     pub transactions_in_flight: u64,
 
-    /// Maximum bytes per second that a copy (first sync, resync) reads from the primary, as in 500K, 16M or 1G (powers of 1024);
-    /// 0: no limit
+    /// Read rate limit of a copy (0: none).
+    ///
+    /// It limits how fast the first sync or a resync reads from the primary, as in 500K, 16M or 1G (powers of 1024).
     #[arg(long, value_name = "BYTES", default_value = "0", value_parser = bytes)]
     pub copy_bytes_per_second: u64,
 
-    /// Maximum keys per second that a copy (first sync, resync) writes into the standby; 0: no limit
+    /// Write rate limit of a copy (0: none).
+    ///
+    /// It limits how many keys per second the first sync or a resync writes to the standby.
     #[arg(long, value_name = "KEYS", default_value = "0", value_parser = number(0, u64::MAX))]
     pub copy_writes_per_second: u64,
 
-    /// How often the checkpoint of an idle link is moved (100ms to 10m)
+    /// How often to update an idle checkpoint.
+    ///
+    /// From 100ms to 10m.
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration("100ms", "10m"))]
     pub checkpoint_interval: Duration,
 
-    /// The newest format of the link's record that may be written while this replica runs: an older one keeps a rollback possible (docs/upgrades.md)
+    /// Newest format of the link's record to write.
+    ///
+    /// An older format keeps a rollback possible (docs/upgrades.md).
     #[arg(long, value_name = "NUMBER", default_value_t = format::NEWEST, value_parser = clap::value_parser!(u32).range(1..=i64::from(format::NEWEST)))]
     pub state_format: u32,
 
-    /// Lag above which /readyz fails (1s to 1d)
+    /// Lag above which /readyz fails.
+    ///
+    /// From 1s to 1d.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration("1s", "1d"))]
     pub ready_lag: Duration,
 
-    /// A resync that would delete, or overwrite with older data, more than this part of the keys in scope, in percent, AND more
-    /// than --deletion-limit-count keys pauses and waits for `etcd-sync accept`
+    /// Pause a resync that deletes a larger share.
+    ///
+    /// A resync pauses and waits for `etcd-sync accept` if it would delete, or overwrite with older data, more than
+    /// this percentage of the keys in scope AND more than --deletion-limit-count keys.
     #[arg(
         long, value_name = "PERCENT", default_value = "10", value_parser = number(0, 100),
         help_heading = "Guards"
     )]
     pub deletion_limit_percent: u64,
 
-    /// See --deletion-limit-percent
+    /// Pause a resync that deletes more keys.
+    ///
+    /// Both this limit and --deletion-limit-percent must be exceeded.
     #[arg(
         long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX),
         help_heading = "Guards"
     )]
     pub deletion_limit_count: u64,
 
-    /// Live updates that would take more than so many keys from the standby within 60 seconds (deletions, and marks for deletion: of
-    /// a namespace or a CRD with all that it contains there), AND more than --brake-percent, pause before that is written and wait
-    /// for `etcd-sync accept`; 0: any number passes
+    /// Pause if more keys are deleted in a minute.
+    ///
+    /// Replication pauses and waits for `etcd-sync accept` before live updates remove more than this many keys AND more
+    /// than --brake-percent from the standby within 60 seconds. Marks for deletion count too; for a namespace or a CRD,
+    /// so does everything that it contains on the standby. 0 turns this limit off.
     #[arg(
         long, value_name = "KEYS", default_value = "1000", value_parser = number(0, u64::MAX),
         help_heading = "Guards"
     )]
     pub brake_keys: u64,
 
-    /// See --brake-keys: part of the keys that the standby has below the synchronized prefixes, in percent
+    /// Pause if a larger share is deleted in a minute.
+    ///
+    /// A percentage of the standby's keys under the synchronized prefixes. Both this limit and --brake-keys must be
+    /// exceeded.
     #[arg(
         long, value_name = "PERCENT", default_value = "5", value_parser = number(0, 100),
         help_heading = "Guards"
     )]
     pub brake_percent: u64,
 
-    /// The same pause when a resource that has so many objects on the standby, or more, would lose all of them within 60 seconds,
-    /// unless its kind turns over by itself, as Jobs do; 0: it may
+    /// Pause if a resource this large is emptied.
+    ///
+    /// Replication pauses if a resource with at least this many objects on the standby would lose all of them within 60
+    /// seconds. Short-lived kinds, such as Jobs, are exempt. 0 turns this limit off.
     #[arg(
         long, value_name = "KEYS", default_value = "20", value_parser = number(0, u64::MAX),
         help_heading = "Guards"
     )]
     pub brake_resource_keys: u64,
 
-    /// The same pause when a CRD is deleted, or marked for deletion, that has objects on the standby
+    /// Pause if a CRD with objects is deleted.
+    ///
+    /// This also applies when the CRD is marked for deletion. Only objects on the standby count.
     #[arg(long, switch = true, help_heading = "Guards")]
     pub brake_crd: bool,
 
-    /// Pause before the database of a member of the standby's etcd has less than this part of its quota left, in percent (0 to 50): at
-    /// the quota etcd refuses every write, also those of the standby's API server. 0: do not look. etcd before 3.6 does not tell its
-    /// quota
+    /// Share of the standby's quota to keep free.
+    ///
+    /// Replication pauses before any member of the standby's etcd has less than this percentage of its quota left. At
+    /// the quota, etcd refuses all writes, including those of the standby's API server. From 0 to 50; 0 turns the check
+    /// off. etcd before 3.6 does not report its quota.
     #[arg(
         long, value_name = "PERCENT", default_value = "10", value_parser = number(0, 50),
         help_heading = "Guards"
     )]
     pub standby_quota_reserve: u64,
 
-    /// Continue although it cannot be proved that the standby's API server decrypts what the primary's has encrypted
+    /// Continue without proof of decryption.
+    ///
+    /// Use it when it cannot be proved that the standby's API server can decrypt the primary's encrypted values.
     #[arg(long, switch = false, help_heading = "Guards")]
     pub allow_unproved_encryption: bool,
 

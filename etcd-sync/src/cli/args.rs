@@ -8,6 +8,7 @@ use etcd_sync_daemon::flags::RunArgs;
 use crate::commands::accept::flags::AcceptArgs;
 use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::check::flags::CheckArgs;
+use crate::commands::completion::CompletionArgs;
 use crate::commands::config::flags::InstalledArgs;
 use crate::commands::dns::flags::DnsCommandArgs;
 use crate::commands::drill::flags::DrillArgs;
@@ -27,11 +28,7 @@ use crate::commands::undo::flags::UndoArgs;
 use crate::commands::unlink::flags::UnlinkArgs;
 use crate::flags::confirm::ConfirmArgs;
 
-/// Keeps the etcd of a standby Kubernetes cluster equal to its primary's.
-///
-/// Every flag may also be given in the environment or in the file of --config, where its key is the flag without the
-/// dashes in front. The flag wins over the environment, the environment over the file. An empty environment variable
-/// counts as not given; in the environment, a list that cannot be written with commas takes one entry a line.
+/// Keep a standby cluster's etcd ready to take over from the primary
 #[derive(Clone, Debug, Parser)]
 #[command(name = "etcd-sync", version, max_term_width = 120, disable_help_subcommand = true)]
 pub struct Cli {
@@ -39,7 +36,9 @@ pub struct Cli {
     #[command(flatten)]
     pub global: GlobalArgs,
 
-    /// Who gives the command, for the journal; default: the user and the host
+    /// Your name for the journal.
+    ///
+    /// Default: the user name and the host name.
     #[arg(long, global = true, value_name = "NAME", value_parser = some_text, help_heading = "Journal")]
     pub by: Option<String>,
 
@@ -51,65 +50,119 @@ pub struct Cli {
 /// The commands.
 #[derive(Clone, Debug, Subcommand)]
 pub enum CommandArgs {
-    /// Synchronize: copy the primary into the standby and keep it up to date, until stopped
+    /// Synchronize the standby continuously.
+    ///
+    /// Copies the primary's data to the standby and keeps it up to date until the process is stopped. Several replicas
+    /// may run; one of them is the leader.
     Run(RunArgs),
-    /// Show how far the standby is, which replica leads and what blocks replication
+    /// Show the replication state, lag and leader.
+    ///
+    /// Also shows anything that blocks replication.
     Status(StatusArgs),
-    /// Show what a synchronization would create, overwrite, delete and leave unchanged, writing nothing
+    /// Preview what a synchronization would change.
+    ///
+    /// Lists the keys that would be created, overwritten, deleted or left unchanged. Nothing is written.
     Plan(PlanArgs),
-    /// Compare both clusters key by key; exit code 0: consistent, 1: they differ, 2: no verdict
+    /// Compare both clusters key by key.
+    ///
+    /// Lists missed keys (only on the primary) and surplus keys (only on the standby).
     Check(CheckArgs),
-    /// Check everything that must be true before the roles are switched; exit code 0: all passed, 1: warnings, 2: a check failed
+    /// Check that the clusters are ready for a switch.
+    ///
+    /// Each check passes, warns or fails. A warning or failure says what to do.
     Preflight(PreflightArgs),
-    /// Show whether clients that hold watches survive a switch, and else the commands that raise the revisions of the standby's etcd; exit
-    /// code 1: they do not survive it
+    /// Check that clients' watches survive a switch.
+    ///
+    /// If they would not, the command prints the steps that raise the revisions of the standby's etcd.
     Revisions(RevisionsArgs),
-    /// Prepare the Secrets that the pods of the Helm chart need: its hook runs this before they start
+    /// Prepare the Secrets that the Helm chart's pods need.
+    ///
+    /// Internal: the chart's hook runs this before the pods start.
+    #[command(hide = true)]
     Bootstrap(BootstrapArgs),
-    /// Sign a client certificate, and print it with the CA certificate: `bootstrap` runs this in a pod on a control-plane node of the primary,
-    /// so that the CA's key stays there
+    /// Sign a client certificate and print it with the CA certificate.
+    ///
+    /// Internal: `bootstrap` runs this in a pod on a control plane node of the primary, so that the CA's key stays
+    /// there.
+    #[command(hide = true)]
     Sign(SignArgs),
-    /// Write config.yaml and the files that it names on this machine, from what the Helm chart has installed: then the commands of the runbook
-    /// also run here, without a pod and without an API server
+    /// Copy the Helm chart's configuration to this machine.
+    ///
+    /// Writes config.yaml and the files that it refers to. The other commands can then run here, without a pod and
+    /// without an API server.
     Config(InstalledArgs),
-    /// Put in place what waits for the promotion, if this cluster takes over: the Helm chart's hook runs this before the synchronizer is
-    /// uninstalled; promotes the standby if the primary is gone; exit code 1: it must not be uninstalled now
+    /// Check that the synchronizer can be uninstalled.
+    ///
+    /// Internal: the Helm chart's hook runs this before the uninstallation. If this cluster takes over, the command
+    /// activates the waiting objects. If the primary is down, it promotes the standby first.
+    #[command(hide = true)]
     BeforeUninstall,
-    /// Delete surplus keys from the standby: plan, save them in a file, delete; exit code 1: refused, or some keys remain
+    /// Delete surplus keys from the standby.
+    ///
+    /// Shows the plan, asks for confirmation, saves the keys and then deletes them. `restore` brings them back.
     Prune(PruneArgs),
-    /// Put keys back into the standby that `prune` or `accept` has saved in a file, or the synchronizer on the standby itself; exit
-    /// code 1: refused, or some keys are left unchanged
+    /// Restore saved keys to the standby.
+    ///
+    /// The keys come from a file that `prune` or `accept` wrote, or with --saved from the standby's etcd.
     Restore(RestoreArgs),
-    /// Answer what a paused synchronizer asks: show what the standby would lose, save it, let replication go on, once; exit code 1:
-    /// refused or not confirmed
+    /// Approve the change that paused replication.
+    ///
+    /// Shows what the standby would lose, asks for confirmation, saves the values and lets replication continue. The
+    /// approval is valid once.
     Accept(AcceptArgs),
-    /// Switch the roles while both clusters run, without data loss; exit code 1: refused, or stopped at a step
+    /// Swap the roles without data loss (both clusters are up).
+    ///
+    /// Stops the writes to the primary, proves that the standby has all data, promotes the standby and switches the
+    /// domain. It shows its plan and asks first. If it is interrupted, run it again to continue.
     Switchover(SwitchoverArgs),
-    /// Promote the standby because the primary is gone; exit code 1: refused, or stopped at a step
+    /// Promote the standby when the primary is down.
+    ///
+    /// Shows the possible data loss and the plan, and asks first. It then promotes the standby and switches the
+    /// domain. If it is interrupted, run it again to continue.
     Failover(FailoverArgs),
-    /// Put in place what still waits on a promoted cluster (--standby-endpoints), as the step `activate` of a switch does; exit code 1:
-    /// refused, or something goes on waiting
+    /// Activate waiting objects on a promoted cluster.
+    ///
+    /// Runs the `activate` step of a switch again, on the cluster of --standby-endpoints.
     Activate,
-    /// Rehearse a switch without changes to what serves users; exit code 1: a failover would probably fail
+    /// Rehearse a switch without affecting users
     Drill(DrillArgs),
-    /// Show the runs of the failover commands; exit code 1: a run is not finished
+    /// Show past and unfinished switches.
+    ///
+    /// Lists the runs of the disaster recovery commands, or shows the steps of one run.
     Journal(JournalArgs),
-    /// Put back what others deleted, marked for deletion or edited on the standby while the primary is silent, from the standby's own history;
-    /// exit code 1: refused, or some are not back
+    /// Repair changes to the standby while the primary is down.
+    ///
+    /// Uses the standby's own history to repair objects that other clients deleted, marked for deletion or edited
+    /// there.
     Repair(ConfirmArgs),
-    /// Take a promotion back, where the old primary serves again: show what was written on the promoted cluster since, save it, make it the
-    /// standby again, and point the domain back; exit code 1: refused, 3: done, and users must be pointed back
+    /// Undo a promotion when the old primary serves again.
+    ///
+    /// Shows and saves the writes to the promoted cluster, makes it the standby again, and points the domain back at
+    /// the old primary. Pass the same --domain and --dns-address as for the promotion.
     Undo(UndoArgs),
-    /// Remove the standby's record of a link that is not used any more; synchronized keys stay; exit code 1: refused
+    /// Remove the record of an unused link from the standby.
+    ///
+    /// The synchronized keys stay.
     Unlink(UnlinkArgs),
-    /// Check which cluster the platform domain resolves to, or change it to another cluster
+    /// Verify or switch the platform's domain
     #[command(subcommand)]
     Dns(DnsCommandArgs),
-    /// Make the old primary (--standby-endpoints) the standby of the promoted cluster (--primary-endpoints): show what only the
-    /// old one has, save it in a file, change its role, copy by difference; exit code 1: refused, or not complete
+    /// Make the old primary the new standby.
+    ///
+    /// The old primary is --standby-endpoints, and the promoted cluster is --primary-endpoints. The command shows and
+    /// saves the data that only the old primary has, changes its role, and copies the differences.
     Rejoin(RejoinArgs),
-    /// Restart pods that have old state after a switch, and wait until they are ready; exit code 1: refused, or some are not ready
+    /// Restart pods that hold stale state after a switch.
+    ///
+    /// Waits until the new pods are ready.
     RestartServices(RestartServicesArgs),
-    /// Wait until stopped: the pod etcd-sync-console of the Helm chart runs this, and people run the other commands beside it
+    /// Wait until stopped.
+    ///
+    /// Internal: this keeps the Helm chart's pod etcd-sync-console alive, so that you can run other commands in it.
+    #[command(hide = true)]
     Console,
+    /// Print a shell completion script.
+    ///
+    /// It needs no endpoints, and reads no variables and no configuration file.
+    Completion(CompletionArgs),
 }

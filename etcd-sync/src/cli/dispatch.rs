@@ -35,6 +35,7 @@ async fn command(Invocation { config, command }: Invocation) -> anyhow::Result<o
         CommandConfig::Dns(dns) => commands::dns::run(config, dns).await,
         CommandConfig::Rejoin(rejoin) => commands::rejoin::run(config, rejoin).await,
         CommandConfig::RestartServices(restart) => commands::restart_services::run(config, restart).await,
+        CommandConfig::Completion(args) => Ok(commands::completion::run(args)),
         CommandConfig::Console => commands::console::run().await,
     }
 }

@@ -5,9 +5,11 @@ use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
 use etcd_sync_daemon::flags::RunConfig;
 
 use crate::cli::args::{Cli, CommandArgs};
+use crate::cli::help::HELP;
 use crate::commands::accept::flags::AcceptConfig;
 use crate::commands::bootstrap::flags::BootstrapConfig;
 use crate::commands::check::flags::CheckConfig;
+use crate::commands::completion::CompletionArgs;
 use crate::commands::config::flags::InstalledConfig;
 use crate::commands::dns::flags::DnsCommandConfig;
 use crate::commands::drill::flags::DrillConfig;
@@ -82,6 +84,8 @@ pub enum CommandConfig {
     RestartServices(RestartServicesConfig),
     /// `console`
     Console,
+    /// `completion`
+    Completion(CompletionArgs),
 }
 
 /// A command with everything that it needs.
@@ -97,7 +101,7 @@ impl Invocation {
     /// Reads and validates the command line, environment and file of this process.
     pub fn load() -> Result<Invocation, ConfigError> {
         let environment = etcd_sync_config::environment::read();
-        Invocation::new(SOURCES.parse(std::env::args_os(), &environment)?, &environment)
+        Invocation::new(HELP.parse(&SOURCES, std::env::args_os(), &environment)?, &environment)
     }
 
     /// Validates the combination of flags. `environment` names this replica and its cluster.
@@ -141,9 +145,11 @@ impl Invocation {
             CommandArgs::Rejoin(args) => CommandConfig::Rejoin(RejoinConfig::new(args, environment)),
             CommandArgs::RestartServices(args) => CommandConfig::RestartServices(args.into()),
             CommandArgs::Console => CommandConfig::Console,
+            CommandArgs::Completion(args) => CommandConfig::Completion(args),
         };
         let needs = match &command {
             CommandConfig::Config(_)
+            | CommandConfig::Completion(_)
             | CommandConfig::Sign(_)
             | CommandConfig::Dns(_)
             | CommandConfig::RestartServices(_)

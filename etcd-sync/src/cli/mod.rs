@@ -2,6 +2,7 @@
 
 pub mod args;
 pub mod dispatch;
+pub mod help;
 pub mod invocation;
 #[cfg(test)]
 mod tests;

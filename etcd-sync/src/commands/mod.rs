@@ -5,6 +5,7 @@ pub mod activate;
 pub mod before_uninstall;
 pub mod bootstrap;
 pub mod check;
+pub mod completion;
 pub mod config;
 pub mod console;
 pub mod dns;

@@ -8,15 +8,17 @@ use crate::flags::output::TableOutput;
 /// How the plan is shown, and whether it is asked for.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct ConfirmArgs {
-    /// Form of the output on stdout; JSON cannot ask, so it needs --yes or --dry-run
-    #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
+    /// Output format.
+    ///
+    /// With json the command cannot ask for confirmation, so also pass --yes or --dry-run.
+    #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Plan and confirmation")]
     pub output: TableOutput,
 
-    /// Stop after the plan
-    #[arg(long, switch = false, help_heading = "Guards")]
+    /// Show the plan and change nothing
+    #[arg(long, switch = false, help_heading = "Plan and confirmation")]
     pub dry_run: bool,
 
     /// Skip the confirmation
-    #[arg(long, switch = false, help_heading = "Guards")]
+    #[arg(short, long, switch = false, help_heading = "Plan and confirmation")]
     pub yes: bool,
 }

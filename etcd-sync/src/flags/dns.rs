@@ -16,52 +16,72 @@ use crate::flags::values::{domain, name_server, ttl};
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "DNS")]
 pub struct DnsArgs {
-    /// Domain name under which users reach the platform
+    /// Domain name at which users reach the platform
     #[arg(long, value_name = "NAME", value_parser = domain)]
     pub domain: Option<String>,
 
-    /// Every address that --domain must have after the switch and no other, IPv4 and IPv6, comma separated or repeated: the
-    /// standby's virtual IP
+    /// New addresses of the domain.
+    ///
+    /// List every IPv4 and IPv6 address that --domain must have after the switch, usually the standby's virtual IP.
+    /// Comma-separated or repeated.
     #[arg(long, value_name = "IP,...", value_delimiter = ',', value_parser = address)]
     pub dns_address: Vec<IpAddr>,
 
-    /// Time to live of the records that are written (1s to 1d), in seconds or as a duration
+    /// TTL of the new records.
+    ///
+    /// In seconds or as a duration, from 1s to 1d.
     #[arg(long, value_name = "TTL", default_value = "60s", value_parser = ttl)]
     pub dns_ttl: u32,
 
-    /// Primary server of the zone; the change is sent to it as an update message (RFC 2136). Without this and without
-    /// --dns-command the name is changed by people: the change is shown, and waited for
+    /// Name server that accepts updates (RFC 2136).
+    ///
+    /// This is the primary server of the zone. Without --dns-server or --dns-command, the command shows the change and
+    /// waits until you have made it.
     #[arg(long, value_name = "HOST[:PORT]", value_parser = name_server)]
     pub dns_server: Option<NameServer>,
 
-    /// Zone of --domain; default: found by queries, except with --dns-server, which needs it
+    /// Zone that contains the domain.
+    ///
+    /// Required with --dns-server. Otherwise it is found by DNS queries.
     #[arg(long, value_name = "NAME", value_parser = domain)]
     pub dns_zone: Option<String>,
 
-    /// File with the TSIG key that signs updates, as tsig-keygen writes it; without one they are not signed
+    /// TSIG key that signs the updates.
+    ///
+    /// The format is that of tsig-keygen. Without a key, updates are not signed.
     #[arg(long, value_name = "FILE")]
     pub dns_tsig_key_file: Option<PathBuf>,
 
-    /// Command that changes the name, run as sh -c COMMAND. What to do is in ETCD_SYNC_DNS_ACTION (set, or remove),
-    /// _NAME, _ADDRESSES (comma separated), _TTL (seconds), _OLD_ADDRESSES (empty if unknown) and _RUN; "$@" in it is
-    /// ACTION NAME ADDRESS... It must be safe to run twice; an exit code other than 0 is a failure
+    /// Shell command that changes the records.
+    ///
+    /// It runs as `sh -c COMMAND`, and `"$@"` is `ACTION NAME ADDRESS...`. It also gets the variables
+    /// ETCD_SYNC_DNS_ACTION (set or remove), ETCD_SYNC_DNS_NAME, ETCD_SYNC_DNS_ADDRESSES (comma-separated),
+    /// ETCD_SYNC_DNS_TTL (seconds), ETCD_SYNC_DNS_OLD_ADDRESSES (empty if unknown) and ETCD_SYNC_DNS_RUN. It must be
+    /// safe to run twice. Any exit code other than 0 is a failure.
     #[arg(long, value_name = "COMMAND", value_parser = some_text)]
     pub dns_command: Option<String>,
 
-    /// How long --dns-command may take (1s to 1h)
+    /// Time limit of --dns-command.
+    ///
+    /// From 1s to 1h.
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration("1s", "1h"))]
     pub dns_command_timeout: Duration,
 
-    /// Servers of the zone to query for the name, comma separated or repeated; default: --dns-server, else those that
-    /// the zone's NS records name
+    /// Authoritative servers to query.
+    ///
+    /// Default: --dns-server, or else the servers in the zone's NS records. Comma-separated or repeated.
     #[arg(long, value_name = "HOST[:PORT],...", value_delimiter = ',', value_parser = name_server)]
     pub dns_authoritative: Vec<NameServer>,
 
-    /// Resolvers to query for the name, comma separated or repeated; default: those of /etc/resolv.conf
+    /// Resolvers to query.
+    ///
+    /// Default: those in /etc/resolv.conf. Comma-separated or repeated.
     #[arg(long, value_name = "HOST[:PORT],...", value_delimiter = ',', value_parser = name_server)]
     pub dns_resolver: Vec<NameServer>,
 
-    /// How long to wait until all of them return the new addresses (1s to 1d); 0: query once
+    /// How long to wait for the new addresses.
+    ///
+    /// The command waits until all servers and resolvers return them. From 1s to 1d; 0 queries only once.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration_or_never("1s", "1d"))]
     pub dns_verify_timeout: Duration,
 }
@@ -100,7 +120,7 @@ impl DnsConfig {
             return Err(ConfigError::Requires { given: (*given).to_owned(), missing: "domain".to_owned() });
         }
         if args.domain.is_some() && args.dns_address.is_empty() {
-            let what = "every address that the name must have after the switch, like the standby's virtual IP";
+            let what = "every address that the domain must have after the switch, such as the standby's virtual IP";
             return Err(SOURCES.missing("dns-address", what));
         }
         let target = args.domain.map(|name| Target {
@@ -122,7 +142,7 @@ impl DnsConfig {
                 return Err(ConfigError::Requires { given, missing });
             }
             (Some(server), None) => {
-                let what = "the zone that --dns-server is to change, like example.com";
+                let what = "the zone to update on --dns-server, such as example.com";
                 let missing = || SOURCES.missing("dns-zone", what);
                 let zone = args.dns_zone.clone().ok_or_else(missing)?;
                 DnsChange::Update { server, zone, key_file: args.dns_tsig_key_file }

@@ -7,7 +7,7 @@ use clap::ValueEnum;
 /// Form of a table's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum TableOutput {
-    /// For people.
+    /// Text for people.
     #[value(alias = "text")]
     Table,
     /// One JSON document.

@@ -15,25 +15,33 @@ use crate::flags::output::TableOutput;
 use crate::flags::readiness::{ReadinessArgs, ReadinessConfig};
 use crate::flags::restart::{RestartArgs, RestartConfig};
 
-/// What all commands with a journal have in common.
+const HEADING: &str = "Switchover and failover";
+
+/// The flags of all commands with a journal.
 #[derive(Clone, Debug, Args)]
 pub struct ProcedureArgs {
     /// The plan and the confirmation.
     #[command(flatten)]
     pub confirm: ConfirmArgs,
 
-    /// Go on although these checks of the preflight fail; not for missed keys
-    #[arg(long, value_name = "CHECK,...", value_delimiter = ',', value_parser = some_text, help_heading = "Guards")]
+    /// Continue although these checks fail.
+    ///
+    /// Takes the names of preflight checks. It does not cover missed keys.
+    #[arg(long, value_name = "CHECK,...", value_delimiter = ',', value_parser = some_text, help_heading = HEADING)]
     pub accept: Vec<String>,
 
-    /// Folder for a copy of the journal; default: etcd-sync in the user's state folder (~/.local/state)
-    #[arg(long, value_name = "FOLDER", help_heading = "Journal")]
+    /// Directory for a copy of the journal.
+    ///
+    /// Default: etcd-sync in the state directory of the user (`$XDG_STATE_HOME` or ~/.local/state).
+    #[arg(long, value_name = "FOLDER", help_heading = HEADING)]
     pub journal_folder: Option<PathBuf>,
 
-    /// How long each comparison may take (1s to 1d)
+    /// Time limit of each comparison.
+    ///
+    /// From 1s to 1d.
     #[arg(
         long, value_name = "DURATION", default_value = "10m", value_parser = duration("1s", "1d"),
-        help_heading = "Limits"
+        help_heading = HEADING
     )]
     pub timeout: Duration,
 
@@ -49,9 +57,11 @@ pub struct ProcedureArgs {
     #[command(flatten)]
     pub restart: RestartArgs,
 
-    /// Shell command that is run before the pods of Elasticsearch are restarted, where there are any, such as
-    /// "bash /root/ensure-asm-template.sh"; --restart-timeout is its limit too. If it fails, they are restarted all the same
-    #[arg(long, value_name = "COMMAND", value_parser = some_text, help_heading = "Restarts")]
+    /// Command to run before Elasticsearch restarts.
+    ///
+    /// A shell command, such as `bash /root/ensure-asm-template.sh`. It runs only if Elasticsearch has pods, and
+    /// --restart-timeout is its time limit. The pods are restarted even if it fails.
+    #[arg(long, value_name = "COMMAND", value_parser = some_text, help_heading = HEADING)]
     pub before_elasticsearch_command: Option<String>,
 }
 

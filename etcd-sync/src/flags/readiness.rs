@@ -14,23 +14,32 @@ use crate::flags::values::monitor;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Preflight")]
 pub struct ReadinessArgs {
-    /// How long the standby may take to catch up with the primary (100ms to 10m)
+    /// How long the standby may take to catch up.
+    ///
+    /// From 100ms to 10m.
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration("100ms", "10m"))]
     pub max_lag: Duration,
 
-    /// Revisions that the standby may be behind without a warning
+    /// Warn if the standby lags by more revisions
     #[arg(long, value_name = "REVISIONS", default_value = "10000", value_parser = number(0, u64::MAX))]
     pub max_lag_revisions: u64,
 
-    /// Warn when compaction would pass the checkpoint within this time, at the primary's pace (0s to 1d)
+    /// Warn if compaction is this close.
+    ///
+    /// The check warns if the primary, at its current write rate, would compact past the checkpoint within this time.
+    /// From 0s to 1d.
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration("0s", "1d"))]
     pub min_headroom: Duration,
 
-    /// Certificates that expire sooner are warned of (0s to 3650d)
+    /// Warn if a certificate expires this soon.
+    ///
+    /// From 0s to 3650d.
     #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = duration("0s", "3650d"))]
     pub certificate_warning: Duration,
 
-    /// URL of etcd-sync-monitor: its last comparison is used when the clusters cannot be compared any more
+    /// URL of etcd-sync-monitor.
+    ///
+    /// Its last comparison is used when the clusters can no longer be compared.
     #[arg(long, value_name = "URL", value_parser = monitor)]
     pub monitor: Option<String>,
 
@@ -38,11 +47,16 @@ pub struct ReadinessArgs {
     #[arg(long, value_name = "FILE", requires = "monitor")]
     pub monitor_token_file: Option<PathBuf>,
 
-    /// Addresses that the domain points at before the switch; default: --active-cluster-vip, where that is an IP address
+    /// Addresses of the domain before the switch.
+    ///
+    /// Default: --active-cluster-vip, if that is an IP address.
     #[arg(long, value_name = "IP,...", value_delimiter = ',')]
     pub dns_from: Vec<IpAddr>,
 
-    /// Only warn when it cannot be proved that the standby's API server decrypts what the primary's has encrypted
+    /// Continue without proof of decryption.
+    ///
+    /// Use it when it cannot be proved that the standby's API server can decrypt the primary's encrypted values. The
+    /// check then warns instead of failing.
     #[arg(long, switch = false)]
     pub allow_unproved_encryption: bool,
 }

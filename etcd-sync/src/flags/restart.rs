@@ -18,27 +18,39 @@ const LOOKUP_POD: &str = "cpaas-system/deployments/sentry";
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Restarts")]
 pub struct RestartArgs {
-    /// Restart the pods with these labels on the standby, where there are any; a selector as kubectl's -l takes it. May be repeated. The list given REPLACES the default one; `none` restarts nothing there
+    /// Labels of the pods to restart on the standby.
+    ///
+    /// A selector as for `kubectl -l`. May be repeated. Your list replaces the default list; `none` restarts nothing.
     #[arg(long, value_name = "SELECTOR", value_parser = some_text, default_values = SERVICES)]
     pub restart_labels: Vec<String>,
 
-    /// The same in the workload clusters
+    /// The same for the workload clusters.
+    ///
+    /// Selects the pods to restart there, like --restart-labels.
     #[arg(long, value_name = "SELECTOR", value_parser = some_text, default_values = WORKLOAD_SERVICES)]
     pub workload_restart_labels: Vec<String>,
 
-    /// Namespace of the pods to restart, in all clusters; `all`: any
+    /// Namespace of the pods to restart.
+    ///
+    /// It applies to all clusters; `all` means every namespace.
     #[arg(long, value_name = "NAMESPACE", default_value = "cpaas-system", value_parser = some_text)]
     pub restart_namespace: String,
 
-    /// Kubeconfigs of workload clusters, each in its current context, comma separated or repeated
+    /// Kubeconfigs of the workload clusters.
+    ///
+    /// The current context of each file is used. Comma-separated or repeated.
     #[arg(long, value_name = "FILE,...", value_delimiter = ',')]
     pub workload_kubeconfig: Vec<PathBuf>,
 
-    /// How long to wait until what was restarted is ready again (1s to 1d)
+    /// How long to wait until the pods are ready.
+    ///
+    /// From 1s to 1d.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration("1s", "1d"))]
     pub restart_timeout: Duration,
 
-    /// The pod on the standby in which nslookup runs; of a deployment, a statefulset or a daemonset one that is ready
+    /// Pod on the standby in which to run nslookup.
+    ///
+    /// For a Deployment, StatefulSet or DaemonSet, one of its ready pods is used.
     #[arg(
         long, value_name = "NAMESPACE/KIND/NAME", default_value = LOOKUP_POD, value_parser = pod
     )]

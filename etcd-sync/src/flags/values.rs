@@ -28,7 +28,7 @@ pub fn ttl(text: &str) -> Result<u32, String> {
     };
     let seconds =
         seconds.and_then(|seconds| u32::try_from(seconds).ok()).filter(|seconds| (1..=86_400).contains(seconds));
-    seconds.ok_or_else(|| "expected a time to live from 1s to 1d, like 60, 60s or 5m".to_owned())
+    seconds.ok_or_else(|| "expected a TTL from 1s to 1d, like 60, 60s or 5m".to_owned())
 }
 
 /// The URL of the monitor.

@@ -25,10 +25,15 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Starts a command.
+    /// Starts a command. `TERM` is not set, so the output has no colours.
     pub fn start(args: &[String]) -> Result<Terminal> {
+        Terminal::start_with(args, &[])
+    }
+
+    /// Starts a command with these environment variables.
+    pub fn start_with(args: &[String], env: &[(&str, &str)]) -> Result<Terminal> {
         let pty = openpty(None, None).context("open a terminal")?;
-        let mut command = clean_command(&tools::etcd_sync()?, &[]);
+        let mut command = clean_command(&tools::etcd_sync()?, env);
         let stream = || anyhow::Ok(Stdio::from(pty.slave.try_clone()?));
         command.args(args).stdin(stream()?).stdout(stream()?).stderr(stream()?);
         let process = Process::spawn("etcd-sync on a terminal", command)?;

@@ -35,8 +35,7 @@ impl Deprecated {
 
     /// Whether a command line has this flag.
     pub(super) fn is_in(&self, args: &[OsString]) -> bool {
-        let mut flags = args.iter().filter_map(|arg| arg.as_encoded_bytes().strip_prefix(b"--"));
-        flags.any(|flag| flag.split(|&byte| byte == b'=').next() == Some(self.flag.as_bytes()))
+        super::lists::has_flag(args, self.flag)
     }
 
     /// Prints the warning. `origin` is the flag, variable or key that was given.

@@ -69,6 +69,13 @@ pub enum ConfigError {
         /// The other.
         other: &'static str,
     },
+    /// Two names of one setting are used in the same layer, and contradict each other.
+    Synonyms {
+        /// One flag, variable or key.
+        one: String,
+        /// The other.
+        other: String,
+    },
 }
 
 impl ConfigError {
@@ -97,19 +104,22 @@ impl fmt::Display for ConfigError {
                 write!(f, "{} (--config): unknown key '{key}'", file.display())?;
                 match near {
                     Some(near) => write!(f, "; did you mean '{near}'?"),
-                    None => write!(f, "; keys are the flags without the dashes in front, see --help"),
+                    None => write!(f, "; a key is the name of a flag without the leading dashes (see --help)"),
                 }
             }
             ConfigError::Missing { flag, variable, what } => {
                 write!(f, "--{flag} is missing ({variable}, or the key '{flag}' of --config): {what}")
             }
             ConfigError::Unpaired { given, missing } => {
-                write!(f, "--{given} is given without --{missing}: give both or neither")
+                write!(f, "--{given} is set without --{missing}: set both or neither")
             }
             ConfigError::Requires { given, missing } => {
-                write!(f, "--{given} does nothing without --{missing}: give both, or omit it")
+                write!(f, "--{given} does nothing without --{missing}: set both or neither")
             }
-            ConfigError::Conflict { one, other } => write!(f, "--{one} and --{other} are both given: omit one of them"),
+            ConfigError::Conflict { one, other } => write!(f, "--{one} and --{other} are both set: omit one of them"),
+            ConfigError::Synonyms { one, other } => {
+                write!(f, "{one} and {other} are two names for the same setting: omit one of them")
+            }
         }
     }
 }

@@ -38,7 +38,7 @@ impl<'de> Deserialize<'de> for Values {
             type Value = Values;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a text, a whole number, true, false, or a list of these")
+                f.write_str("a string, a whole number, true, false, or a list of these")
             }
 
             fn visit_bool<E: Error>(self, value: bool) -> Result<Values, E> {
@@ -55,7 +55,7 @@ impl<'de> Deserialize<'de> for Values {
 
             // No flag takes one, so it is a text that looks like it (a cluster id such as 12e45678).
             fn visit_f64<E: Error>(self, _: f64) -> Result<Values, E> {
-                Err(E::custom("a value reads as a number with a fraction or an exponent: put it in quotes"))
+                Err(E::custom("YAML reads this value as a floating-point number: put it in quotes"))
             }
 
             fn visit_str<E: Error>(self, value: &str) -> Result<Values, E> {

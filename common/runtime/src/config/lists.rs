@@ -12,6 +12,12 @@ pub(super) fn all_arguments(command: &Command) -> Vec<&Arg> {
     command.get_arguments().chain(command.get_subcommands().flat_map(all_arguments)).collect()
 }
 
+/// Whether a command line has a flag, which is named without its dashes.
+pub(super) fn has_flag(args: &[OsString], name: &str) -> bool {
+    let mut flags = args.iter().filter_map(|arg| arg.as_encoded_bytes().strip_prefix(b"--"));
+    flags.any(|flag| flag.split(|&byte| byte == b'=').next() == Some(name.as_bytes()))
+}
+
 /// Removes the spaces around the entries of a list, and empty entries. A value without any entry stays, so that its flag refuses it.
 pub(super) fn tidy(arg: &Arg, value: &OsString) -> OsString {
     let Some((delimiter, text)) = arg.get_value_delimiter().zip(value.to_str()) else { return value.clone() };

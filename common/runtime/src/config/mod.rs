@@ -1,5 +1,5 @@
-//! Configuration in layers. Every flag is also an environment variable and a key in the YAML file of `--config`. A flag wins over the
-//! environment, the environment over the file, and the file over the default.
+//! Configuration in layers. A flag is also an environment variable and a key in the YAML file of `--config`, unless it
+//! is one of [`Sources::confirmations`]. The order of precedence is flag, variable, file, default.
 
 mod deprecated;
 mod error;

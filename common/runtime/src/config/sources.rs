@@ -29,6 +29,8 @@ pub struct Sources {
     pub other_variables: &'static [&'static str],
     /// A subcommand that creates the file. It does not read the file that the environment names.
     pub file_creator: Option<&'static str>,
+    /// Subcommands that read neither variables nor the file, so that they work when those are invalid.
+    pub standalone: &'static [&'static str],
     /// Flags of earlier releases that still work.
     pub deprecated: &'static [Deprecated],
 }
@@ -42,6 +44,7 @@ impl Sources {
             shared_keys: &[],
             other_variables: &[],
             file_creator: None,
+            standalone: &[],
             deprecated: &[],
         }
     }
@@ -66,7 +69,11 @@ impl Sources {
         let mut args: Vec<OsString> = args.into_iter().map(Into::into).collect();
         let command = self.document(C::command());
         lists::tidy_arguments(&command, &mut args);
+        refuse_synonyms(&command, &args)?;
         let matches = command.clone().try_get_matches_from(&args)?;
+        if matches.subcommand_name().is_some_and(|name| self.standalone.contains(&name)) {
+            return Ok(C::from_arg_matches(&matches)?);
+        }
         self.warn_of_unknown_variables(&command, environment);
         // Flags are appended below. A file whose name begins with a dash is given as ./-name.
         args.retain(|arg| arg != "--");
@@ -89,15 +96,16 @@ impl Sources {
                 }
                 continue;
             }
-            let mut names = std::iter::once(flag).chain(deprecated.map(|old| old.flag));
-            let from_variable =
-                names.clone().find_map(|name| Some((name, self.lookup_variable(arg, name, environment)?)));
-            let from_file = || names.find_map(|name| Some((name, from_file(arg, name, &settings, file.as_deref()?)?)));
-            let Some((name, (origin, values))) = from_variable.or_else(from_file) else { continue };
+            let old_name = deprecated.map(|old| old.flag);
+            let found = match lookup(arg, old_name, |name| self.lookup_variable(arg, name, environment))? {
+                None => lookup(arg, old_name, |name| from_file(arg, name, &settings, file.as_deref()?))?,
+                found => found,
+            };
+            let Some((name, (origin, values))) = found else { continue };
             if let Some(old) = deprecated.filter(|old| old.flag == name) {
                 old.warn(&origin);
             } else if self.confirmations.contains(&flag) {
-                eprintln!("{origin} does not count: what confirms a plan is given on the command line, as --{flag}");
+                eprintln!("warning: {origin} is ignored: a confirmation works only on the command line, as --{flag}");
                 continue;
             }
             if values.len() > lists::VALUES_MAX {
@@ -128,20 +136,40 @@ impl Sources {
             let aliases: Vec<&str> =
                 self.deprecated.iter().filter(|old| old.is_alias_of(&arg)).map(|old| old.flag).collect();
             let arg = arg.aliases(aliases);
-            let Some(flag) = flag(&arg).filter(|flag| !self.confirmations.contains(flag)) else { return arg };
-            let variable = self.variable(flag);
-            let with_variable = |text: String| format!("{text} [env: {variable}]");
-            let help = arg.get_help().map(|help| with_variable(help.to_string())).unwrap_or_default();
-            match arg.get_long_help().map(|help| with_variable(help.to_string())) {
-                Some(long) => arg.help(help).long_help(long),
-                None => arg.help(help),
-            }
+            let Some(flag) = flag(&arg) else { return arg };
+            let variables: Vec<String> = names(&arg).map(|name| self.variable(name)).collect();
+            let note = match self.confirmations.contains(&flag) {
+                true => "command line only".to_owned(),
+                false => format!("env: {}", variables.join(", ")),
+            };
+            let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
+            // The summary and the details become one paragraph, which keeps the long help shorter.
+            let help = help.replace("\n\n", " ");
+            arg.long_help(format!("{}. [{note}]", help.trim_end_matches('.')))
         });
         command.mut_subcommands(|subcommand| self.document(subcommand))
     }
 
+    /// The rules of the layers, for the help of a command. They name its confirmations and those of its subcommands.
+    pub fn explanation(&self, command: &Command) -> String {
+        let mut text = format!(
+            "Most flags can also be set by an environment variable ({}FLAG_NAME) or by a key in the YAML file of \
+             --config (the flag without the leading dashes). The order of precedence is flag, variable, file, default. \
+             An empty variable counts as not set. In a variable, a list that cannot be written with commas takes one \
+             entry per line.",
+            self.env_prefix
+        );
+        let visible = lists::all_arguments(command).into_iter().filter(|arg| !arg.is_hide_set()).filter_map(flag);
+        let confirmations: BTreeSet<&str> = visible.filter(|flag| self.confirmations.contains(flag)).collect();
+        if !confirmations.is_empty() {
+            let flags = Vec::from_iter(confirmations).join(", --");
+            text += &format!(" Flags that confirm a plan work only on the command line: --{flags}.");
+        }
+        text
+    }
+
     fn warn_of_unknown_variables(&self, command: &Command, environment: &Environment) {
-        let mut flags: BTreeSet<&str> = lists::all_arguments(command).into_iter().filter_map(flag).collect();
+        let mut flags: BTreeSet<&str> = lists::all_arguments(command).into_iter().flat_map(names).collect();
         flags.extend(self.shared_keys.iter().copied().chain(self.deprecated.iter().map(|old| old.flag)));
         for name in environment.keys().filter_map(|name| name.strip_prefix(self.env_prefix)) {
             let as_flag = name.to_ascii_lowercase().replace('_', "-");
@@ -152,7 +180,7 @@ impl Sources {
                 let near =
                     most_similar(&as_flag, &flags).map(|near| format!("; did you mean {}?", self.variable(&near)));
                 eprintln!(
-                    "warning: {}{name} is no setting and has no effect{}",
+                    "warning: {}{name} is not a known setting and has no effect{}",
                     self.env_prefix,
                     near.unwrap_or_default()
                 );
@@ -195,7 +223,7 @@ impl Sources {
 
 /// The keys that a file may have for a command and its subcommands, without those of hidden flags.
 pub fn file_keys(command: &Command) -> BTreeSet<&str> {
-    let own = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(flag).filter(|flag| *flag != CONFIG);
+    let own = command.get_arguments().filter(|arg| !arg.is_hide_set()).flat_map(names).filter(|flag| *flag != CONFIG);
     own.chain(command.get_subcommands().flat_map(file_keys)).collect()
 }
 
@@ -214,6 +242,40 @@ fn selected_commands<'a>(command: &'a Command, matches: &'a ArgMatches) -> (Vec<
 
 fn flag(arg: &Arg) -> Option<&str> {
     arg.get_long().filter(|long| !matches!(*long, "help" | "version"))
+}
+
+/// The names of a flag that are equally valid in every layer: its own and its visible aliases.
+fn names(arg: &Arg) -> impl Iterator<Item = &str> {
+    flag(arg).into_iter().chain(arg.get_visible_aliases().unwrap_or_default())
+}
+
+/// The place of a flag in a layer, and its values there.
+type Found = (String, Vec<OsString>);
+
+/// Finds a flag in one layer, under any of its names or else under its deprecated one.
+fn lookup<'a>(
+    arg: &'a Arg,
+    old_name: Option<&'a str>,
+    layer: impl Fn(&str) -> Option<Found>,
+) -> Result<Option<(&'a str, Found)>, ConfigError> {
+    let find = |name: &'a str| Some((name, layer(name)?));
+    let mut all = names(arg).filter_map(find);
+    let Some((name, (one, values))) = all.next() else { return Ok(old_name.and_then(find)) };
+    match all.find(|(_, (_, others))| *others != values) {
+        Some((_, (other, _))) => Err(ConfigError::Synonyms { one, other }),
+        None => Ok(Some((name, (one, values)))),
+    }
+}
+
+/// Refuses two names of one flag on the command line. clap's own error would show only one of them.
+fn refuse_synonyms(command: &Command, args: &[OsString]) -> Result<(), ConfigError> {
+    for arg in lists::all_arguments(command) {
+        let mut used = names(arg).filter(|name| lists::has_flag(args, name));
+        if let Some((one, other)) = used.next().zip(used.next()) {
+            return Err(ConfigError::Synonyms { one: format!("--{one}"), other: format!("--{other}") });
+        }
+    }
+    Ok(())
 }
 
 fn is_list(arg: &Arg) -> bool {
@@ -254,7 +316,7 @@ fn validate_flag(
         // Required arguments are on the real command line.
         Err(error) if error.kind() == ErrorKind::MissingRequiredArgument => Ok(()),
         Err(error) if error.kind() == ErrorKind::ArgumentConflict => {
-            Err(ConfigError::Value { origin, problem: "expected one value, a list is given".to_owned() })
+            Err(ConfigError::Value { origin, problem: "expected one value, not a list".to_owned() })
         }
         Err(error) => {
             let text = error.render().to_string();

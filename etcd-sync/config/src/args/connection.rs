@@ -27,9 +27,9 @@ pub struct ConnectionArgs {
 /// `--primary-compression`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum CompressionArg {
-    /// Where the link is the limit
+    /// When the network is the bottleneck
     Auto,
-    /// Wherever the server knows it
+    /// Whenever the server supports it
     Gzip,
     /// Never
     None,
@@ -45,23 +45,23 @@ macro_rules! connection_args {
             #[arg(
                 id = concat!($side, "-endpoints"), long = concat!($side, "-endpoints"), global = true,
                 value_name = "URL,...", value_delimiter = ',', value_parser = some_text,
-                help = concat!("URLs of members of the ", $side, "'s etcd, comma separated or repeated: https://host:port, ",
-                "http://host:port, or host:port (https when certificates are given); without a port 2379")
+                help = concat!("Client URLs of the ", $side, "'s etcd members: https://host:port, http://host:port, ",
+                "or host:port (https if certificates are set). The default port is 2379. Comma-separated or repeated")
             )]
             pub endpoints: Vec<String>,
 
             /// PEM file with the CA certificates.
             #[arg(
                 id = concat!($side, "-cacert"), long = concat!($side, "-cacert"), global = true, value_name = "FILE",
-                help = concat!("PEM file with the CA certificates that signed the ", $side, "'s server certificates; read again ",
-                "at every new connection")
+                help = concat!("PEM file with the CA certificates that signed the ", $side, "'s server ",
+                "certificates. It is read again for every new connection")
             )]
             pub cacert: Option<PathBuf>,
 
             /// PEM file with the client certificate.
             #[arg(
                 id = concat!($side, "-cert"), long = concat!($side, "-cert"), global = true, value_name = "FILE",
-                help = concat!("PEM file with the client certificate for the ", $side, "; needs --", $side, "-key")
+                help = concat!("PEM file with the client certificate for the ", $side, ". Requires --", $side, "-key")
             )]
             pub cert: Option<PathBuf>,
 
@@ -76,7 +76,7 @@ macro_rules! connection_args {
             #[arg(
                 id = concat!($side, "-user"), long = concat!($side, "-user"), global = true, value_name = "NAME",
                 value_parser = some_text,
-                help = concat!("User of the ", $side, "'s etcd; needs --", $side, "-password-file")
+                help = concat!("User of the ", $side, "'s etcd. Requires --", $side, "-password-file")
             )]
             pub user: Option<String>,
 
@@ -84,7 +84,7 @@ macro_rules! connection_args {
             #[arg(
                 id = concat!($side, "-password-file"), long = concat!($side, "-password-file"), global = true,
                 value_name = "FILE",
-                help = concat!("File with the password of --", $side, "-user; read again at every authentication")
+                help = concat!("File with the password of --", $side, "-user. It is read again at every login")
             )]
             pub password_file: Option<PathBuf>,
 
@@ -92,8 +92,8 @@ macro_rules! connection_args {
             #[arg(
                 id = concat!($side, "-server-name"), long = concat!($side, "-server-name"), global = true,
                 value_name = "NAME", value_parser = some_text,
-                help = concat!("Name that the ", $side, "'s server certificates must have, where its endpoints are reached ",
-                "by another name or address (a virtual IP)")
+                help = concat!("Name to verify in the ", $side, "'s server certificates. Set it if the endpoints ",
+                "use another name or address, such as a virtual IP")
             )]
             pub server_name: Option<String>,
         }

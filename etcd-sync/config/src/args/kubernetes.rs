@@ -10,40 +10,56 @@ use super::values::{api_server, vip};
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Kubernetes")]
 pub struct KubernetesArgs {
-    /// The EncryptionConfiguration of the API servers (their --encryption-provider-config), the same on both sides: read
-    /// again when it changes. Without it, values that are encrypted at rest cannot be decrypted and checked
+    /// EncryptionConfiguration of the API servers (their --encryption-provider-config).
+    ///
+    /// It must be the same on both clusters, and is read again when it changes. Without it, values that are encrypted
+    /// at rest cannot be decrypted and checked.
     #[arg(long, global = true, value_name = "FILE")]
     pub encryption_config: Option<PathBuf>,
 
-    /// Address of the primary's API server, default port 6443; only its version and its API resources are read
-    #[arg(long, global = true, value_name = "HOST[:PORT]", value_parser = vip)]
+    /// Address of the primary's API server.
+    ///
+    /// The default port is 6443. A URL such as `https://10.0.0.10:6443` works too.
+    #[arg(
+        long, visible_aliases = ["primary-api-server", "primary-api-vip"], global = true, value_name = "HOST[:PORT]",
+        value_parser = vip
+    )]
     pub active_cluster_vip: Option<String>,
 
-    /// File with a token for the primary's API server; read again at every use
-    #[arg(long, global = true, value_name = "FILE")]
+    /// File with a token for the primary's API server.
+    ///
+    /// It is read again at every use.
+    #[arg(long, visible_alias = "primary-api-token-file", global = true, value_name = "FILE")]
     pub active_cluster_token_file: Option<PathBuf>,
 
-    /// PEM file with the CA certificates that signed the certificate of the primary's API server; default: the file ca.crt
-    /// beside --active-cluster-token-file if there is one, else the CA certificates of the system
-    #[arg(long, global = true, value_name = "FILE")]
+    /// PEM file with the CA certificates of the primary's API server.
+    ///
+    /// Default: ca.crt in the directory of --active-cluster-token-file if it exists, or else the system's CA
+    /// certificates.
+    #[arg(long, visible_alias = "primary-api-cacert", global = true, value_name = "FILE")]
     pub active_cluster_cacert: Option<PathBuf>,
 
-    /// URL of the standby's own API server; default: in a pod that of its cluster, else none
+    /// URL of the standby's API server.
+    ///
+    /// In a pod, the default is the API server of the pod's cluster.
     #[arg(long, global = true, value_name = "URL", value_parser = api_server)]
     pub standby_api_server: Option<String>,
 
-    /// File with a token for the standby's API server; read again at every use; default in a pod: the service
-    /// account's
+    /// File with a token for the standby's API server.
+    ///
+    /// It is read again at every use. In a pod, the default is the service account's token.
     #[arg(long, global = true, value_name = "FILE")]
     pub standby_api_token_file: Option<PathBuf>,
 
-    /// PEM file with the CA certificates that signed the certificate of the standby's API server; default as for
-    /// --active-cluster-cacert
+    /// PEM file with the CA certificates of the standby's API server.
+    ///
+    /// Default: ca.crt in the directory of the token file if it exists, or else the system's CA certificates.
     #[arg(long, global = true, value_name = "FILE")]
     pub standby_api_cacert: Option<PathBuf>,
 
-    /// Kubeconfig of the standby, its current context: every command except run uses it for the API server, instead of
-    /// --standby-api-server
+    /// Kubeconfig of the standby.
+    ///
+    /// Every command except `run` uses its current context instead of --standby-api-server.
     #[arg(long, global = true, value_name = "FILE")]
     pub standby_kubeconfig: Option<PathBuf>,
 }

@@ -19,17 +19,22 @@ pub use values::link;
 /// The flags of every command; they are allowed before and after its name.
 #[derive(Clone, Debug, clap::Args)]
 pub struct GlobalArgs {
-    /// YAML file with flags: a mapping from the flag without its dashes to its value or list of values
+    /// YAML file with settings.
+    ///
+    /// Each key is a flag without the leading dashes, and has a value or a list of values.
     #[arg(long, global = true, value_name = "FILE")]
     pub config: Option<PathBuf>,
 
-    /// Name of this link, 1 to 40 lower-case letters, digits and dashes: its state is in the standby's etcd below
-    /// /etcd-sync/<link>/
+    /// Name of this link (1 to 40 lower-case letters, digits and dashes).
+    ///
+    /// The link's state is stored in the standby's etcd under `/etcd-sync/<link>/`.
     #[arg(long, global = true, value_name = "NAME", default_value = "default", value_parser = link)]
     pub link: String,
 
-    /// A warning of the preflight that you have reviewed, so that it passes: the name of its check, and after a colon some text of the
-    /// warning, as in `outside:widgets.example.com`. May be repeated
+    /// Preflight warning that you have reviewed, so that it passes.
+    ///
+    /// Use the name of the check, optionally followed by a colon and a part of the warning, as in
+    /// `outside:widgets.example.com`. May be repeated.
     #[arg(long, global = true, value_name = "CHECK[:TEXT]", value_parser = some_text)]
     pub reviewed: Vec<String>,
 
@@ -37,7 +42,9 @@ pub struct GlobalArgs {
     #[command(flatten)]
     pub log: LogArgs,
 
-    /// Log a line for every key that is written, deleted or buffered (never its value)
+    /// Log every key that is written, deleted or buffered.
+    ///
+    /// Values are never logged.
     #[arg(long, global = true, switch = false, help_heading = "Logging")]
     pub detail: bool,
 
@@ -49,7 +56,10 @@ pub struct GlobalArgs {
     #[command(flatten)]
     pub primary: PrimaryArgs,
 
-    /// Whether the primary sends its values in gzip, which costs it CPU time. auto: where the round trip or the measured rate says that the link is the limit
+    /// Whether the primary compresses its responses with gzip.
+    ///
+    /// Compression costs CPU time on the primary. With auto, it is used if the round-trip time or the measured rate
+    /// shows that the network is the bottleneck.
     #[arg(long, global = true, value_name = "HOW", default_value = "auto", help_heading = "Primary etcd")]
     pub primary_compression: CompressionArg,
 

@@ -15,52 +15,69 @@ const NONE: &str = "none";
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Scope")]
 pub struct ScopeArgs {
-    /// Prefixes of API servers (their --etcd-prefix), comma separated or repeated; `none` if the etcd has
-    /// no Kubernetes data
+    /// Key prefixes of the API servers (their --etcd-prefix).
+    ///
+    /// Use `none` if the etcd has no Kubernetes data. Comma-separated or repeated.
     #[arg(
         long, global = true, value_name = "PREFIX,...", value_delimiter = ',', value_parser = some_text,
         default_value = "/registry/"
     )]
     pub prefix: Vec<String>,
 
-    /// A prefix of another program: the rules for Kubernetes do not apply to its keys. May be repeated
+    /// Key prefix of a program other than Kubernetes.
+    ///
+    /// The rules for Kubernetes do not apply to its keys. May be repeated.
     #[arg(long, global = true, value_name = "PREFIX", value_parser = plain_prefix)]
     pub plain_prefix: Vec<String>,
 
-    /// Synchronize the whole key space of an etcd without Kubernetes, except /etcd-sync/ (docs/plain-etcd.md)
+    /// Synchronize all keys of an etcd without Kubernetes, except /etcd-sync/ (docs/plain-etcd.md)
     #[arg(long, global = true, switch = false)]
     pub all_keys: bool,
 
-    /// A rule, as in `include secrets namespace=cpaas-system name=plan-*` or `exclude key=/registry/configmaps/apps/one`. May be repeated:
-    /// the first that matches a key decides, before excluded namespaces and the cluster-local policy
+    /// Rule that includes or excludes keys.
+    ///
+    /// Examples: `include secrets namespace=cpaas-system name=plan-*`, `exclude key=/registry/configmaps/apps/one`. May
+    /// be repeated; the first matching rule decides. Rules take precedence over excluded namespaces and the
+    /// cluster-local policy.
     #[arg(long, global = true, value_name = "RULE", value_parser = some_text)]
     pub rule: Vec<String>,
 
-    /// File with more rules, one a line, which come after those of --rule. The synchronizer and the monitor take a change up
-    /// while they run
+    /// File with more rules, one per line.
+    ///
+    /// They apply after those of --rule. The synchronizer and the monitor reload the file when it changes.
     #[arg(long, global = true, value_name = "FILE")]
     pub rules_file: Option<PathBuf>,
 
-    /// YAML file with your own resource profiles, which come before the built-in ones (docs/scope.md). It is read at the start
+    /// YAML file with your own resource profiles (docs/scope.md).
+    ///
+    /// They take precedence over the built-in profiles. The file is read at startup.
     #[arg(long, global = true, value_name = "FILE")]
     pub profiles_file: Option<PathBuf>,
 
-    /// Namespaces that are not synchronized, beside those that are excluded by default: `default`, `cpaas-system` and others
-    /// (docs/scope.md). Comma separated or repeated. `none` lifts the defaults, except the three kube-* namespaces
+    /// Additional namespaces to exclude.
+    ///
+    /// `default`, `cpaas-system` and others are excluded by default (docs/scope.md). `none` removes these defaults,
+    /// except the three `kube-*` namespaces. Comma-separated or repeated.
     #[arg(long, global = true, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = some_text)]
     pub exclude_namespace: Vec<String>,
 
-    /// Namespaces that are synchronized although they are excluded by default, comma separated or repeated
+    /// Namespaces to synchronize although they are excluded by default.
+    ///
+    /// Comma-separated or repeated.
     #[arg(long, global = true, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = some_text)]
     pub include_namespace: Vec<String>,
 
-    /// Keep volumes and unbound claims live on the standby, instead of beside `/registry` until the promotion. Its volume controller and
-    /// its storage driver may then act on the primary's real volumes
+    /// Keep volumes and unbound claims live on the standby.
+    ///
+    /// By default they wait outside `/registry` until the promotion. With this flag, the standby's volume controller
+    /// and storage driver may act on the primary's real volumes.
     #[arg(long, global = true, switch = false)]
     pub live_volumes: bool,
 
-    /// Resources whose objects wait for the promotion, with what they own, as kubectl names them (`cronjobs.batch`), comma separated or
-    /// repeated: what acts in the world outside does so once
+    /// Resources whose objects wait until the promotion, together with the objects that they own.
+    ///
+    /// Use it for resources that act outside the cluster, so that only one cluster acts. Name them as for kubectl, such
+    /// as `cronjobs.batch`. Comma-separated or repeated.
     #[arg(long, global = true, value_name = "RESOURCE,...", value_delimiter = ',', value_parser = some_text)]
     pub defer: Vec<String>,
 
@@ -94,7 +111,7 @@ impl From<ScopeArgs> for ScopeConfig {
 }
 
 fn plain_prefix(text: &str) -> Result<String, String> {
-    some_text(text).map_err(|error| format!("{error}; for the whole key space give --all-keys"))
+    some_text(text).map_err(|error| format!("{error}; to synchronize all keys, use --all-keys"))
 }
 
 /// An empty list needs the word `none`: an empty value may come from an unset shell variable.

@@ -12,8 +12,13 @@ pub fn link(text: &str) -> Result<String, String> {
 }
 
 /// The address of an API server, completed to `host:port`; an IPv6 address comes out in brackets.
+/// A URL means the same as in `--standby-api-server`, so its default port is that of HTTPS.
 pub fn vip(text: &str) -> Result<String, String> {
-    let (host, port) = host_port(text, API_PORT)
+    let (address, default_port) = match text.strip_prefix("https://") {
+        Some(address) => (address.strip_suffix('/').unwrap_or(address), HTTPS_PORT),
+        None => (text, API_PORT),
+    };
+    let (host, port) = host_port(address, default_port)
         .ok_or("expected HOST or HOST:PORT, like 10.0.0.10, 10.0.0.10:6443 or [fd00::10]:6443")?;
     Ok(format!("{host}:{port}"))
 }
@@ -28,3 +33,4 @@ pub fn api_server(text: &str) -> Result<String, String> {
 
 /// Where API servers listen unless told otherwise.
 const API_PORT: u16 = 6443;
+const HTTPS_PORT: u16 = 443;

@@ -67,12 +67,12 @@ fn what_belongs_together_is_asked_for() {
         (&["--dns-command=x"], "--dns-command does nothing without --domain"),
         (&[NAME[0], NAME[1], "--dns-server=ns1"], "--dns-zone is missing"),
         (&[NAME[0], NAME[1], "--dns-tsig-key-file=f"], "--dns-tsig-key-file does nothing without --dns-server"),
-        (&[NAME[0], NAME[1], "--dns-server=n", "--dns-zone=com", "--dns-command=x"], "are both given"),
-        (&[NAME[0], NAME[1], "--dns-zone=example.org"], "does not lie in the zone example.org"),
+        (&[NAME[0], NAME[1], "--dns-server=n", "--dns-zone=com", "--dns-command=x"], "are both set"),
+        (&[NAME[0], NAME[1], "--dns-zone=example.org"], "is not in the zone example.org"),
         (&["--domain=*.b"], "expected a domain name"),
         (&[NAME[0], "--dns-address=ns1"], "expected an IP address"),
         (&[NAME[0], NAME[1], "--dns-server=a:0"], "expected HOST or HOST:PORT"),
-        (&[NAME[0], NAME[1], "--dns-ttl=soon"], "expected a time to live"),
+        (&[NAME[0], NAME[1], "--dns-ttl=soon"], "expected a TTL"),
     ] {
         let error = config(&[&["switch"], given].concat(), &[]).unwrap_err();
         assert!(error.contains(part), "{given:?}: {error}");

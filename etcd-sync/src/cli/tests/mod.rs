@@ -2,6 +2,7 @@
 
 mod dns;
 mod drill;
+mod help;
 mod preflight;
 mod procedure;
 mod restart;
@@ -176,7 +177,7 @@ fn keys_of_other_commands_are_ignored_unknown_ones_are_not() {
         ("primary-password: x", "unknown key 'primary-password'; did you mean 'primary-password-file'?"),
         ("primaryCacert: x", "unknown key 'primaryCacert'; did you mean 'primary-cacert'?"),
         ("primary_cacert: x", "unknown key 'primary_cacert'; did you mean 'primary-cacert'?"),
-        ("zzz: 1", "unknown key 'zzz'; keys are the flags without the dashes in front, see --help"),
+        ("zzz: 1", "unknown key 'zzz'; a key is the name of a flag without the leading dashes (see --help)"),
         ("config: x", "unknown key 'config'"),
     ] {
         let file = File::new(text);
@@ -202,7 +203,7 @@ fn a_bad_value_names_flag_source_and_expectation() {
         ("listen <ADDR:PORT>", "8080", "expected ADDR:PORT with an IP address, like 0.0.0.0:8080 or [::]:8080"),
         (
             "active-cluster-vip <HOST[:PORT]>",
-            "https://10.0.0.1",
+            "http://10.0.0.1",
             "expected HOST or HOST:PORT, like 10.0.0.10, 10.0.0.10:6443 or [fd00::10]:6443",
         ),
         ("standby-api-server <URL>", "http://10.0.0.1:6443", "expected https://HOST:PORT"),
@@ -235,10 +236,10 @@ fn a_file_that_cannot_be_used_says_why() {
         error(&["run", "--config=/nowhere"], &env(&[])).split(" (os").next().unwrap(),
         "cannot read /nowhere (--config): No such file or directory"
     );
-    assert_eq!(at("link: [a, b]"), "FILE, key 'link': expected one value, a list is given");
+    assert_eq!(at("link: [a, b]"), "FILE, key 'link': expected one value, not a list");
     assert!(at("link: []").starts_with("FILE, key 'link': "), "{}", at("link: []"));
     assert!(at("holder: 12e4").contains("put it in quotes"), "{}", at("holder: 12e4"));
-    assert!(at("link: {a: b}").contains("expected a text, a whole number, true, false, or a list"));
+    assert!(at("link: {a: b}").contains("expected a string, a whole number, true, false, or a list"));
     assert!(at("- link").starts_with("FILE (--config): "));
     assert!(at("link: a\nlink: b").starts_with("FILE (--config): "));
     let empty = File::new("# nothing\n");
@@ -259,23 +260,20 @@ fn what_belongs_together_is_asked_for() {
     assert!(journal(&[]).is_ok());
     assert!(journal(&["--abandon"]).unwrap_err().to_string().starts_with("--primary-endpoints is missing"));
     let error = |flag| error(&["run", flag], &env(&[]));
-    assert_eq!(error("--primary-cert=c"), "--primary-cert is given without --primary-key: give both or neither");
-    assert_eq!(error("--standby-key=k"), "--standby-key is given without --standby-cert: give both or neither");
-    assert_eq!(
-        error("--primary-user=u"),
-        "--primary-user is given without --primary-password-file: give both or neither"
-    );
+    assert_eq!(error("--primary-cert=c"), "--primary-cert is set without --primary-key: set both or neither");
+    assert_eq!(error("--standby-key=k"), "--standby-key is set without --standby-cert: set both or neither");
+    assert_eq!(error("--primary-user=u"), "--primary-user is set without --primary-password-file: set both or neither");
     assert_eq!(
         error("--standby-password-file=p"),
-        "--standby-password-file is given without --standby-user: give both or neither"
+        "--standby-password-file is set without --standby-user: set both or neither"
     );
     assert_eq!(
         error("--active-cluster-token-file=t"),
-        "--active-cluster-token-file does nothing without --active-cluster-vip: give both, or omit it"
+        "--active-cluster-token-file does nothing without --active-cluster-vip: set both or neither"
     );
     assert_eq!(
         error("--standby-api-cacert=c"),
-        "--standby-api-cacert does nothing without --standby-api-server: give both, or omit it"
+        "--standby-api-cacert does nothing without --standby-api-server: set both or neither"
     );
 }
 
@@ -323,6 +321,7 @@ fn api_servers_are_named_or_found_around() {
         ("fd00::1", "https://[fd00::1]:6443"),
         ("[fd00::1]", "https://[fd00::1]:6443"),
         ("[fd00::1]:443", "https://[fd00::1]:443"),
+        ("https://10.0.0.1/", "https://10.0.0.1:443"),
         ("api.example.com", "https://api.example.com:6443"),
     ] {
         let flags = [&format!("--active-cluster-vip={given}"), "--active-cluster-token-file=t", "plan"];

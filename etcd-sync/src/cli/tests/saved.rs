@@ -96,7 +96,7 @@ fn restore_takes_a_file_or_what_is_saved_on_the_standby() {
     assert_eq!(restore(&["--saved"], &[]).source, RestoreSource::Saved { discard: false });
     assert_eq!(restore(&["--saved", "--discard"], &[]).source, RestoreSource::Saved { discard: true });
     for (bad, expected) in [
-        (&["restore", "f", "--saved"][..], "both given"),
+        (&["restore", "f", "--saved"][..], "both set"),
         (&["restore", "f", "--discard"], "does nothing without --saved"),
         (&["restore", "--discard"], "does nothing without --saved"),
     ] {

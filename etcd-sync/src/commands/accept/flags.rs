@@ -12,9 +12,12 @@ use crate::flags::output::{BackupPlace, TableOutput, limit};
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Guards")]
 pub struct AcceptArgs {
-    /// File for the values that go, written before the answer is given; it must not exist. `-`: to stdout, and everything else to
-    /// stderr, for `kubectl exec`. Default: etcd-sync-accept-<link>-<time>.jsonl in the current directory; in a pod, whose own
-    /// files are lost with it, there is no default
+    /// File in which to save the lost values.
+    ///
+    /// The file must not exist, and is written before anything is changed. With `-`, the values go to stdout and all
+    /// other output to stderr, which suits `kubectl exec`. Default: `etcd-sync-accept-<link>-<time>.jsonl` in the
+    /// current directory. In a pod, the default is to save the values in etcd (see `restore --saved`), because the
+    /// pod's files do not last.
     #[arg(long, value_name = "FILE|-", value_parser = some_text)]
     pub backup: Option<String>,
 
@@ -22,7 +25,7 @@ pub struct AcceptArgs {
     #[command(flatten)]
     pub confirm: ConfirmArgs,
 
-    /// How many keys and groups are shown, the first ones; 0: all
+    /// Number of keys and groups to show (0: all)
     #[arg(
         long, value_name = "KEYS", default_value = "20", value_parser = number(0, u64::MAX), help_heading = "Output"
     )]

@@ -9,47 +9,66 @@ use etcd_sync_planner::credentials::Names;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Bootstrap")]
 pub struct BootstrapArgs {
-    /// Secret of this pod's namespace to put the files of --standby-cacert, --standby-cert and --standby-key into, as ca.crt, tls.crt
-    /// and tls.key; default: none
+    /// Secret for the standby's etcd certificates.
+    ///
+    /// The files of --standby-cacert, --standby-cert and --standby-key are copied into it as ca.crt, tls.crt and
+    /// tls.key. Like all Secrets of this command, it is in the pod's namespace.
     #[arg(long, value_name = "SECRET", value_parser = some_text)]
     pub standby_secret: Option<String>,
 
-    /// Secret of this pod's namespace to put the file of --encryption-config into, as encryption-provider.conf, if there is one;
-    /// default: none
+    /// Secret for the encryption configuration.
+    ///
+    /// The file of --encryption-config, if it exists, is copied into it as encryption-provider.conf.
     #[arg(long, value_name = "SECRET", value_parser = some_text)]
     pub encryption_secret: Option<String>,
 
-    /// Secret of this pod's namespace with the CA certificate of the primary's etcd, in ca.crt: made over the primary's API server
-    /// (--active-cluster-vip) if it is missing; default: none
+    /// Secret with the CA of the primary's etcd.
+    ///
+    /// The certificate is in ca.crt. If the Secret is missing, it is created with the help of the primary's API server
+    /// (--active-cluster-vip).
     #[arg(long, value_name = "SECRET", value_parser = some_text, requires = "primary_client_secret")]
     pub primary_ca_secret: Option<String>,
 
-    /// The same for the client certificate of the primary's etcd, in tls.crt and tls.key; it is renewed before it ends
+    /// Secret with the primary's client certificate.
+    ///
+    /// It has tls.crt and tls.key for the primary's etcd. It is created if it is missing, and renewed before it
+    /// expires.
     #[arg(long, value_name = "SECRET", value_parser = some_text, requires = "primary_ca_secret")]
     pub primary_client_secret: Option<String>,
 
-    /// Secret of this pod's namespace that the token of --active-cluster-token-file is from: ca.crt is added to it if it has none
-    #[arg(long, value_name = "SECRET", value_parser = some_text)]
+    /// Secret with the primary's API token.
+    ///
+    /// This is the source of --active-cluster-token-file. If the Secret has no ca.crt, one is added.
+    #[arg(long, visible_alias = "primary-api-token-secret", value_name = "SECRET", value_parser = some_text)]
     pub active_cluster_token_secret: Option<String>,
 
-    /// Image of this program for the pod that signs the client certificate on a control-plane node of the primary, where the key of etcd's CA
-    /// is nowhere else
+    /// Image of the pod that signs on the primary.
+    ///
+    /// If the key of etcd's CA exists only on the primary's control plane nodes, a pod with this etcd-sync image signs
+    /// the client certificate there.
     #[arg(long, value_name = "IMAGE", value_parser = some_text)]
     pub primary_image: Option<String>,
 
-    /// Prepare the Secrets only
+    /// Only prepare the Secrets; run no checks
     #[arg(long, switch = false)]
     pub skip_preflight: bool,
 
-    /// Only warn when it cannot be proved that the standby's API server decrypts what the primary's has encrypted
+    /// Continue without proof of decryption.
+    ///
+    /// Use it when it cannot be proved that the standby's API server can decrypt the primary's encrypted values. The
+    /// check then warns instead of failing.
     #[arg(long, switch = false)]
     pub allow_unproved_encryption: bool,
 
-    /// Copy the files into the Secrets again, if the files are valid, and do nothing else: for a CronJob
+    /// Only refresh the Secrets (for a CronJob).
+    ///
+    /// The files are copied into the Secrets again if they are valid.
     #[arg(long, switch = false)]
     pub renew: bool,
 
-    /// Stay, and copy the file of --encryption-config into --encryption-secret whenever it changes; nothing else is done
+    /// Keep --encryption-secret up to date.
+    ///
+    /// The command keeps running and copies the file of --encryption-config whenever it changes. It does nothing else.
     #[arg(long, switch = false, requires = "encryption_secret")]
     pub follow: bool,
 }

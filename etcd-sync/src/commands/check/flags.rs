@@ -9,19 +9,21 @@ use common_runtime::flags::{Switch, duration, number};
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Output")]
 pub struct CheckArgs {
-    /// Form of the output on stdout
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     pub output: CheckOutput,
 
-    /// Number of keys shown of each difference; 0: all
+    /// Number of keys to show per list (0: all)
     #[arg(long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX))]
     pub limit: u64,
 
-    /// Compare values too, not only the presence of keys
+    /// Also compare values, not only keys
     #[arg(long, switch = false, help_heading = "Check")]
     pub deep: bool,
 
-    /// How long the check may take before it gives up with exit code 2 (1s to 1d)
+    /// Time limit of the check.
+    ///
+    /// When it is reached, the exit code is 2. From 1s to 1d.
     #[arg(
         long, value_name = "DURATION", default_value = "60s", value_parser = duration("1s", "1d"),
         help_heading = "Check"
@@ -32,7 +34,7 @@ pub struct CheckArgs {
 /// Form of a check's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum CheckOutput {
-    /// The report as `/check` gives it to people.
+    /// The same text as the monitor's `/check`.
     #[value(alias = "table")]
     Text,
     /// One JSON document.

@@ -12,15 +12,15 @@ use crate::flags::output::TableOutput;
 /// `etcd-sync config`.
 #[derive(Clone, Debug, Args)]
 pub struct InstalledArgs {
-    /// Namespace of the standby in which the chart is installed
+    /// Namespace of the Helm chart on the standby
     #[arg(long, value_name = "NAMESPACE", default_value = "cpaas-system", value_parser = some_text)]
     pub namespace: String,
 
-    /// Folder for config.yaml and all files that it names
+    /// Directory for config.yaml and its files
     #[arg(long, value_name = "FOLDER", default_value = "/etc/etcd-sync")]
     pub folder: PathBuf,
 
-    /// Form of the output on stdout
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
     pub output: TableOutput,
 }

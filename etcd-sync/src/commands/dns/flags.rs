@@ -11,9 +11,9 @@ use crate::flags::output::TableOutput;
 /// `etcd-sync dns`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum DnsCommandArgs {
-    /// Query every name server until all return the target; exit code 1: some do not, or do not answer
+    /// Wait until all name servers return the new addresses
     Verify(DnsVerifyArgs),
-    /// Point the name at the target and wait until every name server returns it; exit code 1: some do not, or refused
+    /// Point the domain at the new addresses, then verify it
     Switch(DnsSwitchArgs),
 }
 
@@ -24,7 +24,7 @@ pub struct DnsVerifyArgs {
     #[command(flatten)]
     pub dns: DnsArgs,
 
-    /// Form of the output on stdout
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
     pub output: TableOutput,
 }
@@ -63,7 +63,7 @@ impl DnsCommandConfig {
         };
         let dns = DnsConfig::new(dns)?;
         if dns.target.is_none() {
-            let what = "the name that users reach the platform by, like global.example.com";
+            let what = "the name at which users reach the platform, such as global.example.com";
             return Err(SOURCES.missing("domain", what));
         }
         Ok(DnsCommandConfig { action, dns, output })

@@ -17,24 +17,32 @@ use crate::flags::values::domain;
 /// `etcd-sync drill`.
 #[derive(Clone, Debug, Args)]
 pub struct DrillArgs {
-    /// Name that is created in the zone, switched, verified and deleted again, in place of --domain; without one the DNS is not
-    /// rehearsed
+    /// Unused DNS name to switch in the drill.
+    ///
+    /// The drill creates this name in the zone, switches it, verifies it and deletes it. --domain is not changed.
+    /// Without this flag, the DNS switch is not rehearsed.
     #[arg(long, value_name = "NAME", value_parser = domain, help_heading = "Drill")]
     pub drill_name: Option<String>,
 
-    /// File for the report in Markdown; an older one is replaced
+    /// Write the report to this file as Markdown.
+    ///
+    /// An existing file is replaced.
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     pub markdown: Option<PathBuf>,
 
-    /// File for the report in JSON; an older one is replaced
+    /// Write the report to this file as JSON.
+    ///
+    /// An existing file is replaced.
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     pub json: Option<PathBuf>,
 
-    /// Form of the output on stdout
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
     pub output: TableOutput,
 
-    /// How long the comparison may take (1s to 1d)
+    /// Time limit of the comparison.
+    ///
+    /// From 1s to 1d.
     #[arg(
         long, value_name = "DURATION", default_value = "10m", value_parser = duration("1s", "1d"),
         help_heading = "Limits"
@@ -76,8 +84,7 @@ impl DrillConfig {
         if let (Some(name), Some(domain)) = (&drill_name, &dns.domain)
             && name.trim_end_matches('.').eq_ignore_ascii_case(domain.trim_end_matches('.'))
         {
-            let problem =
-                "it is the domain itself, and a drill deletes its name in the end: give a name that is not in use";
+            let problem = "it is the domain itself, and the drill would delete it. Use a name that is not in use";
             return Err(ConfigError::Value { origin: "--drill-name".to_owned(), problem: problem.to_owned() });
         }
         let procedure = ProcedureConfig::rehearsal(output, timeout, readiness, dns, restart, environment)?;

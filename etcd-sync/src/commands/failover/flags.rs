@@ -15,20 +15,26 @@ pub struct FailoverArgs {
     #[command(flatten)]
     pub procedure: ProcedureArgs,
 
-    /// Go on although this many keys were missed at the last check: what they own is deleted by the standby's garbage
-    /// collector, and with Machine objects virtual machines are destroyed
+    /// Continue although this many keys are missed.
+    ///
+    /// The number is that of the last check. The standby's garbage collector deletes everything that the missed objects
+    /// own. If that includes Machine objects, their virtual machines are destroyed.
     #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
     pub accept_missing: Option<u64>,
 
-    /// Go on although it is not known whether keys are missed
+    /// Continue without knowing if keys are missed
     #[arg(long, switch = false, help_heading = "Guards")]
     pub accept_unchecked: bool,
 
-    /// Go on although the primary answers; WORDS: "it serves nothing" where no user is served there, "lose its writes" where it takes writes
+    /// Continue although the primary responds.
+    ///
+    /// WORDS is "it serves nothing" if the primary serves no users, or "lose its writes" if it still accepts writes.
     #[arg(long, value_name = "WORDS", value_parser = some_text, help_heading = "Guards")]
     pub despite_live_primary: Option<String>,
 
-    /// How long the primary must serve nothing before it counts as gone: an election is no end (1s to 10m)
+    /// How long the primary must be down.
+    ///
+    /// Set it longer than a leader election. From 1s to 10m.
     #[arg(
         long, value_name = "DURATION", default_value = "30s", value_parser = duration("1s", "10m"),
         help_heading = "Limits"

@@ -12,21 +12,24 @@ use crate::flags::procedure::journal_folder;
 
 /// `etcd-sync journal`.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Output")]
 pub struct JournalArgs {
-    /// The run to show; default: a list of all
+    /// Run to show (default: list all runs)
     #[arg(value_name = "RUN")]
     pub run: Option<String>,
 
-    /// Form of the output on stdout
-    #[arg(short, long, value_name = "FORMAT", default_value = "table")]
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
     pub output: TableOutput,
 
-    /// Give up the run that is not finished, as long as nothing was promoted: the mark on the primary is cleared
-    #[arg(long, switch = false, help_heading = "Guards")]
+    /// Abandon the unfinished run.
+    ///
+    /// Before the promotion, this clears the demotion mark on the primary. It does not undo a promotion.
+    #[arg(long, switch = false)]
     pub abandon: bool,
 
-    /// Folder with the copies of the journal, as with `switchover`
+    /// Directory for a copy of the journal.
+    ///
+    /// Default: etcd-sync in the state directory of the user (`$XDG_STATE_HOME` or ~/.local/state).
     #[arg(long, value_name = "FOLDER")]
     pub journal_folder: Option<PathBuf>,
 }

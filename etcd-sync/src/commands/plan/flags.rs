@@ -9,15 +9,17 @@ use crate::flags::output::TableOutput;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Output")]
 pub struct PlanArgs {
-    /// Form of the output on stdout
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table")]
     pub output: TableOutput,
 
-    /// Number of keys shown of each outcome; 0: all
+    /// Number of keys to show per outcome (0: all)
     #[arg(long, value_name = "KEYS", default_value = "10", value_parser = number(0, u64::MAX))]
     pub limit: u64,
 
-    /// Say for this key only whether it is synchronized, and what decides that. May be repeated
+    /// Show whether this key is synchronized, and why.
+    ///
+    /// Only the named keys are shown. May be repeated.
     #[arg(long, value_name = "KEY", value_parser = some_text)]
     pub explain: Vec<String>,
 }

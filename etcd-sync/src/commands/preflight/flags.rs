@@ -13,7 +13,6 @@ use crate::flags::readiness::{ReadinessArgs, ReadinessConfig};
 
 /// `etcd-sync preflight`.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Preflight")]
 pub struct PreflightArgs {
     /// The limits.
     #[command(flatten)]
@@ -23,15 +22,22 @@ pub struct PreflightArgs {
     #[command(flatten)]
     pub dns: DnsArgs,
 
-    /// What will follow. Before a failover the primary need not answer: what only it could report is a warning
-    #[arg(long = "for", id = "for", value_name = "PURPOSE", default_value = "switchover")]
+    /// Check for a switchover, failover or drill.
+    ///
+    /// For a failover, the primary may be down: checks that need it only warn.
+    #[arg(long = "for", id = "for", value_name = "PURPOSE", default_value = "switchover", help_heading = "Check")]
     pub purpose: PurposeArg,
 
-    /// How long the comparison may take before it is given up (1s to 1d)
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration("1s", "1d"))]
+    /// Time limit of the comparison.
+    ///
+    /// From 1s to 1d.
+    #[arg(
+        long, value_name = "DURATION", default_value = "60s", value_parser = duration("1s", "1d"),
+        help_heading = "Check"
+    )]
     pub timeout: Duration,
 
-    /// Form of the output on stdout
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
     pub output: TableOutput,
 }
@@ -39,9 +45,9 @@ pub struct PreflightArgs {
 /// What is to follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum PurposeArg {
-    /// A planned switch, both clusters alive.
+    /// A planned switch while both clusters are up.
     Switchover,
-    /// The primary is gone.
+    /// A switch while the primary is down.
     Failover,
     /// A rehearsal.
     Drill,

@@ -16,25 +16,33 @@ use crate::flags::values::key;
 
 /// `etcd-sync prune`.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Selection (what is given must all fit; of a list, one entry must)")]
+#[command(next_help_heading = "Selection (a key must match every flag, and one entry of each list)")]
 pub struct PruneArgs {
-    /// Only keys that begin with this. May be repeated
+    /// Only keys with this prefix.
+    ///
+    /// May be repeated.
     #[arg(long, value_name = "PREFIX", value_parser = key)]
     pub below: Vec<Bytes>,
 
-    /// Only keys in these namespaces, a namespace's own object included, comma separated or repeated
+    /// Only keys in these namespaces.
+    ///
+    /// This includes the Namespace objects themselves. Comma-separated or repeated.
     #[arg(long, value_name = "NAMESPACE,...", value_delimiter = ',', value_parser = some_text)]
     pub namespace: Vec<String>,
 
-    /// Only this key, written as `check` shows it. May be repeated
+    /// Only this key, written as `check` shows it.
+    ///
+    /// May be repeated.
     #[arg(long, value_name = "KEY", value_parser = key)]
     pub key: Vec<Bytes>,
 
-    /// Only objects created at least so long ago (1s to 3650d); a key whose age is not known is not selected
+    /// Only objects that are at least this old.
+    ///
+    /// Keys of unknown age are not selected. From 1s to 3650d.
     #[arg(long, value_name = "DURATION", value_parser = duration("1s", "3650d"))]
     pub older_than: Option<Duration>,
 
-    /// Only keys of this origin: created on the standby (local), or mirrored once or unknown (leftover)
+    /// Only keys of this origin: local or leftover
     #[arg(long, value_name = "ORIGIN", default_value = "all")]
     pub origin: OriginArg,
 
@@ -42,29 +50,39 @@ pub struct PruneArgs {
     #[command(flatten)]
     pub confirm: ConfirmArgs,
 
-    /// How many keys are shown, the first ones; 0: all. More than these may be selected
+    /// Number of keys to show (0: all).
+    ///
+    /// It does not limit how many keys are deleted.
     #[arg(
         long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX), help_heading = "Output"
     )]
     pub limit: u64,
 
-    /// More keys than this are not deleted without --accept-deletions
+    /// Refuse to delete more keys than this.
+    ///
+    /// Use --accept-deletions to delete more.
     #[arg(
         long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX), help_heading = "Guards"
     )]
     pub deletion_limit: u64,
 
-    /// Delete up to this many keys although that is more than --deletion-limit; default: none
+    /// Allow up to this many deletions.
+    ///
+    /// It overrides --deletion-limit for this run.
     #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
     pub accept_deletions: Option<u64>,
 
-    /// File for the keys that are deleted, with their values, written before the first deletion; it must not exist. Default:
-    /// etcd-sync-prune-<link>-<time>.jsonl in the current directory; in a pod, whose own files go with it, there is no
-    /// default: name a file on a volume that stays
+    /// File in which to save the deleted keys.
+    ///
+    /// The file must not exist, and is written before anything is changed. Default:
+    /// `etcd-sync-prune-<link>-<time>.jsonl` in the current directory. In a pod, the default is to save the values in
+    /// etcd (see `restore --saved`), because the pod's files do not last.
     #[arg(long, value_name = "FILE", help_heading = "Guards")]
     pub backup: Option<PathBuf>,
 
-    /// How long the comparison may take before it gives up with exit code 2 (1s to 1d)
+    /// Time limit of the comparison.
+    ///
+    /// When it is reached, the exit code is 2. From 1s to 1d.
     #[arg(
         long, value_name = "DURATION", default_value = "60s", value_parser = duration("1s", "1d"),
         help_heading = "Guards"
@@ -75,11 +93,11 @@ pub struct PruneArgs {
 /// Where a surplus key comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum OriginArg {
-    /// Anywhere.
+    /// Any origin.
     All,
     /// Created on the standby.
     Local,
-    /// Mirrored once and deleted on the primary since, or of unknown origin.
+    /// Synchronized earlier and since deleted on the primary, or of unknown origin.
     Leftover,
 }
 

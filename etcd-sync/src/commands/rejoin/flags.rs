@@ -17,34 +17,50 @@ use crate::flags::procedure::journal_folder;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Guards")]
 pub struct RejoinArgs {
-    /// File for everything that the old primary loses, with the values; it must not exist. Default:
-    /// etcd-sync-rejoin-<link>-<time>.jsonl in the current directory; in a pod, whose own files go with it, there is no
-    /// default: name a file on a volume that stays. What is written there meanwhile goes to a second file, with .later behind the name
+    /// File in which to save the lost values.
+    ///
+    /// The file must not exist, and is written before anything is changed. It holds everything that the old primary
+    /// loses. Writes that the old primary receives during the rejoin go to a second file, whose name ends in .later.
+    /// Default: `etcd-sync-rejoin-<link>-<time>.jsonl` in the current directory. In a pod, the default is to save the
+    /// values in etcd (see `restore --saved`), because the pod's files do not last.
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
 
-    /// Go on although the old primary's history is not the one that was synchronized, as after a restore from a backup: all that
-    /// differs counts as never copied
+    /// Continue although the history differs.
+    ///
+    /// Use it if the old primary's history is not the one that was synchronized, as after a restore from a backup.
+    /// Every difference then counts as never copied.
     #[arg(long, switch = false)]
     pub accept_other_history: bool,
 
-    /// Go on although it cannot be proved that this cluster's API server decrypts what the new primary's has encrypted
+    /// Continue without proof of decryption.
+    ///
+    /// Use it when it cannot be proved that the old primary's API server can decrypt the new primary's encrypted
+    /// values.
     #[arg(long, switch = false)]
     pub allow_unproved_encryption: bool,
 
-    /// Users were switched to the new primary by hand, and it still has the role of a standby: make it the primary first
+    /// Confirm that users were switched by hand.
+    ///
+    /// Use it if the cluster that now serves users still has the standby role. The command promotes it first.
     #[arg(long, switch = false)]
     pub already_switched: bool,
 
-    /// With --already-switched: users were switched back by hand to a cluster that had become the standby, and they work there now
+    /// Confirm that users were switched back by hand.
+    ///
+    /// Use it with --already-switched if users now work on a cluster that had become the standby.
     #[arg(long, switch = false)]
     pub switched_back: bool,
 
-    /// How long the copy and the proof may take each before the command gives up with exit code 2; another run goes on (1s to 7d)
+    /// Time limit of the copy and of the comparison.
+    ///
+    /// It applies to each. When it is reached, the exit code is 2; run the command again to continue. From 1s to 7d.
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration("1s", "7d"))]
     pub timeout: Duration,
 
-    /// Folder for a copy of the journal; default: etcd-sync in the user's state folder (~/.local/state)
+    /// Directory for a copy of the journal.
+    ///
+    /// Default: etcd-sync in the state directory of the user (`$XDG_STATE_HOME` or ~/.local/state).
     #[arg(long, value_name = "FOLDER", help_heading = "Journal")]
     pub journal_folder: Option<PathBuf>,
 
@@ -52,7 +68,7 @@ pub struct RejoinArgs {
     #[command(flatten)]
     pub confirm: ConfirmArgs,
 
-    /// How many keys of each list are shown, the first ones; 0: all
+    /// Number of keys to show per list (0: all)
     #[arg(
         long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX), help_heading = "Output"
     )]

@@ -14,24 +14,30 @@ use crate::flags::output::{TableOutput, limit};
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Guards")]
 pub struct RestoreArgs {
-    /// File that `etcd-sync prune` or `etcd-sync accept` has written
-    #[arg(value_name = "FILE")]
+    /// File written by `prune` or `accept`
+    #[arg(value_name = "FILE", help_heading = "Arguments")]
     pub file: Option<PathBuf>,
 
-    /// In place of a file: put back what the synchronizer saved on the standby itself before it took it away; what is back is no
-    /// longer saved afterwards
+    /// Restore the values saved in etcd, not a file.
+    ///
+    /// The synchronizer, and commands that run in a pod, save values on the standby before they remove them. A restored
+    /// value is no longer kept as a saved value.
     #[arg(long, switch = false)]
     pub saved: bool,
 
-    /// With --saved: put nothing back, and delete all saved values
+    /// With --saved: delete all saved values.
+    ///
+    /// Nothing is restored.
     #[arg(long, switch = false)]
     pub discard: bool,
 
-    /// Put keys back into another cluster than the one they were saved from
+    /// Allow keys that were saved from another cluster
     #[arg(long, switch = false)]
     pub accept_other_cluster: bool,
 
-    /// Go on although the primary does not answer, as when it is gone for good: keys that it has are put back too
+    /// Continue although the primary is down.
+    ///
+    /// Keys that exist on the primary are then restored too.
     #[arg(long, switch = false)]
     pub without_primary: bool,
 
@@ -39,7 +45,7 @@ pub struct RestoreArgs {
     #[command(flatten)]
     pub confirm: ConfirmArgs,
 
-    /// How many keys of each outcome are shown, the first ones; 0: all
+    /// Number of keys to show per outcome (0: all)
     #[arg(
         long, value_name = "KEYS", default_value = "100", value_parser = number(0, u64::MAX), help_heading = "Output"
     )]
@@ -77,10 +83,7 @@ impl RestoreConfig {
             (None, true) => RestoreSource::Saved { discard },
             (None, false) => return Err(unusable(ErrorKind::MissingRequiredArgument, "<FILE> or --saved is missing")),
             (Some(_), true) => {
-                return Err(unusable(
-                    ErrorKind::ArgumentConflict,
-                    "<FILE> and --saved are both given: omit one of them",
-                ));
+                return Err(unusable(ErrorKind::ArgumentConflict, "<FILE> and --saved are both set: omit one of them"));
             }
         };
         let ConfirmArgs { output, dry_run, yes } = confirm;

@@ -1,21 +1,26 @@
 //! The flags of `revisions`.
 
 use clap::{Args, ValueEnum};
+use common_runtime::flags::Switch;
 
 use crate::flags::output::TableOutput;
 
 /// `etcd-sync revisions`.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct RevisionsArgs {
-    /// Let the synchronizer expect that the standby's etcd is restored with higher revisions within the next hour
-    #[arg(long)]
+    /// Announce a restore of the standby's etcd.
+    ///
+    /// For the next hour, the synchronizer expects the standby's etcd to be restored with higher revisions.
+    #[arg(long, switch = false)]
     pub prepare: bool,
 
-    /// How the standby's etcd runs; default: systemd if only plain keys are synchronized, else kubeadm
+    /// How the standby's etcd runs: kubeadm, k3s or systemd.
+    ///
+    /// Default: systemd if only plain keys are synchronized, otherwise kubeadm.
     #[arg(long, value_name = "NAME")]
     pub layout: Option<EtcdLayout>,
 
-    /// Form of the output on stdout
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
     pub output: TableOutput,
 }
@@ -23,10 +28,10 @@ pub struct RevisionsArgs {
 /// How an etcd runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum EtcdLayout {
-    /// As a static pod, as kubeadm makes it.
+    /// A static pod created by kubeadm.
     Kubeadm,
-    /// Inside of k3s.
+    /// Embedded in k3s.
     K3s,
-    /// As the service etcd, with its data in /var/lib/etcd.
+    /// The systemd service etcd, with its data in /var/lib/etcd.
     Systemd,
 }

@@ -12,7 +12,7 @@ pub struct SignArgs {
     #[arg(long, value_name = "FILE")]
     pub ca_cert: PathBuf,
 
-    /// PEM file with its key
+    /// PEM file with the CA's private key
     #[arg(long, value_name = "FILE")]
     pub ca_key: PathBuf,
 

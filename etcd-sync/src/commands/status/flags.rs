@@ -8,7 +8,7 @@ use crate::flags::output::TableOutput;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Output")]
 pub struct StatusArgs {
-    /// Form of the output on stdout
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table")]
     pub output: TableOutput,
 }

@@ -16,33 +16,45 @@ pub struct SwitchoverArgs {
     #[command(flatten)]
     pub procedure: ProcedureArgs,
 
-    /// Mark the primary as demoted, in its own etcd: its user needs the permission to write there
+    /// Mark the primary as demoted.
+    ///
+    /// The mark is written to the primary's etcd, so its etcd user needs write permission.
     #[arg(long, switch = true, help_heading = "Primary")]
     pub mark_primary_demoted: bool,
 
-    /// Shell command that stops the primary's API servers; without it the command shows what to do, and waits
+    /// Command that stops the primary's API servers.
+    ///
+    /// It runs in a shell. Without it, the switchover shows what to do and waits.
     #[arg(long, value_name = "COMMAND", value_parser = some_text, help_heading = "Primary")]
     pub stop_writers_command: Option<String>,
 
-    /// How long to wait until nobody writes to the primary any more (1s to 1d)
+    /// How long to wait for writes to stop.
+    ///
+    /// The switchover continues when the primary receives no more writes. From 1s to 1d.
     #[arg(
         long, value_name = "DURATION", default_value = "15m", value_parser = duration("1s", "1d"),
         help_heading = "Limits"
     )]
     pub writers_timeout: Duration,
 
-    /// How long to wait until the standby has the primary's last revision (1s to 1d)
+    /// How long to wait for the standby to catch up.
+    ///
+    /// The standby must reach the primary's last revision. From 1s to 1d.
     #[arg(
         long, value_name = "DURATION", default_value = "5m", value_parser = duration("1s", "1d"),
         help_heading = "Limits"
     )]
     pub drain_timeout: Duration,
 
-    /// With --yes: switch back, when the roles are the reverse of the configuration after a switch and a rejoin
+    /// With --yes: allow a switch back.
+    ///
+    /// It is required when the roles are the reverse of the configuration, after a switch and a rejoin.
     #[arg(long, switch = false, help_heading = "Guards")]
     pub switch_back: bool,
 
-    /// Go on although this many values differ, as the comparison has counted them
+    /// Continue although this many values differ.
+    ///
+    /// Use the number that the comparison reports.
     #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
     pub accept_mismatched: Option<u64>,
 }

@@ -9,7 +9,7 @@ use crate::flags::output::TableOutput;
 /// `etcd-sync unlink`.
 #[derive(Clone, Debug, Args)]
 pub struct UnlinkArgs {
-    /// The link whose record is removed; `status` names all
+    /// Link to remove (`status` lists all links)
     #[arg(value_name = "NAME", value_parser = link)]
     pub name: String,
 

@@ -8,6 +8,7 @@ use etcd_sync_harness::daemon::{Daemon, Output, run_command_with};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::link::{Link, await_ready};
+use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_store::Side;
 
 /// Nobody listens there: what is wrong must show before anything is asked.
@@ -41,7 +42,7 @@ async fn bad_values_name_flag_value_and_expectation() -> Result<()> {
         (vec![primary, standby, "--listen=8080"], ["--listen", "'8080'", "expected ADDR:PORT"]),
         (vec![primary, standby, "--link=Prod"], ["--link", "'Prod'", "expected 1 to 40 lower-case letters"]),
         (vec![primary, standby, "--log-format=xml"], ["--log-format", "'xml'", "possible values: text, json"]),
-        (vec![primary, standby, "--primary-cert=c.pem"], ["--primary-cert", "--primary-key", "give both or neither"]),
+        (vec![primary, standby, "--primary-cert=c.pem"], ["--primary-cert", "--primary-key", "set both or neither"]),
         (vec![primary, standby, "--standby-user=u"], ["--standby-user", "--standby-password-file", "both or neither"]),
         (vec![primary, standby, "--prefix=/"], ["--prefix", "\"/\"", "longer prefix"]),
         (vec![primary], ["--standby-endpoints is missing", "ETCD_SYNC_STANDBY_ENDPOINTS", "like https://"]),
@@ -49,9 +50,9 @@ async fn bad_values_name_flag_value_and_expectation() -> Result<()> {
         (vec!["--primary-endpoints=ftp://a:1", standby], ["--primary-endpoints", "ftp://a:1", "must be http or https"]),
         (
             vec!["--primary-endpoints=http://a/b", standby],
-            ["--primary-endpoints", "http://a/b", "must not hold a path"],
+            ["--primary-endpoints", "http://a/b", "must not contain a path"],
         ),
-        (vec!["--primary-endpoints=https://a:1", standby], ["--primary-cacert", "https://a:1", "no CA is given"]),
+        (vec!["--primary-endpoints=https://a:1", standby], ["--primary-cacert", "https://a:1", "there is no CA"]),
     ] {
         refused(&args, &[], &parts).await?;
     }
@@ -113,6 +114,60 @@ async fn help_and_version_go_to_stdout() -> Result<()> {
     }
     let nothing = run(&[], &[]).await?;
     ensure!(nothing.code == Some(2) && nothing.stdout.is_empty() && nothing.stderr.contains("Usage"), "{nothing:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn completion_needs_no_valid_configuration_and_works_in_bash() -> Result<()> {
+    let broken = [("ETCD_SYNC_CONFIG", "/nowhere.yaml"), ("ETCD_SYNC_LINK", "Prod")];
+    let output = run(&["completion", "bash"], &broken).await?;
+    ensure!(output.code == Some(0) && output.stderr.is_empty(), "{output:?}");
+    let script = tempfile::NamedTempFile::new()?;
+    std::fs::write(&script, output.stdout)?;
+    let complete = r#"source "$0"; COMP_WORDS=(etcd-sync "$@"); COMP_CWORD=$#
+        $(complete -p etcd-sync | sed 's/.*-F \([^ ]*\).*/\1/') etcd-sync "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"
+        echo "${COMPREPLY[@]}""#;
+    for (words, expected) in [
+        (&["fail"][..], "failover"),
+        (&["failover", "--sil"], "--silent-for"),
+        (&["restart-services", "--look"], "--lookup-pod"),
+        (&["dns", "switch", "--dry"], "--dry-run"),
+    ] {
+        let bash = std::process::Command::new("bash").args(["-c", complete]).arg(script.path()).args(words).output()?;
+        assert_eq!(String::from_utf8(bash.stdout)?.trim(), expected, "{words:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn both_names_of_the_primarys_api_server_work_without_a_warning() -> Result<()> {
+    for (flag, variable) in [
+        ("--primary-api-server=127.0.0.1:3", "ETCD_SYNC_ACTIVE_CLUSTER_TOKEN_FILE"),
+        ("--active-cluster-vip=127.0.0.1:3", "ETCD_SYNC_PRIMARY_API_TOKEN_FILE"),
+    ] {
+        // The missing endpoints end the command after all layers are read.
+        let output = run(&["status", flag], &[(variable, "token")]).await?;
+        ensure!(output.stderr.starts_with("error: ") && output.stderr.contains("endpoints is missing"), "{output:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_reports_on_a_terminal_are_coloured() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    link.primary.put("/registry/configmaps/team-a/a", "1").await?;
+    let args = |format: &str| [vec!["preflight".to_owned(), format!("--output={format}")], link.flags(&[])].concat();
+    let xterm = ("TERM", "xterm");
+    let (_, shown) = Terminal::start_with(&args("table"), &[xterm])?.wait(PATIENCE).await?;
+    ensure!(shown.contains("\x1b[32mpass\x1b[0m  ") && shown.contains("\x1b[31mFAIL\x1b[0m  "), "{shown}");
+    for (format, env) in
+        [("table", &[xterm, ("NO_COLOR", "1")][..]), ("table", &[("TERM", "dumb")]), ("json", &[xterm])]
+    {
+        let (_, shown) = Terminal::start_with(&args(format), env)?.wait(PATIENCE).await?;
+        ensure!(shown.contains("pass") && !shown.contains("\x1b[0m"), "{format}, {env:?}: {shown}");
+    }
+    let piped = run_command_with(&args("table"), &[xterm], PATIENCE).await?;
+    ensure!(piped.stdout.contains("pass  ") && !piped.stdout.contains('\x1b'), "{piped:?}");
     Ok(())
 }
 

@@ -1,0 +1,225 @@
+//! Help screens. `-h` fits one screen: a summary, the command's own flags and two examples. `--help` has everything.
+
+use std::ffi::OsString;
+use std::fmt::Write;
+
+use clap::builder::styling::Style;
+use clap::error::ErrorKind;
+use clap::{Arg, Command, Parser};
+
+use crate::config::{ConfigError, Environment, Sources};
+
+/// Maximum width of the short help.
+pub const WIDTH: usize = 80;
+
+/// Maximum number of lines of the short help.
+pub const LINES: usize = 45;
+
+/// A longer name gets a line of its own, so that the summaries keep their room.
+const NAME_WIDTH_MAX: usize = 30;
+
+/// The parts of a program's help that clap's definitions cannot hold.
+#[derive(Clone, Copy, Debug)]
+pub struct Help {
+    /// Headings and names of the top-level commands, in the order in which they are listed.
+    pub groups: &'static [(&'static str, &'static [&'static str])],
+    /// Headings of the flags that several commands share. The short help omits these flags and all global ones.
+    pub shared_headings: &'static [&'static str],
+    /// One page for the program and one for each command.
+    pub pages: &'static [Page],
+}
+
+/// Examples and exit codes of one command.
+#[derive(Clone, Copy, Debug)]
+pub struct Page {
+    /// The command as it is typed, with the program's name.
+    pub command: &'static str,
+    /// Shared headings whose flags are the subject of this command, so that its short help shows them.
+    pub own_headings: &'static [&'static str],
+    /// The purpose and the command line of each example.
+    pub examples: [(&'static str, &'static str); 2],
+    /// Exit codes and their meanings.
+    pub exit_codes: &'static [(u8, &'static str)],
+}
+
+impl Help {
+    /// Parses like [`Sources::parse`], and answers `-h` and `--help` with these screens.
+    ///
+    /// # Errors
+    /// Invalid input, or a request for help or the version.
+    pub fn parse<C: Parser>(
+        &self,
+        sources: &Sources,
+        args: impl IntoIterator<Item = impl Into<OsString>>,
+        environment: &Environment,
+    ) -> Result<C, ConfigError> {
+        let args: Vec<OsString> = args.into_iter().map(Into::into).collect();
+        let error = match sources.parse(&args, environment) {
+            Err(ConfigError::CommandLine(error)) if is_help(&error) => error,
+            other => return other,
+        };
+        let command = if args.iter().any(|arg| arg == "--help") {
+            self.with_grouped_commands(self.describe(sources, sources.document(C::command())))
+        } else {
+            self.with_short_help(C::command(), "")
+        };
+        Err(command.try_get_matches_from(&args).err().filter(is_help).unwrap_or(error).into())
+    }
+
+    /// Adds the examples, the exit codes and the rules for variables to the long help of every command.
+    pub fn describe(&self, sources: &Sources, command: Command) -> Command {
+        self.with_long_help(command, "", sources)
+    }
+
+    /// The page of a command, which is named as it is typed.
+    pub fn page(&self, command: &str) -> Option<&Page> {
+        self.pages.iter().find(|page| page.command == command)
+    }
+
+    fn with_long_help(&self, command: Command, parent: &str, sources: &Sources) -> Command {
+        let (name, style) = (full_name(parent, &command), *command.get_styles().get_header());
+        let mut text = String::new();
+        if let Some(page) = self.page(&name) {
+            let codes = page.exit_codes.iter().map(|(code, meaning)| (code.to_string(), (*meaning).to_owned()));
+            text += &section(style, "Examples", &examples(page));
+            text += &section(style, "Exit codes", &columns(&codes.collect::<Vec<_>>(), 1));
+        }
+        text +=
+            &section(style, "Variables and the configuration file", &wrap(&sources.explanation(&command), "  ", "  "));
+        let command = command.after_long_help(text.trim().to_owned());
+        command.mut_subcommands(|inner| self.with_long_help(inner, &name, sources))
+    }
+
+    /// Replaces clap's single list of commands with the groups.
+    fn with_grouped_commands(&self, command: Command) -> Command {
+        if self.groups.is_empty() {
+            return command;
+        }
+        let (groups, usage) = (self.commands(&command, true), command.clone().render_usage().to_string());
+        let template =
+            format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n{groups}\n{{all-args}}{{after-help}}");
+        let usage = usage.trim_start_matches("Usage: ").to_owned();
+        command.help_template(template).override_usage(usage).mut_subcommands(|inner| inner.hide(true))
+    }
+
+    fn with_short_help(&self, command: Command, parent: &str) -> Command {
+        let name = full_name(parent, &command);
+        let text = self.short_help(&command, &name, parent.is_empty());
+        command.override_help(text).mut_subcommands(|inner| self.with_short_help(inner, &name))
+    }
+
+    fn short_help(&self, command: &Command, name: &str, is_root: bool) -> String {
+        let (page, style) = (self.page(name), *command.get_styles().get_header());
+        let is_shared = |heading: &str| {
+            self.shared_headings.contains(&heading) && !page.is_some_and(|page| page.own_headings.contains(&heading))
+        };
+        let (shared, own): (Vec<&Arg>, Vec<&Arg>) = command
+            .get_arguments()
+            .filter(|arg| !arg.is_hide_set() && !arg.is_global_set())
+            .partition(|arg| arg.get_help_heading().is_some_and(is_shared));
+        let (positionals, flags): (Vec<&Arg>, Vec<&Arg>) = own.into_iter().partition(|arg| arg.is_positional());
+
+        let mut text = wrap(&summary(command), "", "");
+        let _ = write!(text, "\n{style}Usage:{style:#} {name} [OPTIONS]");
+        text.extend(positionals.iter().map(|arg| format!(" {}", synopsis(arg))));
+        text += if command.has_subcommands() { " <COMMAND>\n" } else { "\n" };
+        text += &self.commands(command, is_root);
+        text += &section(style, "Arguments", &arguments(&positionals));
+        text += &section(style, "Options", &arguments(&flags));
+        text += &section(style, "Examples", &page.map(examples).unwrap_or_default());
+
+        let mut headings: Vec<&str> = shared.iter().filter_map(|arg| arg.get_help_heading()).collect();
+        headings.dedup();
+        let shared = [&["--config", "endpoints"], &headings[..]].concat().join(", ");
+        let rest = format!("'{name} --help' for shared flags ({shared}), defaults and exit codes.");
+        let pointer = match command.has_subcommands() {
+            true => format!("Run '{name} COMMAND -h' for a command's flags, or {rest}"),
+            false => format!("Run {rest}"),
+        };
+        text + "\n" + &wrap(&pointer, "", "")
+    }
+
+    /// The visible subcommands with their summaries. Those of the program itself are grouped.
+    fn commands(&self, command: &Command, is_root: bool) -> String {
+        let style = *command.get_styles().get_header();
+        let visible: Vec<&Command> = command.get_subcommands().filter(|inner| !inner.is_hide_set()).collect();
+        let width = visible.iter().map(|inner| inner.get_name().len()).max().unwrap_or_default();
+        let row = |inner: &Command| (inner.get_name().to_owned(), summary(inner));
+        if !is_root || self.groups.is_empty() {
+            return section(style, "Commands", &columns(&visible.into_iter().map(row).collect::<Vec<_>>(), width));
+        }
+        let group = |(heading, names): &(&str, &[&str])| {
+            let rows: Vec<_> = names.iter().filter_map(|name| command.find_subcommand(name)).map(row).collect();
+            section(style, heading, &columns(&rows, width))
+        };
+        self.groups.iter().map(group).collect()
+    }
+}
+
+fn is_help(error: &clap::Error) -> bool {
+    matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand)
+}
+
+fn full_name(parent: &str, command: &Command) -> String {
+    format!("{parent} {}", command.get_name()).trim_start().to_owned()
+}
+
+fn summary(command: &Command) -> String {
+    command.get_about().map(ToString::to_string).unwrap_or_default()
+}
+
+/// A blank line, the heading and the body. An empty body gives nothing.
+fn section(style: Style, heading: &str, body: &str) -> String {
+    if body.is_empty() { String::new() } else { format!("\n{style}{heading}:{style:#}\n{body}") }
+}
+
+fn examples(page: &Page) -> String {
+    page.examples.iter().map(|(purpose, line)| format!("  # {purpose}\n  {line}\n")).collect()
+}
+
+fn arguments(args: &[&Arg]) -> String {
+    let row = |arg: &&Arg| (synopsis(arg), arg.get_help().map(ToString::to_string).unwrap_or_default());
+    let rows: Vec<(String, String)> = args.iter().map(row).collect();
+    let width = rows.iter().map(|(name, _)| name.len()).filter(|width| *width <= NAME_WIDTH_MAX).max();
+    columns(&rows, width.unwrap_or(NAME_WIDTH_MAX))
+}
+
+/// An argument as it is typed. A switch is shown without a value, unless it is on by default.
+fn synopsis(arg: &Arg) -> String {
+    let value = arg.get_value_names().and_then(|names| names.first()).map(ToString::to_string).unwrap_or_default();
+    let Some(long) = arg.get_long() else {
+        return if arg.is_required_set() { format!("<{value}>") } else { format!("[{value}]") };
+    };
+    let flag = arg.get_short().map_or_else(|| format!("--{long}"), |short| format!("-{short}, --{long}"));
+    match (arg.is_require_equals_set(), arg.get_default_values()) {
+        (true, [default]) if default == "true" => format!("{flag}=BOOL"),
+        (true, _) => flag,
+        (false, _) => format!("{flag} {value}").trim_end().to_owned(),
+    }
+}
+
+/// Names in a column of `width` characters, each followed by its wrapped text.
+fn columns(rows: &[(String, String)], width: usize) -> String {
+    let indent = " ".repeat(width + 4);
+    let row = |(name, text): &(String, String)| match name.len() <= width {
+        true => wrap(text, &format!("  {name:width$}  "), &indent),
+        false => format!("  {name}\n{}", wrap(text, &indent, &indent)),
+    };
+    rows.iter().map(row).collect()
+}
+
+/// Wraps at [`WIDTH`]. The first line starts with `first`, and the others with `indent`.
+fn wrap(text: &str, first: &str, indent: &str) -> String {
+    let (mut lines, mut line, mut is_empty) = (String::new(), first.to_owned(), true);
+    for word in text.split_whitespace() {
+        if !is_empty && line.chars().count() + 1 + word.chars().count() > WIDTH {
+            lines += &std::mem::replace(&mut line, indent.to_owned());
+            lines.push('\n');
+        } else if !is_empty {
+            line.push(' ');
+        }
+        line += word;
+        is_empty = false;
+    }
+    lines + &line + "\n"
+}

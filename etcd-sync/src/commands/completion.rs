@@ -1,0 +1,33 @@
+//! `etcd-sync completion`: prints a shell completion script.
+
+use clap::{Args, Command};
+use clap_complete::{Shell, generate};
+
+use crate::output::{Outcome, print_data};
+
+/// `etcd-sync completion`.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct CompletionArgs {
+    /// bash, elvish, fish, powershell or zsh
+    #[arg(value_name = "SHELL")]
+    pub shell: Shell,
+}
+
+/// Prints the script.
+pub fn run(args: CompletionArgs) -> Outcome {
+    print_data(&script(args.shell, "etcd-sync", &crate::command_line()));
+    Outcome::Success
+}
+
+/// The completion script of a program. It does not offer hidden commands, or hidden flags of the program itself.
+pub fn script(shell: Shell, program: &'static str, command: &Command) -> String {
+    let mut visible = Command::new(program)
+        .version(env!("CARGO_PKG_VERSION"))
+        .disable_help_subcommand(true)
+        .args(command.get_arguments().filter(|arg| !arg.is_hide_set()))
+        .subcommands(command.get_subcommands().filter(|inner| !inner.is_hide_set()).cloned());
+    let mut script = Vec::new();
+    generate(shell, &mut visible, program, &mut script);
+    // For bash, clap_complete spells a dash in the program's name in two ways, so no flag of a command would complete.
+    String::from_utf8_lossy(&script).replace(&program.replace('-', "__subcmd__"), &program.replace('-', "__"))
+}
