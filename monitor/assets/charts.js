@@ -18,7 +18,7 @@ let headroom;
 export function showCharts(state, nowMs, old) {
   lag ??= chartCard(byId("lag"), { title: "Lag", about: "How far the standby is behind the primary", least: 1 });
   headroom ??= chartCard(byId("headroom"), {
-    title: "History headroom", about: "Until compaction passes the checkpoint",
+    title: "History headroom", about: "Time until compaction passes the checkpoint",
     least: 2 * HEADROOM_WARN_SECONDS, warnBelow: HEADROOM_WARN_SECONDS,
   });
   const samples = state?.samples ?? [];
@@ -39,7 +39,7 @@ export function lagWords(observed, old) {
   const catching = catchingUp(observed);
   if (catching) return { value: sentence(NOT_KNOWN), note: catching, tone: old ? "old" : "warn" };
   const known = observed?.lag ?? { revisions: null, seconds: null };
-  const note = known.revisions == null ? why(observed, "not while replication is interrupted") : plural(known.revisions, "revision");
+  const note = known.revisions == null ? why(observed, "replication is interrupted") : plural(known.revisions, "revision");
   const value = known.seconds == null ? sentence(NOT_KNOWN) : duration(known.seconds);
   return { value, note, tone: tone(old) };
 }
@@ -47,7 +47,7 @@ export function lagWords(observed, old) {
 function headroomWords(observed, old) {
   const known = observed?.headroom ?? { revisions: null, seconds: null };
   if (known.seconds == null && known.revisions != null) {
-    const note = observed.primary.compactedRevision === 0 ? "nothing is compacted yet" : "the primary is quiet";
+    const note = observed.primary.compactedRevision === 0 ? "nothing is compacted yet" : "the primary is idle";
     return { value: plural(known.revisions, "revision"), note, tone: tone(old) };
   }
   if (known.seconds == null) return { value: sentence(NOT_KNOWN), note: why(observed, ""), tone: tone(old) };
@@ -66,5 +66,5 @@ function why(observed, fallback) {
   if (!observed.primary.reachable) return `the primary ${otherwise(observed.primary)}`;
   if (!observed.standby.reachable) return `the standby ${otherwise(observed.standby)}`;
   if (observed.standby.role === "primary") return "promoted: the link has ended";
-  return ["first-sync", "resync"].includes(observed.standby.phase) ? "a copy is under way" : fallback;
+  return ["first-sync", "resync"].includes(observed.standby.phase) ? "a copy is in progress" : fallback;
 }

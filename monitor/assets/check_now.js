@@ -43,7 +43,7 @@ export function showCheckNow(state, nowMs, lostMs) {
   const running = lostMs == null ? state?.running : null;
   if (asked && !running && nowMs - asked.atMs > ANSWER_MS) asked = null;
   const visible = running && (asked || running.deep || nowMs - running.startedMs > QUIET_MS);
-  let status = refused || "Changes nothing on either side.";
+  let status = refused || "Does not change your data.";
   if (!state) status = "Waiting for the monitor.";
   else if (lostMs != null) status = "Not possible: the monitor cannot be reached.";
   else if (visible) status = progressText(running);

@@ -60,7 +60,8 @@ function cells(one, nowMs) {
     h("th", { role: "rowheader", scope: "row", "data-label": "Key" }, h("code", { class: "key" }, ...breakable(one.key)),
       h("span", { class: "small muted", title: one.owner ? `uid of the owner: ${one.owner.uid}` : null }, about.join(" · "))),
     cell("Namespace", one.namespace ?? h("span", { class: "muted" }, "none")),
-    cell("Why, and what to do", h("p", {}, stopped(one.reason)), one.hint ? h("p", { class: "hint" }, stopped(one.hint)) : null, command(one)),
+    cell("Why, and what to do", h("p", {}, stopped(one.reason)), one.hint ? h("p", { class: "hint" }, stopped(one.hint)) : null,
+      one.command ? commandBox(one.command, one.key) : null),
     cell("First seen", one.firstSeenMs == null ? NOT_KNOWN : time(one.firstSeenMs, ago, dateTime(one.firstSeenMs), nowMs)),
   ];
 }
@@ -70,20 +71,24 @@ function breakable(key) {
   return key.split("/").flatMap((part, index) => (index === 0 ? [part] : ["/", h("wbr"), part]));
 }
 
-function command(one) {
-  if (!one.command) return null;
+/**
+ * A command with a button that copies it.
+ * @param {string} command
+ * @param {string} subject names the command for screen readers
+ */
+export function commandBox(command, subject) {
   const button = h("button", { type: "button", class: "copy" });
   // The spoken label begins with the visible one.
   const say = (word) => {
     setText(button, word);
-    setAttribute(button, "aria-label", `${word} the command for ${one.key}`);
+    setAttribute(button, "aria-label", `${word} the command for ${subject}`);
   };
   say("Copy");
   button.addEventListener("click", async () => {
-    say((await copy(one.command)) ? "Copied" : "Not copied");
+    say((await copy(command)) ? "Copied" : "Not copied");
     setTimeout(() => say("Copy"), COPIED_MS);
   });
-  return h("div", { class: "command" }, h("code", {}, one.command), button);
+  return h("div", { class: "command" }, h("code", {}, command), button);
 }
 
 /** Without HTTPS there is no clipboard to write to: then the old way. */

@@ -42,7 +42,7 @@ export async function refreshDifferences(next) {
   } catch (error) {
     if (mine.signal.aborted) return;
     const why = error instanceof Error ? error.message : String(error);
-    const still = known ? " Those below are from before." : "";
+    const still = known ? " The list below is out of date." : "";
     setText(byId("differences-summary"), `The differences could not be read: ${stopped(why)}${still}`);
     byId("differences").classList.toggle("old", known);
   }
@@ -123,9 +123,9 @@ function valuesAge(answer) {
 export function emptyWords(results, all) {
   const told = newestTold(results);
   if (all > 0) return "No difference matches these filters.";
-  if (!told) return "No check has ended with a verdict yet: whether there are differences is not known.";
+  if (!told) return "No check has completed yet, so the differences are not known.";
   if (unproved(told) || unproved(newestDeep(results))) {
     return "Not all differences could be checked, and none of them is listed: see the report.";
   }
-  return "No differences: the last check with a verdict found the same keys on both sides.";
+  return "No differences: the last completed check found the same keys on both clusters.";
 }

@@ -65,7 +65,7 @@ function reached(side) {
 function candidates(standby) {
   const names = standby.candidates ?? [];
   if (names.length > 0) return names.length > 3 ? plural(names.length, "other replica") : list(names);
-  return standby.leader ? "none: no other replica is on standby" : "none";
+  return standby.leader ? "none: no other replica is running" : "none";
 }
 
 /** The revision and its age; a node is made only when it changes, in `fill`. */

@@ -12,7 +12,26 @@ export const OBSERVED_OLD_MS = 15_000;
  * @param {{error: string | null}} side
  */
 export function otherwise(side) {
-  return /^it answers\b/i.test(side.error ?? "") ? "is another cluster than recorded" : "cannot be reached";
+  return /^it answers\b/i.test(side.error ?? "") ? "is not the recorded cluster" : "cannot be reached";
+}
+
+/**
+ * Whether a switchover to another standby has demoted the source.
+ * @param {any} observed
+ */
+export function isDemoted(observed) {
+  return observed?.sourceRole?.state === "demoted";
+}
+
+/**
+ * Whether the primary cannot be reached and this standby could take over. The verdict then reports it, and no notice does.
+ * @param {any} observed
+ * @param {number} nowMs
+ */
+export function isPrimaryDown(observed, nowMs) {
+  if (!observed?.loss || nowMs - observed.atMs > OBSERVED_OLD_MS || isDemoted(observed)) return false;
+  const { primary, standby } = observed;
+  return !primary.reachable && otherwise(primary) === "cannot be reached" && standby.reachable && standby.role === "standby";
 }
 
 /**
@@ -44,11 +63,11 @@ export function noticesOf(state, nowMs, lostMs) {
   if (!observed) return all;
   if (lostMs == null && nowMs - observed.atMs > OBSERVED_OLD_MS) {
     all.push({
-      id: "blind", tone: "warn", title: `The monitor has not read the etcds for ${ticking((nowMs - observed.atMs) / 1000)}`,
-      text: "Reachability, roles and lag below are from before. Read the log of the monitor.",
+      id: "blind", tone: "warn", title: `The monitor has not read the clusters for ${ticking((nowMs - observed.atMs) / 1000)}`,
+      text: "Reachability, roles and lag below are out of date. Read the monitor's log.",
     });
   }
-  all.push(...sides(observed), ...link(observed, nowMs), ...headroom(observed));
+  all.push(...source(observed), ...sides(observed, nowMs), ...link(observed, nowMs), ...headroom(observed));
   return all;
 }
 
@@ -56,29 +75,36 @@ function lost(state, nowMs, lostMs) {
   const since = ticking((nowMs - lostMs) / 1000);
   return {
     id: "lost", tone: "warn",
-    title: `This page lost the monitor ${since} ago`,
+    title: `The connection to the monitor was lost ${since} ago`,
     text: state
-      ? "The verdict below may be out of date. The page keeps trying to connect again by itself."
-      : "The page keeps trying to connect by itself.",
+      ? "The verdict below may be out of date. The page reconnects automatically."
+      : "The page reconnects automatically.",
   };
 }
 
-function sides(observed) {
+function source(observed) {
+  const message = observed.sourceRole?.message;
+  if (!message) return [];
+  const [id, tone, title] = isDemoted(observed) ? ["demoted", "bad", "The source was demoted"] : ["source", "warn", "The source's role is unknown"];
+  return [{ id, tone, title, text: stopped(message) }];
+}
+
+function sides(observed, nowMs) {
   const all = [];
   const { primary, standby } = observed;
-  if (!primary.reachable) {
+  if (!primary.reachable && !isPrimaryDown(observed, nowMs)) {
     const why = stopped(primary.error ?? "No reason was given");
     const away = otherwise(primary) === "cannot be reached";
-    const arrives = away && standby.role !== "primary" ? "Nothing new arrives on the standby, and no" : "No";
-    const below = away ? "Revisions of it below are the last known." : "Its revisions below are those of the cluster that answers.";
-    const text = `${why} ${arrives} check can be made. ${below}`;
+    const arrives = away && standby.role !== "primary" ? "The standby receives no changes, and no" : "No";
+    const below = away ? "Its revisions below are the last known values." : "The revisions below belong to the cluster that answers.";
+    const text = `${why} ${arrives} check can run. ${below}`;
     all.push({ id: "primary", tone: "bad", title: `The primary ${otherwise(primary)}`, text });
   }
   if (!standby.reachable) {
     const why = stopped(standby.error ?? "No reason was given");
     all.push({
       id: "standby", tone: "bad", title: `The standby ${otherwise(standby)}`,
-      text: `${why} Its role, phase and leader below are the last known.`,
+      text: `${why} Its role, phase and leader below are the last known values.`,
     });
   }
   return all;
@@ -87,27 +113,27 @@ function sides(observed) {
 function link({ standby, primary }, nowMs) {
   if (standby.role === "primary") {
     return [{
-      id: "promoted", tone: "notice", title: "This side was promoted: it is a primary now",
-      text: "No synchronizer can write to it any more. Checks compare both sides as they were at the moment of the promotion.",
+      id: "promoted", tone: "notice", title: "This cluster was promoted and is now the primary",
+      text: "No synchronizer can write to it any more. Checks compare both clusters at the time of the promotion.",
     }];
   }
   const all = [];
   if (standby.paused) {
     const since = ago(standby.paused.sinceMs, nowMs);
     all.push({
-      id: "paused", tone: "bad", title: `Replication is paused, since ${since}`,
+      id: "paused", tone: "bad", title: `Replication was paused ${since}`,
       text: `${stopped(standby.paused.why)} Reported by ${standby.paused.holder}.`,
     });
   }
   if (standby.reachable && standby.role == null) {
     all.push({
       id: "unused", tone: "notice", title: "Nothing was ever synchronized into this standby",
-      text: "Start etcd-sync for this link; the first sync begins by itself.",
+      text: "Start etcd-sync for this link. The first sync starts automatically.",
     });
   } else if (standby.reachable && standby.leader == null) {
     all.push({
       id: "leader", tone: "bad", title: "No synchronizer is running",
-      text: `No replica of etcd-sync is the leader: changes of the primary do not arrive.${primary.reachable ? " Check the pods of etcd-sync." : ""}`,
+      text: `No replica of etcd-sync is the leader, so the standby receives no changes.${primary.reachable ? " Check the pods of etcd-sync." : ""}`,
     });
   }
   return all;

@@ -40,8 +40,8 @@ export function showTimeline(next) {
 }
 
 function build() {
-  const strip = h("div", { class: "strip", role: "group", "aria-label": "Checks, oldest first; the arrow keys move along them" });
-  const empty = h("p", { class: "muted" }, "No check has ended yet.");
+  const strip = h("div", { class: "strip", role: "group", "aria-label": "Checks, oldest first; use the arrow keys to move between them" });
+  const empty = h("p", { class: "muted" }, "No check has run yet.");
   const from = h("span");
   const times = h("div", { class: "axis-times", "aria-hidden": "true" }, from, h("span", {}, "newest"));
   const readout = h("p", { class: "strip-readout", id: "strip-readout" });
@@ -51,7 +51,7 @@ function build() {
   const body = h("tbody");
   const more = h("button", { type: "button", onclick: () => { rows += 100; table(); } }, "Show more");
   const heads = ["Ended", "Verdict", "Missed", "Surplus", "Mismatched", "Keys", "Took"];
-  const details = h("details", {}, h("summary", {}, "The same as a table"),
+  const details = h("details", {}, h("summary", {}, "Show as a table"),
     h("div", { class: "scroll", tabindex: "0", role: "region", "aria-label": "Last checks as a table" },
       h("table", { class: "plain" }, h("caption", { class: "unseen" }, "Last checks, newest first"),
         h("thead", {}, h("tr", {}, ...heads.map((head, i) => h("th", { scope: "col", class: i > 1 ? "number" : null }, head)))), body)), more);
@@ -112,7 +112,7 @@ function when(result) {
 function words(result) {
   if (result.verdict === "unknown") return `cannot tell. ${stopped(result.error ?? "No reason was given")}`;
   const surplus = result.surplus > 0 ? `, ${plural(result.surplus, "surplus key")}` : "";
-  const healed = result.healed > 0 ? `, ${count(result.healed)} healed` : "";
+  const healed = result.healed > 0 ? `, ${count(result.healed)} resolved` : "";
   const what = result.deep ? "keys and values" : "keys";
   return `${titleOf(result)}${surplus}${healed}. ${count(result.keysCompared)} ${what} in ${duration(result.tookMs / 1000)}.`;
 }

@@ -1,6 +1,7 @@
 // The result of the newest comparison, and whether it is still current. Pure.
 
-import { OBSERVED_OLD_MS, catchingUp, otherwise } from "./notices.js";
+import { OBSERVED_OLD_MS, catchingUp, isDemoted, isPrimaryDown, otherwise } from "./notices.js";
+import { lossWords, nextStep } from "./primary_down.js";
 import { NOT_KNOWN, ago, count, duration, list, percent, plural, stopped, ticking } from "./text.js";
 
 /**
@@ -31,6 +32,7 @@ import { NOT_KNOWN, ago, count, duration, list, percent, plural, stopped, tickin
  * @property {Result | null} told the comparison that it is based on
  * @property {Result | null} newest the last comparison that began, which may have no verdict
  * @property {{done: number, total: number} | null} [progress] of a copy under way
+ * @property {{text: string, command: string}} [next] the next step
  */
 
 /** A standby further behind than this, in seconds, is consistent with the past only. */
@@ -41,7 +43,7 @@ const AT_ONCE_MS = 1_000;
 const BASIS = {
   checkpoint: "as of the checkpoint",
   head: "with the primary's newest revision",
-  promotion: "as both were at the moment of the promotion",
+  promotion: "at the time of the promotion",
 };
 
 /** When the comparison ended. @param {Result} result */
@@ -155,18 +157,21 @@ export function verdictOf(state, nowMs, lostMs) {
 }
 
 function atPresent(state, newest, told, nowMs) {
-  const before = told && `The last check with a verdict, ${ago(endedMs(told), nowMs)}, found: ${describe(told)}.`;
+  const before = told && `Last completed check, ${ago(endedMs(told), nowMs)}: ${describe(told)}.`;
+  if (isPrimaryDown(state.observed, nowMs)) return primaryDown(state, told, before, nowMs);
   const copying = copyUnderWay(state.observed);
   if (copying) {
-    const lines = [copying.line, "A failover is not possible before it ends."];
+    const lines = [copying.line, "A failover is not possible until the copy is complete."];
     return { tone: "unknown", title: copying.title, lines: before ? [...lines, before] : lines, progress: copying.progress };
   }
   if (!newest) {
-    const lines = [state.running ? "The first comparison is running." : "The first comparison has not begun."];
+    const lines = [state.running ? "The first comparison is running." : "The first comparison has not started."];
     return { tone: "none", title: "Not checked yet", lines };
   }
   if (!told || newest.verdict === "unknown") {
-    const why = stopped(newest.error ?? "No reason was given");
+    // A notice already shows the error of a cluster that cannot be used.
+    const cause = unusable(state.observed);
+    const why = stopped(cause ?? newest.error ?? "No reason was given");
     return { tone: "unknown", title: "Cannot tell", lines: before ? [why, before] : [why] };
   }
   const values = valuesBefore(state.results, told, nowMs);
@@ -179,22 +184,35 @@ function atPresent(state, newest, told, nowMs) {
   const but = tone === "bad" ? null : caveat(state.observed, nowMs);
   if (nowMs - endedMs(told) <= outOfDateMs(state.checkIntervalMs)) {
     if (!but) return { tone, title, spoken, lines };
-    const why = but.line ? [but.line, ...lines] : lines;
-    return { tone: "warn", title: `${title}, but ${but.words}`, spoken: `${spoken}, but ${but.spoken ?? but.words}`, lines: why };
+    return { tone: "warn", title: `${title}, but ${but.words}`, spoken: `${spoken}, but ${but.spoken ?? but.words}`, lines };
   }
   const age = ticking((nowMs - endedMs(told)) / 1000);
   const every = duration(state.checkIntervalMs / 1000);
-  const late = `Out of date: no check has ended for ${age}, and there should be one every ${every}. Press Check now.`;
+  const late = `Out of date: no check has completed for ${age}, but one is due every ${every}. Press Check now.`;
   return { tone: "stale", ...lastKnown({ title, spoken }), lines: [late, ...lines] };
+}
+
+/** The first screen of an outage: the possible loss, the error, the last check and the next step. */
+function primaryDown(state, told, before, nowMs) {
+  const { primary, standby, loss } = state.observed;
+  const last = told && { endedMs: endedMs(told), missed: told.missed, complete: toneOf(told) !== "bad" };
+  const lines = [lossWords(loss, last, nowMs), stopped(primary.error ?? "No reason was given"), before ?? "No check has completed yet."];
+  return { tone: "bad", title: "The primary cannot be reached", lines, next: nextStep(last, standby.primaryContactMs, state.console) };
+}
+
+/** Names a cluster that cannot be used, or returns null. */
+function unusable(observed) {
+  const side = observed && ["primary", "standby"].find((name) => !observed[name].reachable);
+  return side ? `the ${side} ${otherwise(observed[side])}` : null;
 }
 
 /** Why a link that is consistent may still lack what the primary did last, or may not be what it was when it was read. */
 function caveat(observed, nowMs) {
   if (!observed) return { words: "the monitor has not read the clusters yet" };
-  if (nowMs - observed.atMs > OBSERVED_OLD_MS) return { words: "the monitor has not read the clusters lately" };
-  const { primary, standby, lag } = observed;
-  if (!primary.reachable) return { words: `the primary ${otherwise(primary)}`, line: why("primary", primary) };
-  if (!standby.reachable) return { words: `the standby ${otherwise(standby)}`, line: why("standby", standby) };
+  if (nowMs - observed.atMs > OBSERVED_OLD_MS) return { words: "the monitor has not read the clusters recently" };
+  const { standby, lag } = observed;
+  if (isDemoted(observed)) return { words: "the source is no longer the primary" };
+  if (unusable(observed)) return { words: unusable(observed) };
   if (standby.role === "primary") return null;
   if (standby.paused) return { words: "replication is paused" };
   if (standby.leader == null) return { words: "no synchronizer is running" };
@@ -204,19 +222,15 @@ function caveat(observed, nowMs) {
   return (lag?.seconds ?? 0) > BEHIND_SECONDS ? { words: `${duration(lag.seconds)} behind`, spoken } : null;
 }
 
-function why(name, side) {
-  return side.error ? stopped(`the ${name}: ${side.error}`) : null;
-}
-
 /** What the newest result that compared values knows of them, when the newest that told did not compare them. */
 function valuesBefore(results, told, nowMs) {
   const known = { mismatched: 0, unproved: false, first: false, age: "", lines: [] };
   if (told.deep) return known;
   const deep = newestDeep(results);
-  if (!deep) return { ...known, lines: ["Keys were compared, values were not: tick “compare values too” to do so."] };
+  if (!deep) return { ...known, lines: ["Only keys were compared. To compare values, select “compare values too”."] };
   const mismatched = deep.mismatched ?? 0;
   const compared = `Values were last compared ${ago(endedMs(deep), nowMs)}`;
-  const again = "Tick “compare values too” to compare them now.";
+  const again = "Select “compare values too” to compare them now.";
   if (mismatched > 0) {
     const age = ` (values compared ${ago(endedMs(deep), nowMs)})`;
     return { ...known, mismatched, first: true, age, lines: [`${compared}: ${plural(mismatched, "value")} mismatched. ${again}`] };
@@ -230,26 +244,25 @@ function valuesBefore(results, told, nowMs) {
 function meaning(told, tone) {
   const lines = [];
   const promotion = told.basis === "promotion";
-  if (promotion) lines.push("Compared as both sides were at the moment of the promotion: later changes are not compared.");
+  if (promotion) lines.push("Both clusters were compared at the time of the promotion. Later changes are not compared.");
   if (unproved(told)) {
-    lines.push("Keys or values seem to differ, and not all could be checked: see “Report as text” at the foot of this page.");
+    lines.push("Keys or values seem to differ, and not all could be checked. See “Report as text” at the bottom of this page.");
   } else if (told.missed > 0) {
     lines.push(promotion
-      ? "Missed keys had not arrived when this side was promoted: what depends on a missed owner is garbage collected here."
-      : "Missed keys stop a failover: what depends on a missed owner would be garbage collected here.");
+      ? "These keys were missing when this cluster was promoted. If an owner is missing, the garbage collector deletes its dependents."
+      : "Missed keys block a failover. If an owner is missing, the garbage collector would delete its dependents.");
   } else if (tone === "good") {
-    const [on, of] = promotion ? ["was", "at its"] : ["is", "as of its"];
-    lines.push(`Every synchronized key of the primary, ${of} revision ${count(told.primaryRevision)}, ${on} on this side, and no other.`);
+    lines.push(`This cluster ${promotion ? "had" : "has"} the same keys in scope as the primary at revision ${count(told.primaryRevision)}.`);
   }
   if (told.surplus > 0) {
     lines.push(promotion
-      ? `${plural(told.surplus, "surplus key")} existed on this side only.`
-      : `${plural(told.surplus, "surplus key exists", "surplus keys exist")} on this side only.`);
+      ? `${plural(told.surplus, "surplus key")} existed only on this cluster.`
+      : `${plural(told.surplus, "surplus key exists", "surplus keys exist")} only on this cluster.`);
   }
   if ((told.ownStatus ?? 0) > 0) {
-    lines.push(`${plural(told.ownStatus, "object differs", "objects differ")} in status only, written by this side's own controllers.`);
+    lines.push(`${plural(told.ownStatus, "object differs", "objects differ")} only in status, which this cluster's controllers write.`);
   }
-  if (told.healed > 0) lines.push(`${plural(told.healed, "difference")} of the check before are gone.`);
+  if (told.healed > 0) lines.push(`${plural(told.healed, "difference")} from the previous check ${told.healed === 1 ? "is" : "are"} gone.`);
   return lines;
 }
 
@@ -261,7 +274,7 @@ function copyUnderWay(observed) {
   const line = progress
     ? `${count(progress.done)} of ${plural(progress.total, "key")} copied, ${percent(progress.done, progress.total)}.`
     : "The progress is not known yet.";
-  return { title: `Not ready: ${what} under way`, line, progress };
+  return { title: `Not ready: ${what} in progress`, line, progress };
 }
 
 function describe(told) {

@@ -1,6 +1,7 @@
 // The verdict, very large, and the notices around it.
 
 import { byId, h, setChildren, setText, time } from "./dom.js";
+import { commandBox } from "./difference_row.js";
 import { shape } from "./shapes.js";
 import { ago, count, dateTime, duration, percent } from "./text.js";
 import { comparedWords, endedMs, verdictOf } from "./verdict.js";
@@ -26,6 +27,7 @@ export function showVerdict(state, nowMs, lostMs) {
   }
   setText(byId("verdict-title"), verdict.title);
   showLines(verdict.lines);
+  showNext(verdict.next ?? null);
   showProgress(verdict.progress ?? null);
   showFacts(verdict, nowMs);
   announce(verdict);
@@ -38,6 +40,16 @@ function showLines(lines) {
   while (holder.children.length > lines.length) holder.lastElementChild.remove();
   while (holder.children.length < lines.length) holder.append(h("p"));
   lines.forEach((line, index) => setText(holder.children[index], line));
+}
+
+/** Replaces the step only when it changes, so that focus and selection stay. */
+function showNext(next) {
+  const holder = byId("verdict-next");
+  const id = JSON.stringify(next);
+  if (holder.dataset.id === id) return;
+  holder.dataset.id = id;
+  holder.hidden = !next;
+  holder.replaceChildren(...(next ? [h("p", {}, next.text), commandBox(next.command, "the failover")] : []));
 }
 
 function showProgress(progress) {
@@ -58,11 +70,11 @@ function showFacts({ told, newest }, nowMs) {
   holder.dataset.id = id;
   const fact = (name, value) => h("div", {}, h("dt", {}, name), h("dd", {}, value));
   const ended = (name, result) => fact(name, time(endedMs(result), ago, dateTime(endedMs(result)), nowMs));
-  const tried = newest && newest !== told ? [ended("Tried", newest)] : [];
-  if (!told) return holder.replaceChildren(...tried, fact(newest ? "Last verdict" : "Checked", "never"));
+  const tried = newest && newest !== told ? [ended("Last attempt", newest)] : [];
+  if (!told) return holder.replaceChildren(...tried, fact(newest ? "Last completed" : "Checked", "never"));
   holder.replaceChildren(
     ...tried,
-    ended(newest === told ? "Checked" : "Last verdict", told),
+    ended(newest === told ? "Checked" : "Last completed", told),
     fact("Took", duration(told.tookMs / 1000)),
     fact("Keys compared", count(told.keysCompared)),
     fact("Primary revision", count(told.primaryRevision)),

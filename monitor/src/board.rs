@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use common_runtime::clock::now_ms;
-use etcd_sync_compare::check::{Report, ResourceCount};
+use etcd_sync_compare::check::{Report, ResourceCount, SourceRole, WithSourceRole};
 use etcd_sync_compat::output::CheckFields;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::Side;
@@ -28,6 +28,7 @@ const EVENTS_MAX: usize = 64;
 /// Shared by everything in the process.
 pub struct Board {
     link: String,
+    console: Option<String>,
     check_interval_ms: u64,
     started_ms: u64,
     known: Mutex<Known>,
@@ -59,6 +60,7 @@ impl Board {
     pub fn new(config: &MonitorConfig) -> Self {
         Board {
             link: config.shared.link.clone(),
+            console: config.console.clone(),
             check_interval_ms: config.check_interval.as_millis() as u64,
             started_ms: now_ms(),
             known: Mutex::default(),
@@ -166,6 +168,7 @@ impl Board {
         json(&State {
             version: env!("CARGO_PKG_VERSION"),
             link: &self.link,
+            console: self.console.as_deref(),
             now_ms: now_ms(),
             started_ms: self.started_ms,
             check_interval_ms: self.check_interval_ms,
@@ -189,11 +192,13 @@ impl Board {
         scope: &etcd_sync_core::scope::Scope,
         limit: usize,
         ended_ms: u64,
+        source_role: Option<&SourceRole>,
     ) -> serde_json::Result<Vec<u8>> {
         let mut document = Vec::new();
         // One difference at a time under the lock: the others go on meanwhile.
         let since_ms = |finding: &_| self.history(|history| history.since_ms(finding));
-        report.write_json(&mut document, scope, limit, Some(ended_ms), since_ms, CheckFields::new(report))?;
+        let more = WithSourceRole { source_role, more: CheckFields::new(report) };
+        report.write_json(&mut document, scope, limit, Some(ended_ms), since_ms, more)?;
         document.push(b'\n');
         Ok(document)
     }

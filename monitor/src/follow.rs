@@ -106,7 +106,9 @@ impl Task {
             let began = Instant::now();
             encryption = encryption.renewed(self.config.shared.encryption_config.as_deref())?.unwrap_or(encryption);
             let patience = PATIENCE.min(self.config.check_timeout);
-            timeout(patience, follower.advance(&encryption)).await.context("a cluster is slow or silent")??;
+            timeout(patience, follower.advance(&encryption))
+                .await
+                .context("a cluster is slow or does not answer")??;
             let report = follower.report(began);
             self.mismatched.send_replace(mismatched(&report).collect());
             // Who has gone away needs none.

@@ -28,8 +28,8 @@ impl Keeper {
             warn!(
                 error = format!("{error:#}"),
                 key = printable(&pair.keys.verdict),
-                "the last verdict cannot be kept in the standby's etcd, so a restart of the monitor loses it: let its user write this key \
-                 (docs/security.md)"
+                "the last verdict cannot be saved in the standby's etcd, so a restart of the monitor loses it. \
+                 Allow its etcd user to write this key (docs/security.md)"
             );
         }
         // A verdict that was skipped says nothing about the permission.

@@ -5,16 +5,18 @@ use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Identity, Replaced};
 use common_runtime::clock::now_ms;
+use etcd_sync_compare::check::SourceRole;
 use etcd_sync_compat::output::StandbyFields;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, StateKeys, cluster_id_text};
+use etcd_sync_planner::procedure::Loss;
 use etcd_sync_store::link::followed::is_followed;
 use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::lag::Lag;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::role;
+use etcd_sync_store::link::role::{link_names, role};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::Board;
@@ -69,9 +71,25 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<Board>) -> R
         if seen.followed == Some(true) {
             seen.standby.role = Some("primary".to_owned());
         }
+        let source = match seen.primary.reachable && is_standby {
+            true => Some(answer(source_role(&pair)).await.unwrap_or_else(SourceRole::Unknown)),
+            false => None,
+        };
+        seen.source(source);
         seen.compacted = history.exchange(seen.streaming);
         board.observed(seen.view(began.elapsed()));
     }
+}
+
+/// Reads whether a switchover to another standby demoted the source. A switchover to this standby is in its journal.
+async fn source_role(Pair { primary, standby, .. }: &Pair) -> Result<SourceRole, Error> {
+    let Role::Demoted { token } = role(primary).await? else { return Ok(SourceRole::NotDemoted) };
+    for name in link_names(standby, 0).await? {
+        if standby.get(&StateKeys::new(&name).journal_entry(&token)).await?.0.is_some() {
+            return Ok(SourceRole::NotDemoted);
+        }
+    }
+    Ok(SourceRole::Demoted)
 }
 
 /// Input and result of the search for the compact revision of the primary.
@@ -137,11 +155,37 @@ struct Seen {
     old_role: Option<Role>,
     /// Whether the other cluster is this one's standby.
     followed: Option<bool>,
+    source_role: Option<SourceRole>,
+    /// The possible loss according to the standby's record, while it is streaming.
+    loss: Option<Loss>,
 }
 
 impl Seen {
     fn is_promoted(&self) -> bool {
         self.standby.role.as_deref() == Some("primary")
+    }
+
+    /// Notes the source's role. A demotion stays known while the role cannot be read: a demoted cluster is often shut
+    /// down next, and that is no reason for a failover.
+    fn source(&mut self, read: Option<SourceRole>) {
+        let is_standby = self.standby.role.as_deref() == Some("standby");
+        let unread = matches!(read, None | Some(SourceRole::Unknown(_)));
+        if !(is_standby && unread && self.source_role == Some(SourceRole::Demoted)) {
+            self.source_role = read;
+        }
+    }
+
+    fn possible_loss(&self) -> Option<view::PossibleLoss> {
+        let mut loss = self.loss.clone().filter(|_| !self.primary.reachable)?;
+        if let Some(revision) = self.primary.revision.filter(|_| self.primary.cluster == self.recorded) {
+            loss.learn(PrimaryContact { revision, at_ms: loss.now_ms, stalled: false });
+        }
+        let known_revisions = loss.known_revisions();
+        Some(view::PossibleLoss {
+            after_revision: loss.applied_revision - i64::from(loss.offset > 0),
+            after_ms: loss.seen.filter(|_| known_revisions == Some(0)).map(|contact| contact.at_ms),
+            known_revisions,
+        })
     }
 
     fn primary(&mut self, now: Duration, asked: Result<Identity, String>) {
@@ -182,10 +226,9 @@ impl Seen {
         };
         let recorded = checkpoint.as_ref().ok().and_then(Option::as_ref).map(|checkpoint| checkpoint.primary.clone());
         self.recorded = recorded;
-        self.streaming = match checkpoint {
-            Ok(Some(checkpoint)) if checkpoint.phase == Phase::Streaming => Some(checkpoint.revision),
-            _ => None,
-        };
+        let streaming = checkpoint.ok().flatten().filter(|checkpoint| checkpoint.phase == Phase::Streaming);
+        self.streaming = streaming.as_ref().map(|checkpoint| checkpoint.revision);
+        self.loss = streaming.map(|checkpoint| Loss::new(&checkpoint, record.primary_contact.clone(), now_ms()));
         self.lag.applied(self.streaming.unwrap_or(0));
     }
 
@@ -214,6 +257,8 @@ impl Seen {
         view::Observed {
             old_primary_writes,
             followed: self.followed,
+            source_role: self.source_role.clone(),
+            loss: self.possible_loss(),
             at_ms: now_ms(),
             primary: self.primary.clone(),
             standby: self.standby.clone(),
@@ -292,6 +337,41 @@ mod tests {
         assert_eq!(seen.view(at(2)).old_primary_writes, Some(false));
         seen.primary(at(4), Err("gone".into()));
         assert_eq!(seen.view(at(4)).old_primary_writes, None, "nobody can tell");
+    }
+
+    #[test]
+    fn a_demotion_stays_known_until_the_role_is_read_again() {
+        let mut seen = Seen::default();
+        seen.standby.role = Some("standby".into());
+        for read in [Some(SourceRole::Demoted), Some(SourceRole::Unknown("gone".into())), None] {
+            seen.source(read);
+            assert_eq!(seen.source_role, Some(SourceRole::Demoted));
+        }
+        seen.source(Some(SourceRole::NotDemoted));
+        assert_eq!(seen.source_role, Some(SourceRole::NotDemoted));
+        seen.source(None);
+        assert_eq!(seen.source_role, None);
+    }
+
+    #[test]
+    fn the_possible_loss_has_a_time_only_if_the_standby_was_caught_up() {
+        let loss = Loss {
+            applied_revision: 98,
+            offset: 0,
+            phase: Phase::Streaming,
+            applied_ms: 4_000,
+            seen: Some(PrimaryContact { revision: 98, at_ms: 5_000, stalled: false }),
+            compared: None,
+            now_ms: 9_000,
+        };
+        for (head, after_ms, known) in [(98, Some(5_000), 0), (100, None, 2)] {
+            let mut seen = Seen { recorded: Some("7".into()), loss: Some(loss.clone()), ..Seen::default() };
+            seen.primary(Duration::ZERO, identity(7, head));
+            assert_eq!(seen.possible_loss(), None);
+            seen.primary(Duration::ZERO, Err("gone".into()));
+            let expected = view::PossibleLoss { after_revision: 98, after_ms, known_revisions: Some(known) };
+            assert_eq!(seen.possible_loss(), Some(expected));
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use etcd_sync_compare::check::{Basis, Report, ResourceCount};
+use etcd_sync_compare::check::{Basis, Report, ResourceCount, SourceRole};
 use etcd_sync_compat::output::StandbyFields;
 use serde::Serialize;
 
@@ -12,6 +12,8 @@ use serde::Serialize;
 pub struct State<'a> {
     pub version: &'static str,
     pub link: &'a str,
+    /// The prefix that runs a command in this installation, such as `kubectl exec … --`.
+    pub console: Option<&'a str>,
     pub now_ms: u64,
     pub started_ms: u64,
     pub check_interval_ms: u64,
@@ -38,6 +40,22 @@ pub struct Observed {
     pub old_primary_writes: Option<bool>,
     /// This cluster serves users, and the other one is its standby; `None`: not known.
     pub followed: Option<bool>,
+    /// Whether the source was demoted. `None` if the role was not read, as for a cluster that is not a standby.
+    pub source_role: Option<SourceRole>,
+    /// The possible loss of a failover. `None` unless the standby is streaming and the primary is unreachable.
+    pub loss: Option<PossibleLoss>,
+}
+
+/// The writes of the primary that a failover may lose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PossibleLoss {
+    /// The last revision of the primary that was applied completely.
+    pub after_revision: i64,
+    /// A time up to which the standby has every write, if one is known.
+    pub after_ms: Option<u64>,
+    /// The number of newer revisions that were seen on the primary. `None` if nobody saw the primary.
+    pub known_revisions: Option<u64>,
 }
 
 /// The primary; what is not known is as it was known last.

@@ -35,7 +35,7 @@ async function dashboard(watched) {
   await page.locator("#connection[data-state=live]").waitFor();
   // A reload would lose this mark.
   await page.evaluate(() => (window.sameDocument = true));
-  await page.getByText("No differences: the last check with a verdict").waitFor();
+  await page.getByText("No differences: the last completed check").waitFor();
   await accessible(page, "the dashboard without differences");
 
   await step("opened", "stopped");
@@ -65,20 +65,27 @@ async function dashboard(watched) {
   await page.locator("#check-button").click();
   await verdict(page, "good", "Consistent");
   await page.locator("#check-deep").uncheck();
-  await page.getByText("No differences: the last check with a verdict").waitFor();
+  await page.getByText("No differences: the last completed check").waitFor();
   await timeline(page);
   await page.locator("#theme input[value=light]").check();
   await shot(page, "dashboard-light", "#timeline");
 
   await step("healed-seen", "primary-away");
-  await page.getByRole("heading", { name: "The primary cannot be reached", exact: true }).waitFor();
-  await verdict(page, "unknown", "Cannot tell");
+  await primaryDown(page);
   await step("primary-away-seen", "primary-back");
   await verdict(page, "good", "Consistent");
 
+  await page.locator("#verdict-next").waitFor({ state: "hidden" });
+
+  await step("primary-back-seen", "demoted");
+  await verdict(page, "warn", "Consistent, but the source is no longer the primary");
+  await page.locator("#notices").getByText("Set --primary-endpoints to the new primary").waitFor();
+  await step("demoted-seen", "mark-cleared");
+  await verdict(page, "good", "Consistent");
+
   watched.allowNetworkErrors(true);
-  await step("primary-back-seen", "monitor-away");
-  await page.getByRole("heading", { name: "This page lost the monitor" }).waitFor();
+  await step("mark-cleared-seen", "monitor-away");
+  await page.getByRole("heading", { name: "The connection to the monitor was lost" }).waitFor();
   await verdict(page, "stale", "Last known: consistent");
   await page.getByText("Not possible: the monitor cannot be reached.").waitFor();
   await step("monitor-away-seen", "monitor-back");
@@ -92,6 +99,26 @@ async function dashboard(watched) {
 /** Waits for the words of the verdict, and for the tone, which colour and shape follow. */
 async function verdict(page, tone, title) {
   await page.locator(`#verdict[data-tone=${tone}]:has(svg.shape-${tone}) h1`, { hasText: title }).waitFor();
+}
+
+/** The first screen has the error once, the possible loss and the failover command. */
+async function primaryDown(page) {
+  await verdict(page, "bad", "The primary cannot be reached");
+  // The error of a failed check must not be shown in addition.
+  await page.locator("#facts").getByText("Last attempt").waitFor();
+  await page.locator("#verdict").getByText(/^Writes after \d\d:\d\d:\d\d may be lost\. None are known\.$/).waitFor();
+  assert.equal(await page.locator("#notices .notice").count(), 0, "a notice repeats the verdict");
+  assert.equal(await page.locator("#verdict-lines p", { hasText: /primary etcd|no answer/i }).count(), 1);
+  const button = page.getByRole("button", { name: "Copy the command for the failover" });
+  await page.evaluate(() => window.scrollTo(0, 0));
+  const { y, height } = await button.boundingBox();
+  assert.ok(y + height < 600, "the command is not on the first screen");
+  await accessible(page, "the dashboard without its primary");
+  await shot(page, "dashboard-primary-down", "#link");
+  await button.click();
+  await page.getByRole("button", { name: "Copied the command for the failover" }).waitFor();
+  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), "etcd-sync failover");
+  await narrow(page);
 }
 
 function row(page, key) {
@@ -124,9 +151,9 @@ async function filters(page, planted) {
   await page.getByText("No difference matches these filters.").waitFor();
   await field("First seen").selectOption({ label: "Within 1 hour" });
   await rows(page, 2);
-  await field("Key holds").fill("no-key-holds-this");
+  await field("Key contains").fill("no-key-holds-this");
   await page.getByText("No difference matches these filters.").waitFor();
-  await field("Key holds").fill(planted.missed.slice(-6));
+  await field("Key contains").fill(planted.missed.slice(-6));
   await rows(page, 1);
   await row(page, planted.missed).waitFor();
   await page.getByRole("button", { name: "Clear", exact: true }).click();

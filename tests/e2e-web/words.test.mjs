@@ -73,9 +73,9 @@ test("a verdict is green only when it is fresh, complete, and the link runs", ()
     [{}, { lag: { revisions: 812, seconds: 77 } }, "1 min 17 s behind"],
     [{}, { lag: { revisions: 812, seconds: null } }, "catching up: 812 revisions behind, for an unknown time"],
     [{}, { lag: { revisions: 1, seconds: null } }, "catching up: 1 revision behind, for an unknown time"],
-    [{}, { atMs: NOW - 15_001 }, "the monitor has not read the clusters lately"],
+    [{}, { atMs: NOW - 15_001 }, "the monitor has not read the clusters recently"],
     [{ role: "primary", leader: null }, { primary: { reachable: false, error: "e" } }, "the primary cannot be reached"],
-    [{ role: "primary", leader: null }, { atMs: NOW - 15_001 }, "the monitor has not read the clusters lately"],
+    [{ role: "primary", leader: null }, { atMs: NOW - 15_001 }, "the monitor has not read the clusters recently"],
   ];
   for (const [standby, observed, why] of but) {
     const { tone, title } = verdict(state([result()], standby, observed));
@@ -102,26 +102,26 @@ test("a primary that is another cluster is not said to be silent", () => {
   const error = "it answers, but it is cluster 8, and the standby was synchronized from cluster 7: check --primary-endpoints";
   const other = state([result()], {}, { primary: { reachable: false, error } });
   const { tone, title, lines } = verdict(other);
-  assert.deepEqual([tone, title], ["warn", "Consistent, but the primary is another cluster than recorded"]);
-  assert.equal(lines[0], `The primary: ${error}.`);
+  assert.deepEqual([tone, title], ["warn", "Consistent, but the primary is not the recorded cluster"]);
+  assert.ok(!lines.some((line) => line.includes("cluster 8")), "only the notice has the error");
   const unknown = { ...other.observed, lag: { revisions: null, seconds: null } };
-  assert.equal(lagWords(unknown, false).note, "the primary is another cluster than recorded");
+  assert.equal(lagWords(unknown, false).note, "the primary is not the recorded cluster");
   const [notice] = noticesOf(other, NOW, null);
-  assert.equal(notice.title, "The primary is another cluster than recorded");
-  assert.match(notice.text, /^It answers, but it is cluster 8, .*: check --primary-endpoints\. No check can be made\./);
+  assert.equal(notice.title, "The primary is not the recorded cluster");
+  assert.match(notice.text, /^It answers, but it is cluster 8, .*: check --primary-endpoints\. No check can run\./);
 });
 
 test("what is missed or mismatched is said first", () => {
   const missed = verdict(state([result({ verdict: "different", missed: 3, surplus: 1 })]));
   assert.deepEqual([missed.tone, missed.title], ["bad", "Not consistent: 3 keys missed"]);
-  assert.ok(missed.lines.includes("1 surplus key exists on this side only."));
+  assert.ok(missed.lines.includes("1 surplus key exists only on this cluster."));
   const both = verdict(state([result({ verdict: "different", deep: true, missed: 1, mismatched: 2 })]));
   assert.equal(both.title, "Not consistent: 1 key missed and 2 values mismatched");
 });
 
 test("surplus alone is calm", () => {
   const { tone, title, lines } = verdict(state([result({ verdict: "different", surplus: 2 })]));
-  assert.deepEqual([tone, title, lines[0]], ["notice", "Nothing is missed", "2 surplus keys exist on this side only."]);
+  assert.deepEqual([tone, title, lines[0]], ["notice", "Nothing is missed", "2 surplus keys exist only on this cluster."]);
 });
 
 test("values that were mismatched are not forgotten by a check of the keys", () => {
@@ -163,15 +163,15 @@ test("what could not be checked is never consistent", () => {
   const open = result({ verdict: "different", deep: true, mismatched: 0 });
   const { tone, title, lines } = verdict(state([open]));
   assert.deepEqual([tone, title], ["bad", "Not consistent: see the report"]);
-  assert.ok(!lines.some((line) => line.startsWith("Every synchronized key")), lines.join("\n"));
+  assert.ok(!lines.some((line) => line.includes("the same keys in scope")), lines.join("\n"));
   const before = { ...open, startedMs: NOW - 90_000 };
   const later = verdict(state([before, result({ id: 2 })]));
   assert.deepEqual([later.tone, later.title], ["bad", "Not consistent: see the report"]);
   assert.match(plain(later.lines[0]), /^Values were last compared 1 min 29 s ago, and not all /);
   assert.match(emptyWords([open], 0), /see the report/);
   assert.match(emptyWords([before, result({ id: 2 })], 0), /see the report/);
-  assert.match(emptyWords([result()], 0), /^No differences: the last check with a verdict/);
-  assert.match(emptyWords([], 0), /^No check has ended with a verdict yet/);
+  assert.match(emptyWords([result()], 0), /^No differences: the last completed check/);
+  assert.match(emptyWords([], 0), /^No check has completed yet/);
 });
 
 test("an old verdict is grey, and a bad one as well", () => {
@@ -188,7 +188,7 @@ test("a page without its monitor is grey", () => {
   const lost = verdict(state(), NOW - 20_000);
   assert.deepEqual([lost.tone, lost.title], ["stale", "Last known: consistent"]);
   const [notice] = noticesOf(state(), NOW, NOW - 20_000);
-  assert.equal(plain(notice.title), "This page lost the monitor 20 s ago");
+  assert.equal(plain(notice.title), "The connection to the monitor was lost 20 s ago");
   assert.equal(verdictOf(null, NOW, NOW).tone, "stale");
 });
 
@@ -196,19 +196,72 @@ test("a check that cannot tell says why, and what was known", () => {
   const failed = result({ id: 2, verdict: "unknown", error: "the primary does not answer", startedMs: NOW - 3000 });
   const { tone, title, lines, told, newest } = verdict(state([result(), failed]));
   assert.deepEqual([tone, title, lines[0]], ["unknown", "Cannot tell", "The primary does not answer."]);
-  assert.equal(plain(lines[1]), "The last check with a verdict, 12 s ago, found: Consistent (12,345 keys, primary revision 1,234).");
+  assert.equal(plain(lines[1]), "Last completed check, 12 s ago: Consistent (12,345 keys, primary revision 1,234).");
   assert.deepEqual([told.id, newest.id], [1, 2]);
   assert.equal(verdict(state([failed])).title, "Cannot tell");
   assert.equal(verdict(state([])).title, "Not checked yet");
 });
 
+/** A state in which the primary has just stopped answering. */
+function outage(results, loss = {}, observed = {}) {
+  return state(results, { primaryContactMs: NOW - 5000 }, {
+    primary: { reachable: false, error: "connection refused" },
+    loss: { afterRevision: 1234, afterMs: NOW - 5000, knownRevisions: 0, ...loss }, ...observed,
+  });
+}
+
+test("an outage shows the error once, the possible loss and the failover command", () => {
+  const failed = result({ id: 2, verdict: "unknown", error: "connection refused", startedMs: NOW - 3000 });
+  for (const results of [[result()], [result(), failed]]) {
+    const { tone, title, lines, next } = verdict(outage(results));
+    assert.deepEqual([tone, title], ["bad", "The primary cannot be reached"]);
+    assert.deepEqual(lines.slice(0, 2), [`Writes after ${text.timeOfDay(NOW - 5000)} may be lost. None are known.`, "Connection refused."]);
+    assert.deepEqual(next, { text: "If the primary is down for its users too, fail over.", command: "etcd-sync failover" });
+    assert.deepEqual(notices(outage(results)), []);
+  }
+  assert.equal(verdict({ ...outage([result()]), console: "kubectl exec x --" }).next.command, "kubectl exec x -- etcd-sync failover");
+});
+
+test("an outage never hides a known loss", () => {
+  const behind = verdict(outage([result()], { afterMs: null, knownRevisions: 2 }));
+  assert.equal(behind.lines[0], "Writes after revision 1,234 may be lost. The primary had at least 2 newer revisions.");
+  assert.match(verdict(outage([result()], { afterMs: null, knownRevisions: null })).lines[0], /Their number is not known\.$/);
+  const missed = verdict(outage([result({ verdict: "different", missed: 3 })]));
+  assert.match(missed.lines[0], /The last check also found differences\.$/);
+  assert.match(missed.next.text, /the command stops/);
+  for (const results of [[], [result({ startedMs: NOW - 3_600_000 })]]) assert.match(verdict(outage(results)).next.text, /no recent check/);
+});
+
+test("no failover is advised where it would be wrong, and the error is still shown once", () => {
+  const failed = result({ id: 2, verdict: "unknown", error: "connection refused", startedMs: NOW - 3000 });
+  const { standby } = state().observed;
+  for (const observed of [
+    { standby: { ...standby, role: "primary" } },
+    { standby: { ...standby, reachable: false, error: "e" } },
+    { sourceRole: { state: "demoted", message: "m" } },
+    { loss: null },
+  ]) {
+    const down = outage([result(), failed], {}, observed);
+    assert.equal(verdict(down).next, undefined);
+    const said = [...verdict(down).lines, ...noticesOf(down, NOW, null).map(({ text }) => text)];
+    assert.equal(said.filter((line) => /connection refused/i.test(line)).length, 1, said.join("\n"));
+  }
+});
+
+test("a demoted source is never green, and an unknown role is a warning", () => {
+  const source = (role, message) => state([result()], {}, { sourceRole: { state: role, message } });
+  const { tone, title } = verdict(source("demoted", "m"));
+  assert.deepEqual([tone, title], ["warn", "Consistent, but the source is no longer the primary"]);
+  assert.deepEqual([source("demoted", "m"), source("unknown", "m"), source("not-demoted", null)].map((one) => notices(one)), [["demoted"], ["source"], []]);
+});
+
 test("during a copy nothing is promised", () => {
   const { tone, title, lines, progress } = verdict(state([result()], { phase: "resync", copied: { done: 1000, total: 4000 } }));
-  assert.deepEqual([tone, title], ["unknown", "Not ready: resync under way"]);
+  assert.deepEqual([tone, title], ["unknown", "Not ready: resync in progress"]);
   assert.equal(plain(lines[0]), "1,000 of 4,000 keys copied, 25 %.");
   assert.deepEqual(progress, { done: 1000, total: 4000 });
   const unknown = verdict(state([], { phase: "first-sync" }));
-  assert.equal(unknown.title, "Not ready: first sync under way");
+  assert.equal(unknown.title, "Not ready: first sync in progress");
   assert.equal(unknown.progress, null);
 });
 
@@ -220,7 +273,7 @@ test("after a promotion nobody misses the synchronizer", () => {
   for (const one of [found, result({ basis: "promotion" })]) {
     const after = state([one], promoted, { primary: { reachable: false, error: "refused" } });
     const said = [...verdict(after).lines, ...noticesOf(after, NOW, null).map(({ text }) => text)];
-    assert.ok(said.some((line) => line.startsWith("Compared as both sides were at the moment of the promotion")), said.join("\n"));
+    assert.ok(said.some((line) => line.startsWith("Both clusters were compared at the time of the promotion")), said.join("\n"));
     for (const line of said) assert.doesNotMatch(line, /failover|the standby|synchronizer (puts|is running)/);
   }
 });
@@ -228,7 +281,7 @@ test("after a promotion nobody misses the synchronizer", () => {
 test("what was compared with what", () => {
   assert.equal(comparedWords(result()), "keys, as of the checkpoint");
   assert.equal(comparedWords(result({ basis: "head" })), "keys, with the primary's newest revision");
-  assert.equal(comparedWords(result({ basis: "promotion", deep: true })), "keys and values, as both were at the moment of the promotion");
+  assert.equal(comparedWords(result({ basis: "promotion", deep: true })), "keys and values, at the time of the promotion");
 });
 
 test("the namespaces of the filter are those of the monitor", () => {

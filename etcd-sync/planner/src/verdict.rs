@@ -253,7 +253,7 @@ impl Last<'_> {
 
     /// For people; `url` has the whole report.
     pub fn text(&self, url: &str) -> String {
-        format!("{}\n  # {}\n  # The whole report: {url}\n", self.found(), self.next())
+        format!("{}\n  # {}\n  # Full report: {url}\n", self.found(), self.next())
     }
 
     /// For programs.
@@ -280,15 +280,16 @@ impl Last<'_> {
     fn next(&self) -> &'static str {
         match self.report {
             _ if is_old(self.ended_ms, self.contact_ms) => {
-                "It is too old to count. If the primary is gone: etcd-sync failover asks what to do"
+                "This result is too old. If the primary is down, run etcd-sync failover. It asks how to continue."
             }
             report if report.missed.count > 0 => {
-                "If the primary is gone: etcd-sync failover stops, and shows what would be destroyed"
+                "If the primary is down, run etcd-sync failover. It stops and lists the objects that would be deleted."
             }
             report if report.unproved > 0 => {
-                "Not all differences were examined. If the primary is gone: etcd-sync failover asks what to do"
+                "Some differences were not checked. If the primary is down, run etcd-sync failover. It asks how to \
+                 continue."
             }
-            _ => "If the primary is gone: etcd-sync failover",
+            _ => "If the primary is down, run: etcd-sync failover",
         }
     }
 }
@@ -392,14 +393,13 @@ mod tests {
         };
         let expected = "\
 The last verdict, 2026-01-02T03:04:05Z (20.0 s before the last contact with the primary): nothing was missed, 100 keys compared.
-  # If the primary is gone: etcd-sync failover
-  # The whole report: http://m/check?last=1
+  # If the primary is down, run: etcd-sync failover
+  # Full report: http://m/check?last=1
 ";
         assert_eq!(text(&[], 20_000), expected);
-        assert!(
-            text(&["/a"], 0)
-                .contains("MISSED: 1 key, 100 keys compared.\n  # If the primary is gone: etcd-sync failover stops")
-        );
-        assert!(text(&[], AGE_MAX_MS + 1).contains("too old to count"));
+        assert!(text(&["/a"], 0).contains(
+            "MISSED: 1 key, 100 keys compared.\n  # If the primary is down, run etcd-sync failover. It stops"
+        ));
+        assert!(text(&[], AGE_MAX_MS + 1).contains("This result is too old"));
     }
 }

@@ -78,7 +78,7 @@ pub async fn begin(State(server): State<Arc<Server>>, headers: HeaderMap, parame
     let value = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let own = |origin: &str| origin.split_once("://").map(|(_, host)| host) == value("host");
     if value("origin").is_some_and(|origin| !own(origin)) {
-        return text(StatusCode::FORBIDDEN, "only the page of this monitor may start a comparison\n");
+        return text(StatusCode::FORBIDDEN, "only this monitor's own dashboard may start a comparison\n");
     }
     let mut query = QueryParser::new(parameters);
     let deep = match query.boolean("deep").and_then(|deep| query.finish("deep=1").map(|()| deep)) {

@@ -13,7 +13,7 @@ use common_http::host::scheme;
 use common_http::query::{QueryParameters, QueryParser, bad_request};
 use common_http::response::{json, text};
 use common_text::moment;
-use etcd_sync_compare::check::Report;
+use etcd_sync_compare::check::{Report, SourceRole};
 use etcd_sync_planner::verdict::Last;
 use serde_json::json;
 
@@ -25,8 +25,7 @@ const TEXT_LIMIT: usize = 100;
 
 const KNOWN: &str = "deep=1, full=1, last=1, format=json, format=text, limit=N (0: all), fail=1";
 
-const NO_LAST: &str =
-    "no comparison has ended with a verdict since the last copy or switch, as far as this monitor knows";
+const NO_LAST: &str = "this monitor knows of no completed comparison since the last full copy or switch";
 
 /// What a caller asks for.
 #[derive(Debug, PartialEq, Eq)]
@@ -67,7 +66,7 @@ pub async fn check(
         false => match server.checks.check(asked.way()).await {
             Some(Checked { id, ended_ms, report: Ok(report) }) => (id, ended_ms, report),
             Some(Checked { report: Err(error), .. }) => return untold(&server, &asked, &error, &url),
-            None => return unknown(&asked, "the monitor is ending: try again in a moment"),
+            None => return unknown(&asked, "the monitor is shutting down: try again in a moment"),
         },
     };
     let status = match asked.fail && !report.consistent() {
@@ -76,15 +75,16 @@ pub async fn check(
     };
     let limit = asked.limit.unwrap_or(usize::MAX);
     let more = if asked.json { String::new() } else { more(&asked, &report, &url) };
+    let source = server.board.last_observed().and_then(|observed| observed.source_role);
     let render = || match asked.json {
-        true => server.board.report_json(&report, &server.config.shared.scope, limit, ended_ms),
+        true => server.board.report_json(&report, &server.config.shared.scope, limit, ended_ms, source.as_ref()),
         false => {
             let console = if report.is_paused() { console(&server) } else { String::new() };
-            Ok((asked.dated(report.text(limit, &more), ended_ms) + &console).into_bytes())
+            Ok((asked.dated(report.text_with_source(limit, &more, source.as_ref()), ended_ms) + &console).into_bytes())
         }
     };
     // A text of what is past is dated, so it is another one.
-    let told = format!("{more} {}", asked.last);
+    let told = format!("{more} {} {source:?}", asked.last);
     match server.rendered[usize::from(authentication == Authentication::Authenticated)]
         .get((id, asked.json, asked.limit, told), render)
         .await
@@ -149,19 +149,26 @@ fn console(server: &Server) -> String {
 
 /// There is no verdict now: the last one is told beside the reason. On the day the primary is lost it is all there is.
 fn untold(server: &Server, asked: &Asked, why: &str, url: &str) -> Response {
-    let console = console(server);
-    let Some((_, ended_ms, report)) = server.board.history(|history| history.last(false)) else {
-        return match asked.json {
-            true => unknown(asked, why),
-            false => text(StatusCode::SERVICE_UNAVAILABLE, format!("CANNOT TELL: {why}\n{console}")),
-        };
-    };
-    let contact_ms = server.board.last_observed().and_then(|observed| observed.standby.primary_contact_ms);
-    let (last, status) = (Last { report: &report, ended_ms, contact_ms }, StatusCode::SERVICE_UNAVAILABLE);
-    match asked.json {
-        true => json(status, format!("{}\n", json!({ "error": why, "last": last.json() }))),
-        false => text(status, format!("CANNOT TELL: {why}\n{}{console}", last.text(&format!("{url}/check?last=1")))),
+    let observed = server.board.last_observed().unwrap_or_default();
+    let contact_ms = observed.standby.primary_contact_ms;
+    let demoted = observed.source_role.filter(|role| *role == SourceRole::Demoted);
+    // The last verdict advises a failover, which is wrong if another cluster is already the primary.
+    let last = server.board.history(|history| history.last(false)).filter(|_| demoted.is_none());
+    let last = last.as_ref().map(|(_, ended_ms, report)| Last { report, ended_ms: *ended_ms, contact_ms });
+    let status = StatusCode::SERVICE_UNAVAILABLE;
+    if asked.json {
+        let mut document = json!({ "error": why });
+        if let Some(last) = last {
+            document["last"] = last.json();
+        }
+        if let Some(demoted) = demoted {
+            document["sourceRole"] = json!(demoted);
+        }
+        return json(status, format!("{document}\n"));
     }
+    let demoted = demoted.map(|role| role.text()).unwrap_or_default();
+    let last = last.map(|last| last.text(&format!("{url}/check?last=1"))).unwrap_or_default();
+    text(status, format!("CANNOT TELL: {why}\n{demoted}{last}{}", console(server)))
 }
 
 /// How the caller names the monitor.
@@ -181,7 +188,7 @@ fn more(asked: &Asked, report: &Report, url: &str) -> String {
     let kept = [&report.missed, &report.surplus, &report.mismatched, &report.status];
     let all = kept.iter().all(|kept| kept.first.len() as u64 == kept.count);
     match (all, asked.limit) {
-        (false, None) => "more than are kept".into(),
+        (false, None) => "the monitor does not store more keys".into(),
         (_, _) => format!("{url}/check?{deep}{last}limit=0"),
     }
 }
@@ -215,7 +222,7 @@ mod tests {
     #[test]
     fn a_slip_is_refused() {
         for (query, expected) in [
-            ("depp=1", "\"depp\" is no parameter here"),
+            ("depp=1", "unknown parameter \"depp\""),
             ("deep=yes", "deep: expected 1 or 0"),
             ("limit=-1", "limit: expected a whole number"),
             ("format=xml", "format: expected json or text"),

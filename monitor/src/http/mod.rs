@@ -52,7 +52,7 @@ pub async fn serve(config: Arc<MonitorConfig>, board: Arc<Board>, checks: Checks
     let listen = config.listen;
     let listener = common_http::bind(listen)
         .await
-        .with_context(|| format!("cannot listen on {listen}: give a free address with --listen ADDR:PORT"))?;
+        .with_context(|| format!("cannot listen on {listen}: pass a free address with --listen ADDR:PORT"))?;
     info!(address = %listener.local_addr()?, "serving /, /check, /metrics, /healthz and /readyz");
     let auth = Arc::new(TokenAuth::new(access::REALM, config.token_file.clone()).context("--token-file")?);
     let identity = config.tls.clone().map(|(cert, key)| ServerCertificate::load(cert, key)).transpose();

@@ -49,7 +49,8 @@ impl Rendered {
                 // It may take a tenth of a second: the other requests go on meanwhile.
                 let text = tokio::task::block_in_place(render).map_err(|error| error.to_string())?;
                 let place = (text.len() > LARGE).then(|| Arc::clone(&self.large).try_acquire_owned()).transpose();
-                let _place = place.map_err(|_| "others are still reading long lists: try again, or add limit=100")?;
+                let _place = place
+                    .map_err(|_| "other clients are still downloading large reports: try again, or add limit=100")?;
                 Arc::new(Document { text, _place })
             }
         };

@@ -47,35 +47,37 @@ impl Advice {
         }
         let (hint, command) = match (finding.difference, situation) {
             (Difference::Mismatched(Drift::Status), _) => {
-                ("nothing: the standby's controllers see other nodes and pods", None)
+                ("no action is needed: the standby's controllers see different nodes and pods", None)
             }
             (Difference::Deleting, _) => {
-                ("nothing: it goes on the primary as soon as its finalizers are removed there", None)
+                ("no action is needed: the primary deletes it when its finalizers are removed", None)
             }
-            (Difference::Finished, _) => ("nothing: put back, it would run again", None),
+            (Difference::Finished, _) => ("no action is needed: the Job would run again if it were copied again", None),
             (Difference::Missed, Situation::Running) => (
-                "comes by itself within seconds; if it stays, restart the synchronizer (under systemd: systemctl restart etcd-sync)",
+                "the synchronizer repairs it within seconds. If not, restart the synchronizer (under systemd: \
+                 systemctl restart etcd-sync)",
                 Some(RESTART.into()),
             ),
             (Difference::Missed, Situation::Stopped) => {
-                ("no synchronizer is running: start it, and it puts this back", Some(LOOK.into()))
+                ("no synchronizer is running. Start it to repair this key", Some(LOOK.into()))
             }
             (_, Situation::Promoted) => {
-                ("it was so when the standby was promoted: compare it with the old primary's by hand", None)
+                ("this difference existed at the promotion. Compare the key with the old primary by hand", None)
             }
             (Difference::Surplus(SurplusReason::Local), _) => {
-                ("keep it if it is meant to be here; else remove it, with a backup", Some(prune(key)))
+                ("keep it if it belongs on the standby. Otherwise, remove it with a backup", Some(prune(key)))
             }
             (Difference::Surplus(SurplusReason::Leftover), _) => (
-                "the primary no longer has it, or never had it; after a failover it would be active: remove it, with a backup",
+                "the primary does not have it, and it would be active after a failover. Remove it with a backup",
                 Some(prune(key)),
             ),
             (Difference::Surplus(SurplusReason::Orphan), _) => (
-                "a pod goes on running, and a new namespace of that name would find it: remove it, with a backup",
+                "pods keep running, and the object would appear in a new namespace of the same name. Remove it with \
+                 a backup",
                 Some(prune(key)),
             ),
             (Difference::Mismatched(_), _) => {
-                ("touch it on the primary: its next change there overwrites the standby's", object.map(touch))
+                ("change it on the primary. That overwrites the standby's value", object.map(touch))
             }
         };
         Advice { hint: hint.into(), command }
@@ -85,26 +87,28 @@ impl Advice {
     pub(super) fn under_heading(heading: &str, situation: Situation) -> Option<(&'static str, Option<&'static str>)> {
         Some(match (heading, situation) {
             ("Jobs that the standby has finished and removed", _) => {
-                ("Put back, they would run again. Nothing is to be done.", None)
+                ("No action is needed. These Jobs would run again if they were copied again.", None)
             }
             ("keys being deleted on the primary", _) => {
-                ("Finalizers still hold them there, and the standby has let them go. Nothing is to be done.", None)
+                ("No action is needed. They wait for finalizers on the primary and are gone on the standby.", None)
             }
             (_, Situation::Promoted) => {
-                ("It was so when this cluster was promoted. Compare with the old primary by hand.", None)
+                ("These differences existed at the promotion. Compare with the old primary by hand.", None)
             }
             ("missed keys", Situation::Running) => (
-                "The synchronizer puts them back within seconds. If they stay, read its log and restart it (under systemd: systemctl restart etcd-sync):",
+                "The synchronizer repairs them within seconds. If not, read its log and restart it (under systemd: \
+                 systemctl restart etcd-sync):",
                 Some(RESTART),
             ),
             ("missed keys", Situation::Stopped) => {
-                ("No synchronizer is running. Start it, and it puts them back:", Some(LOOK))
+                ("No synchronizer is running. Start it to repair them. To see its pods:", Some(LOOK))
             }
-            ("surplus keys", _) => {
-                ("Only this side has them. Keep what is meant to be here; remove the rest, with a backup:", Some(PRUNE))
-            }
+            ("surplus keys", _) => (
+                "Only the standby has them. Keep the keys that belong there, and remove the rest with a backup:",
+                Some(PRUNE),
+            ),
             ("mismatched keys", _) => {
-                ("Changed on the standby, or not applied. The primary's next change of each overwrites it.", None)
+                ("Changed on the standby, or not applied. The next change on the primary overwrites each value.", None)
             }
             _ => return None,
         })

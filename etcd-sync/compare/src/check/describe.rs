@@ -80,10 +80,10 @@ impl Difference {
     pub fn reason(self) -> &'static str {
         match self {
             Difference::Missed => "not on the standby",
-            Difference::Deleting => "the primary is deleting it, and the standby has let it go",
-            Difference::Finished => "the standby has run it to its end and removed it",
-            Difference::Surplus(SurplusReason::Local) => "made on the standby",
-            Difference::Surplus(SurplusReason::Leftover) => "mirrored once, or of unknown origin",
+            Difference::Deleting => "being deleted on the primary, already removed on the standby",
+            Difference::Finished => "finished and removed on the standby",
+            Difference::Surplus(SurplusReason::Local) => "created on the standby",
+            Difference::Surplus(SurplusReason::Leftover) => "copied earlier, or of unknown origin",
             Difference::Surplus(SurplusReason::Orphan) => "left behind by a namespace that was deleted",
             Difference::Mismatched(drift) => drift.text(),
         }
@@ -95,7 +95,7 @@ impl Finding {
     pub fn reason(&self) -> &'static str {
         match self.undecryptable {
             _ if self.too_large.is_some() => too_large::REASON,
-            true => "its value cannot be decrypted here: its content may put it out of scope",
+            true => "its value cannot be decrypted here, so it may be out of scope",
             false => self.difference.reason(),
         }
     }

@@ -5,6 +5,7 @@ mod changes;
 mod counts;
 mod describe;
 mod report;
+mod source;
 mod standing;
 
 #[cfg(test)]
@@ -18,6 +19,7 @@ pub use self::changes::Changes;
 pub use self::counts::ResourceCount;
 pub use self::describe::{Described, DescribedOwner};
 pub use self::report::{Basis, Changed, ComparedAt, Report};
+pub use self::source::{SourceRole, WithSourceRole};
 pub use self::standing::{Judged, Standing, Verdict};
 
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};

@@ -9,7 +9,7 @@ use etcd_sync_core::link::too_large::remedy;
 use etcd_sync_core::scope::Scope;
 use serde::{Deserialize, Serialize};
 
-use super::{Advice, DESCRIBED_MAX, Described, Finding, Kept, ResourceCount, Situation};
+use super::{Advice, DESCRIBED_MAX, Described, Finding, Kept, ResourceCount, Situation, SourceRole};
 
 /// What the two sides were read at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -186,7 +186,13 @@ impl Report {
     /// The report for people; at most `limit` keys under each heading, and `more` says how to see the others. Scripts look
     /// for the two `LOCAL ETCD` headings; keys are indented by two spaces.
     pub fn text(&self, limit: usize, more: &str) -> String {
+        self.text_with_source(limit, more, None)
+    }
+
+    /// Like [`Report::text`], with a warning below the first line if the source may no longer be the primary.
+    pub fn text_with_source(&self, limit: usize, more: &str, source: Option<&SourceRole>) -> String {
         let mut text = self.verdict();
+        text.extend(source.map(SourceRole::text));
         text.push_str(&self.remarks());
         let mut section = |heading: &str, kept: &Kept, line: &dyn Fn(&Finding) -> String| {
             text.push_str(&format!("LOCAL ETCD {heading}: {}\n", kept.count));
@@ -203,7 +209,7 @@ impl Report {
             let advice = Advice::under_heading(heading, self.situation()).filter(|_| kept.count > refused);
             if heading == "missed keys" && kept.count > 0 && !self.at.paused_kinds.is_empty() {
                 text.push_str(
-                    "  # Those of a paused kind come when its reason is gone, and not by a restart: see above.\n",
+                    "  # Keys of a paused kind are copied when the cause above is fixed. A restart does not help.\n",
                 );
             } else if let Some((words, command)) = advice {
                 text.push_str(&format!("  # {words}\n"));
@@ -236,7 +242,7 @@ impl Report {
             section("mismatched keys", &self.mismatched, &with_reason);
         }
         if self.deep {
-            section("keys with a status of their own", &self.status, &plain);
+            section("keys that differ only in status", &self.status, &plain);
         }
         if self.waiting.count > 0 {
             text.push_str(&self.waiting_text(limit, more));
@@ -252,7 +258,7 @@ impl Report {
         if *count > shown as u64 {
             text.push_str(&format!("  # … and {} more: {more}\n", count - shown as u64));
         }
-        text.push_str("  # Volumes and unbound claims: the standby has them, and the promotion puts them in place.\n");
+        text.push_str("  # The standby has these volumes and unbound claims. The promotion activates them.\n");
         text
     }
 
@@ -263,11 +269,11 @@ impl Report {
         // Values that were compared are listed.
         let changed = at.changed.filter(|_| self.complete() && !self.deep).map_or(String::new(), |changed| {
             let since = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(changed.since_ms));
-            format!("all keys, {} values differ since {since}; ", changed.values)
+            format!("all keys are present, but {} values differ since {since}; ", changed.values)
         });
         let how = at.followed_since_ms.map_or(String::new(), |ms| {
             format!(
-                " (all at {}, their changes since)",
+                " (full scan at {}, then only changes)",
                 humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms))
             )
         });
@@ -302,14 +308,16 @@ impl Report {
             Basis::Head if at.synchronizer => "Compared with the primary's newest revision.\n".to_owned(),
             Basis::Head => "No synchronizer is running: compared with the primary's newest revision.\n".to_owned(),
             Basis::Promotion => format!(
-                "This cluster was promoted: compared as it was at that moment. The primary has gone on by {behind} revisions.\n"
+                "This cluster was promoted: compared as it was at that moment. The old primary has {behind} newer \
+                 revisions.\n"
             ),
             Basis::Checkpoint if behind > 0 => format!("The standby is {behind} revisions behind the primary.\n"),
             Basis::Checkpoint => String::new(),
         };
         if self.waits_in_vain() {
             text.push_str(
-                "NOTHING IS SYNCHRONIZED INTO IT, although a synchronizer is installed. If users work on the other cluster now, run `etcd-sync rejoin`; if not, uninstall it.\n",
+                "NOTHING IS SYNCHRONIZED INTO IT, although a synchronizer is installed. If users now work on the other \
+                 cluster, run `etcd-sync rejoin`. Otherwise, uninstall the synchronizer.\n",
             );
         }
         if let Some(paused) = &at.paused {
@@ -317,7 +325,7 @@ impl Report {
         }
         text.extend(at.paused_kinds.lines().map(|line| format!("PAUSED KIND: {line}\n")));
         if self.complete() && !self.consistent() {
-            text.push_str("Nothing is missed: the standby only has more than the primary.\n");
+            text.push_str("Nothing is missed: the only differences are surplus keys on the standby.\n");
         }
         if self.unproved > 0 {
             text.push_str(&format!(
@@ -327,7 +335,8 @@ impl Report {
         }
         if self.undecryptable > 0 {
             text.push_str(&format!(
-                "{} values cannot be decrypted here, so it is not known whether they are in scope: give the same --encryption-config as the synchronizer.\n",
+                "{} values cannot be decrypted here, so it is not known whether they are in scope. Use the same \
+                 --encryption-config as the synchronizer.\n",
                 self.undecryptable
             ));
         }

@@ -77,15 +77,29 @@ fn the_text_has_the_headings_scripts_look_for() {
             "LOCAL ETCD missed keys: 1",
             "  /registry/configmaps/ns/missed",
             "LOCAL ETCD surplus keys: 2",
-            "  /registry/configmaps/ns/local  (made on the standby)",
+            "  /registry/configmaps/ns/local  (created on the standby)",
             "  # … and 1 more: ?limit=0 shows all",
             "LOCAL ETCD mismatched keys: 1",
             "  /registry/configmaps/ns/other  (cannot be decrypted or compared)",
-            "LOCAL ETCD keys with a status of their own: 0",
+            "LOCAL ETCD keys that differ only in status: 0",
         ]
     );
     for advice in ["kubectl delete pod --all-namespaces --selector app=etcd-sync", "etcd-sync prune"] {
         assert_eq!(text.matches(advice).count(), 1, "{text}");
+    }
+}
+
+#[test]
+fn a_demoted_or_unknown_source_is_named_below_the_first_line() {
+    let report = Comparison::new(false).report(at());
+    let text = |source| report.text_with_source(9, "", Some(&source));
+    assert_eq!(text(SourceRole::NotDemoted), report.text(9, ""));
+    for (source, start) in [
+        (SourceRole::Demoted, "DEMOTED SOURCE: the source of this link is no longer the primary"),
+        (SourceRole::Unknown("denied".into()), "WARN: it is unknown whether the source is still the primary"),
+    ] {
+        let text = text(source);
+        assert!(text.starts_with("CONSISTENT: ") && text.lines().nth(1).unwrap().starts_with(start), "{text}");
     }
 }
 
@@ -95,7 +109,8 @@ fn keys_alone_do_not_hide_values_that_are_known_to_differ() {
     let all = [damage(Touch::Edited, 9_000), damage(Touch::Marked, 5_000), damage(Touch::Deleted, 1_000)];
     let changed = Changed::of(&all);
     let text = |deep| Comparison::new(deep).report(ComparedAt { changed, ..at() }).text(9, "");
-    let expected = "CONSISTENT: all keys, 2 values differ since 1970-01-01T00:00:05Z; primary revision 5, ";
+    let expected =
+        "CONSISTENT: all keys are present, but 2 values differ since 1970-01-01T00:00:05Z; primary revision 5, ";
     assert!(text(false).starts_with(expected), "{}", text(false));
     assert!(text(true).starts_with("CONSISTENT: primary revision 5, "), "{}", text(true));
 }
@@ -266,9 +281,9 @@ fn the_advice_fits_who_could_repair_it() {
         too_large: None,
     };
     let hint = |situation| missed.describe(&scope(), situation).advice.hint;
-    assert!(hint(Situation::Running).contains("by itself"));
-    assert!(hint(Situation::Stopped).contains("start it"));
-    assert!(hint(Situation::Promoted).contains("promoted"));
+    assert!(hint(Situation::Running).contains("repairs it within seconds"));
+    assert!(hint(Situation::Stopped).contains("Start it"));
+    assert!(hint(Situation::Promoted).contains("at the promotion"));
 }
 
 #[test]

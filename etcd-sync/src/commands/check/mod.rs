@@ -2,13 +2,23 @@
 
 pub mod flags;
 
+use std::time::Duration;
+
 use anyhow::Result;
+use etcd_sync_compare::check::{SourceRole, WithSourceRole};
 use etcd_sync_compat::output::CheckFields;
 use etcd_sync_config::Config;
+use etcd_sync_core::link::role::Role;
 use etcd_sync_facts::comparison::compare;
+use etcd_sync_facts::links::demoted_source;
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::role::role;
 
 use self::flags::{CheckConfig, CheckOutput};
 use crate::output::{Outcome, print};
+
+/// Time limit for reading the role of the source.
+const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Compares both clusters and prints the report.
 pub async fn run(config: Config, check: CheckConfig) -> Result<Outcome> {
@@ -16,15 +26,32 @@ pub async fn run(config: Config, check: CheckConfig) -> Result<Outcome> {
     let encryption = config.encryption()?;
     let cannot = "could not tell whether anything is missed";
     let report = compare(&pair, &config.scope, &encryption, check.deep, None, check.timeout, cannot).await?;
+    let source = source_role(&pair).await;
     let limit = check.limit.unwrap_or(usize::MAX);
     match check.output {
-        CheckOutput::Text => print(&report.text(limit, "--limit 0 shows all")),
+        CheckOutput::Text => print(&report.text_with_source(limit, "--limit 0 shows all", source.as_ref())),
         CheckOutput::Json => {
             let mut document = Vec::new();
-            report.write_json(&mut document, &config.scope, usize::MAX, None, |_| None, CheckFields::new(&report))?;
+            let more = WithSourceRole { source_role: source.as_ref(), more: CheckFields::new(&report) };
+            report.write_json(&mut document, &config.scope, usize::MAX, None, |_| None, more)?;
             document.push(b'\n');
             print(&String::from_utf8_lossy(&document));
         }
     }
     Ok(if report.consistent() { Outcome::Success } else { Outcome::Differences })
+}
+
+/// Reads whether the source was demoted. Returns `None` if this cluster is not a standby.
+async fn source_role(pair: &Pair) -> Option<SourceRole> {
+    let read = async {
+        if role(&pair.standby).await? != Role::Standby {
+            return Ok(None);
+        }
+        demoted_source(pair).await.map(|why| Some(why.map_or(SourceRole::NotDemoted, |_| SourceRole::Demoted)))
+    };
+    match tokio::time::timeout(ROLE_TIMEOUT, read).await {
+        Ok(Ok(source)) => source,
+        Ok(Err(error)) => Some(SourceRole::Unknown(error.to_string())),
+        Err(_) => Some(SourceRole::Unknown(format!("no answer within {ROLE_TIMEOUT:?}"))),
+    }
 }

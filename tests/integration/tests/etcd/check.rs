@@ -5,6 +5,7 @@ use std::time::Instant;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::{Daemon, Output, run_command};
 use etcd_sync_harness::data::Item;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
@@ -204,4 +205,99 @@ async fn a_plan_tells_every_outcome_and_writes_nothing() -> Result<()> {
     assert_eq!(keys("filtered").len(), 2);
     assert_eq!(link.standby.revision().await?, before, "a plan wrote something");
     Ok(())
+}
+
+/// Asserts that `check` and `/check`, as text and as JSON, succeed and report this state of the source.
+async fn assert_source(flags: &[String], monitor: &Daemon, state: Option<&str>) -> Result<()> {
+    await_until("the monitor has read the source's role", PATIENCE, || async {
+        let (status, body) = monitor.http_with("/check?format=json&fail=1", &[], PATIENCE).await?;
+        let agrees = status == 200 && serde_json::from_str::<Value>(&body)?["sourceRole"]["state"] == json!(state);
+        Ok((!agrees).then_some(body))
+    })
+    .await?;
+    let run = async |output: &str| run_command(&[&["check".to_owned(), output.to_owned()], flags].concat()).await;
+    let (text, document) = (run("--output=text").await?, run("--output=json").await?);
+    assert_eq!((text.code, document.code), (Some(0), Some(0)), "{text:?} {document:?}");
+    assert_eq!(report(&document)?["sourceRole"]["state"], json!(state), "{document:?}");
+    for text in [text.stdout, monitor.http_with("/check", &[], PATIENCE).await?.1] {
+        assert!(text.starts_with("CONSISTENT: "), "{text}");
+        let demoted = text.contains("no longer the primary") && text.contains("Set --primary-endpoints");
+        let unknown = text.contains("\nWARN: it is unknown whether the source is still the primary");
+        assert_eq!((demoted, unknown), (state == Some("demoted"), state == Some("unknown")), "{text}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_second_standby_reports_the_demotion_of_a_switchover() -> Result<()> {
+    let (link, _daemon) = link(3).await?;
+    let (second, folder) = (Cluster::start(ClusterOptions::default()).await?, tempfile::tempdir()?);
+    let (own, other) = (link.flags(&[]), [link.primary.flags(Side::Primary), second.flags(Side::Standby)].concat());
+    let follower = Daemon::start(&other, &[])?;
+    follower.wait_line("Start Sync update", PATIENCE).await?;
+    let (own_monitor, other_monitor) = (link.monitor(&[])?, Daemon::start_monitor("127.0.0.1", &other, &[])?);
+    for monitor in [&own_monitor, &other_monitor] {
+        monitor.wait_line("check: consistent", PATIENCE).await?;
+    }
+    assert_source(&other, &other_monitor, Some("not-demoted")).await?;
+
+    // The switchover waits between the demotion and the promotion until the file exists.
+    let file = folder.path().join("continue");
+    let wait =
+        format!("--stop-writers-command=timeout 120 sh -c 'until [ -e {} ]; do sleep 0.1; done'", file.display());
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let flags = ["--yes", &wait, &journal];
+    let (output, ()) = tokio::try_join!(link.run("switchover", &flags), async {
+        assert_source(&other, &other_monitor, Some("demoted")).await?;
+        // The other monitor, too, must have read the role since the demotion.
+        let observed_at = async || -> Result<Value> {
+            Ok(serde_json::from_str::<Value>(&own_monitor.http("/api/state").await?.1)?["observed"]["atMs"].clone())
+        };
+        for _ in 0..2 {
+            let before = observed_at().await?;
+            await_until("the monitor reads again", PATIENCE, || async {
+                Ok((observed_at().await? == before).then(|| "not yet".to_owned()))
+            })
+            .await?;
+        }
+        assert_source(&own, &own_monitor, Some("not-demoted")).await?;
+        Ok(std::fs::write(&file, "")?)
+    })?;
+    assert!(output.is_complete(), "{output:?}");
+    assert_source(&own, &own_monitor, None).await?;
+    assert_source(&other, &other_monitor, Some("demoted")).await?;
+
+    // A demoted cluster that is shut down is no reason for a failover.
+    link.primary.kill_all()?;
+    let (status, text) = other_monitor.http_with("/check", &[], 2 * PATIENCE).await?;
+    assert!(status == 503 && text.contains("\nDEMOTED SOURCE: ") && !text.contains("etcd-sync failover"), "{text}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_role_that_may_not_be_read_is_unknown_and_fails_no_check() -> Result<()> {
+    let link =
+        Link::start(ClusterOptions { auth: true, ..ClusterOptions::default() }, ClusterOptions::default()).await?;
+    link.primary.put(&key(0), "v").await?;
+    let _daemon = link.daemon(&[])?;
+    link.await_equal(PATIENCE).await?;
+    for command in [
+        "role add reader",
+        "role grant-permission reader read --prefix=true /registry/",
+        // Every program reads this one key to identify the cluster. The role is stored in keys below it.
+        "role grant-permission reader read /etcd-sync/",
+        "user add reader:secret",
+        "user grant-role reader reader",
+    ] {
+        link.primary.etcdctl(&command.split(' ').collect::<Vec<_>>()).await?;
+    }
+    let folder = tempfile::tempdir()?;
+    let file = folder.path().join("password");
+    std::fs::write(&file, "secret")?;
+    let mut flags = link.flags(&[]);
+    flags.retain(|flag| !flag.starts_with("--primary-user=") && !flag.starts_with("--primary-password-file="));
+    flags.extend(["--primary-user=reader".to_owned(), format!("--primary-password-file={}", file.display())]);
+    let monitor = Daemon::start_monitor("127.0.0.1", &flags, &[])?;
+    monitor.wait_line("check: consistent", PATIENCE).await?;
+    assert_source(&flags, &monitor, Some("unknown")).await
 }

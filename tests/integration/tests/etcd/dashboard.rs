@@ -127,6 +127,7 @@ async fn a_browser_sees_differences_come_and_go() -> Result<()> {
     browser.go("healed").await?;
 
     browser.reached("healed-seen").await?;
+    link.await_caught_up(PATIENCE).await?;
     link.primary.kill_member(0)?;
     browser.go("primary-away").await?;
     browser.reached("primary-away-seen").await?;
@@ -134,6 +135,13 @@ async fn a_browser_sees_differences_come_and_go() -> Result<()> {
     browser.go("primary-back").await?;
 
     browser.reached("primary-back-seen").await?;
+    link.primary.put(&link.keys.role, "demoted:another-run").await?;
+    browser.go("demoted").await?;
+    browser.reached("demoted-seen").await?;
+    link.primary.delete(&link.keys.role).await?;
+    browser.go("mark-cleared").await?;
+
+    browser.reached("mark-cleared-seen").await?;
     // Its connections stay open: the page has to notice the silence.
     monitor.pause()?;
     browser.go("monitor-away").await?;

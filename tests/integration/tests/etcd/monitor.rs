@@ -94,10 +94,10 @@ async fn planted_differences_are_named_exactly() -> Result<()> {
             "LOCAL ETCD missed keys: 1",
             "  /registry/configmaps/apps/c0007",
             "LOCAL ETCD surplus keys: 1",
-            "  /registry/configmaps/apps/only-here  (made on the standby)",
+            "  /registry/configmaps/apps/only-here  (created on the standby)",
             "LOCAL ETCD mismatched keys: 1",
             "  /registry/configmaps/apps/c0008  (changed on the standby, or not applied)",
-            "LOCAL ETCD keys with a status of their own: 0",
+            "LOCAL ETCD keys that differ only in status: 0",
         ],
         "{text}"
     );
@@ -424,7 +424,7 @@ async fn permission_to_read_is_all_it_needs() -> Result<()> {
     let (status, report) = check(&monitor, "&deep=1").await?;
     assert_eq!((status, &report["consistent"]), (200, &json!(true)), "{report:#}");
     // To keep its verdict it needs one right more. That it lacks it is said once.
-    let refused = "the last verdict cannot be kept";
+    let refused = "the last verdict cannot be saved";
     monitor.wait_line(refused, PATIENCE).await?;
     check(&monitor, "").await?;
     check(&monitor, "").await?;
@@ -508,10 +508,7 @@ async fn the_last_comparison_is_told_without_a_new_one_also_when_the_primary_is_
     await_ready(&monitor, 200, "answering", PATIENCE).await?;
     let (status, none) = check(&monitor, "&last=1").await?;
     assert_eq!(status, 503, "{none}");
-    assert!(
-        none["error"].as_str().is_some_and(|error| error.contains("no comparison has ended with a verdict")),
-        "{none}"
-    );
+    assert!(none["error"].as_str().is_some_and(|error| error.contains("knows of no completed comparison")), "{none}");
 
     link.primary.restart_all().await?;
     let fresh = std::cell::RefCell::default();
