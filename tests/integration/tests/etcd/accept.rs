@@ -123,7 +123,9 @@ async fn an_answer_is_used_once() -> Result<()> {
     // Shown, and nothing done.
     let output = accept(link, &["--dry-run"]).await?;
     ensure!(output.code == Some(0), "{output:?}");
-    for text in ["20  keys, deleted", "configmaps", "team-a", "`etcd-sync failover` promotes it", "settings-0020"] {
+    let words = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    ensure!(words.contains("Run `etcd-sync failover` instead: it promotes the standby"), "{words}");
+    for text in ["20  keys (deleted)", "configmaps", "team-a", "settings-0020"] {
         ensure!(output.stdout.contains(text), "{}", output.stdout);
     }
     let unconfirmed = accept(link, &[&format!("--backup={}", fixture.file("no.jsonl"))]).await?;
@@ -132,13 +134,13 @@ async fn an_answer_is_used_once() -> Result<()> {
     ensure!(fixture.is_untouched().await?, "something was done without an answer");
 
     let output = fixture.accept("first.jsonl").await?;
-    ensure!(output.stdout.contains("Accepted, and replication continues"), "{}\n{}", output.stdout, daemon.tail());
+    ensure!(output.stdout.contains("Approved. Replication continues"), "{}\n{}", output.stdout, daemon.tail());
     link.await_equal(PATIENCE).await.with_context(|| daemon.tail())?;
     let saved = saved_keys::whole(Path::new(&fixture.file("first.jsonl")));
     ensure!(saved.iter().map(|(key, _)| key).eq(&config_keys(40)[20..]), "{saved:?}");
     ensure!(acceptance(link).await?.is_none() && question(link).await?.is_none(), "the answer is not used up");
     let nothing = accept(link, &["--yes"]).await?;
-    ensure!(nothing.code == Some(0) && nothing.stdout.contains("Nothing is asked"), "{nothing:?}");
+    ensure!(nothing.code == Some(0) && nothing.stdout.contains("No approval is pending"), "{nothing:?}");
 
     // The same backup once more.
     fill(&link.primary, &config_keys(40)[20..]).await?;
@@ -232,7 +234,7 @@ async fn the_values_go_through_a_pipe() -> Result<()> {
 
     let output = run(&["--yes", "--backup", "-"]).await?;
     ensure!(output.code == Some(0), "{output:?}");
-    ensure!(output.stderr.contains("20  keys, deleted") && output.stderr.contains("Accepted"), "{}", output.stderr);
+    ensure!(output.stderr.contains("20  keys (deleted)") && output.stderr.contains("Approved"), "{}", output.stderr);
     link.await_equal(PATIENCE).await.with_context(|| daemon.tail())?;
 
     // Stdout is exactly the file.
@@ -241,7 +243,7 @@ async fn the_values_go_through_a_pipe() -> Result<()> {
     ensure!(saved_keys::whole(Path::new(&file)).len() == 20, "{}", output.stdout);
     ensure!(output.stdout.contains(r#""what":"accept""#));
     let restored = link.run("restore", &[&file, "--yes"]).await?;
-    ensure!(restored.code == Some(0) && restored.stdout.contains("20  put back"), "{restored:?}");
+    ensure!(restored.code == Some(0) && restored.stdout.contains("20  restored"), "{restored:?}");
     assert_eq!(link.difference().await?.surplus, config_keys(40)[20..]);
     Ok(())
 }
@@ -293,7 +295,7 @@ async fn what_a_marked_namespace_takes_with_it_is_shown_and_saved() -> Result<()
     let output = accept(&link, &[&format!("--backup={}", file.display()), "--yes"]).await?;
     ensure!(output.code == Some(0), "{output:?}\n{}", daemon.tail());
     ensure!(
-        output.stdout.contains("31  keys, deleted") && output.stdout.contains("replication continues"),
+        output.stdout.contains("31  keys (deleted)") && output.stdout.contains("Replication continues"),
         "{output:?}"
     );
     link.await_equal(PATIENCE).await.with_context(|| daemon.tail())?;
@@ -321,7 +323,7 @@ async fn a_restored_standby_goes_on_after_the_answer() -> Result<()> {
     let output = accept(&link, &["--yes"]).await?;
     ensure!(output.code == Some(0), "{output:?}");
     let words = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(words.contains("promoted since the moment that the record is from, do not stream into it"), "{words}");
+    ensure!(words.contains("promoted after the backup was taken, do not approve"), "{words}");
     link.await_equal(PATIENCE).await.with_context(|| daemon.tail())?;
     await_until("the answer is used up", PATIENCE, || async {
         Ok(acceptance(&link).await?.map(|given| format!("{given:?}")))
@@ -341,7 +343,7 @@ async fn at_a_terminal_the_number_of_keys_is_typed() -> Result<()> {
         args.extend(link.flags(&[flag]));
         let mut terminal = Terminal::start(&args)?;
         if let Some(typed) = typed {
-            terminal.wait_for("Type 7 to accept this", PATIENCE).await?;
+            terminal.wait_for("Type 7 to approve this", PATIENCE).await?;
             terminal.type_line(typed)?;
         }
         let (status, shown) = terminal.wait(PATIENCE).await?;
@@ -350,10 +352,10 @@ async fn at_a_terminal_the_number_of_keys_is_typed() -> Result<()> {
     let (code, shown) = run("--backup=-", None).await?;
     ensure!(code == Some(1) && shown.contains("redirect stdout to a file"), "{shown}");
     let (code, shown) = run(&backup, Some("yes")).await?;
-    ensure!(code == Some(1) && shown.contains("nothing was accepted: the answer was not 7"), "{shown}");
+    ensure!(code == Some(1) && shown.contains("nothing was approved: the answer was not 7"), "{shown}");
     ensure!(acceptance(link).await?.is_none() && !Path::new(&fixture.file("saved.jsonl")).exists());
     let (code, shown) = run(&backup, Some("7")).await?;
-    ensure!(code == Some(0) && shown.contains("Accepted, and replication continues"), "{shown}");
+    ensure!(code == Some(0) && shown.contains("Approved. Replication continues"), "{shown}");
     ensure!(!shown.contains(SECRET));
     link.await_equal(PATIENCE).await.with_context(|| daemon.tail())
 }
@@ -391,17 +393,20 @@ async fn saved_values_come_back_from_the_standby() -> Result<()> {
     link.standby.put(link.keys.saved_entry(&lost), "lost").await?;
     let status = link.run("status", &[]).await?;
     ensure!(
-        status.stdout.contains("3, saved before they were taken away: see `etcd-sync restore --saved`"),
+        status.stdout.contains("3, saved before they were deleted or replaced: see `etcd-sync restore --saved`"),
         "{status:?}"
     );
 
     let planned = link.run("restore", &["--saved", "--dry-run"]).await?;
-    ensure!(planned.stdout.contains("3 values, saved before they were taken away") && !planned.stdout.contains(SECRET));
+    ensure!(
+        planned.stdout.contains("3 values, saved before they were deleted or replaced")
+            && !planned.stdout.contains(SECRET)
+    );
     saved(&[&there, &other, &lost]).await?;
     let restored = link.run("restore", &["--saved", "--yes"]).await?;
     // One is left alone: the standby has it with another value.
     ensure!(restored.code == Some(1), "{restored:?}");
-    for text in ["1  put back", "1  there already", "1  left alone", "2  no longer saved"] {
+    for text in ["1  restored", "1  already present", "1  skipped", "2  removed from the saved values"] {
         ensure!(restored.stdout.contains(text), "{restored:?}");
     }
     assert_eq!(link.standby.get(&lost).await?.context("it is not back")?.value, "lost");

@@ -179,7 +179,7 @@ async fn a_running_link_outlives_the_replacement_of_every_member() -> Result<()>
     link.primary.put(&config_keys(2)[1], "second").await?;
     link.await_equal(PATIENCE).await?;
     let lines = daemon.lines();
-    let warned = lines.iter().filter(|line| line.contains("no endpoint that was given works")).count();
+    let warned = lines.iter().filter(|line| line.contains("no configured endpoint works")).count();
     ensure!((2..10).contains(&warned), "said {warned} times that it uses others:\n{}", daemon.tail());
     for endpoint in given {
         let failed = lines.iter().filter(|line| line.contains("WARN endpoint failed") && line.contains(&endpoint));
@@ -275,7 +275,7 @@ async fn a_server_certificate_that_is_its_own_ca_is_called_so() -> Result<()> {
         if is_authority {
             let text = asked.expect_err("a CA's certificate").to_string();
             ensure!(text.contains("CA:TRUE") && text.contains("CA:FALSE") && text.contains("--cert-file"), "{text}");
-            ensure!(text.contains("give the CA in --primary-cacert"), "{text}");
+            ensure!(text.contains("set --primary-cacert to the certificate that signed it"), "{text}");
         } else {
             asked?;
         }
@@ -307,7 +307,7 @@ async fn a_client_certificate_that_is_its_own_ca_works_or_is_called_so() -> Resu
             // etcd's reason is lost when it closes the connection before we have read it: now and then, and not the next time.
             await_until("our certificate is named", PATIENCE, || async {
                 let text = client.identity().await.expect_err("etcd does not know it").to_string();
-                let named = text.contains("signed by itself") && text.contains("--primary-cert");
+                let named = text.contains("self-signed client certificate") && text.contains("--primary-cert");
                 Ok((!named).then_some(text))
             })
             .await?;
@@ -338,7 +338,7 @@ async fn few_operations(max: usize) -> Result<()> {
     put_all("first").await?;
     let daemon = link.daemon(&[])?;
     link.await_equal(PATIENCE).await?;
-    let line = daemon.wait_line("the standby accepts only transactions of fewer operations", PATIENCE).await?;
+    let line = daemon.wait_line("the standby rejected a transaction with too many operations", PATIENCE).await?;
     ensure!(line.contains("WARN"), "{line}");
     put_all("second").await?;
     link.await_equal(PATIENCE).await?;
@@ -349,7 +349,7 @@ async fn few_operations(max: usize) -> Result<()> {
         link.standby.client().txn(Txn { success: part.to_vec(), ..Txn::default() }).await?;
     }
     await_true("what was lost is put back", PATIENCE, || async { Ok(link.difference().await?.is_empty()) }).await?;
-    let shrunk = daemon.lines().iter().filter(|line| line.contains("fewer operations")).count();
+    let shrunk = daemon.lines().iter().filter(|line| line.contains("a transaction with too many operations")).count();
     // To 63, 31, 15 and 8.
     ensure!(shrunk <= 4, "shrunk {shrunk} times:\n{}", daemon.tail());
     // Deleted while nobody looked, and the history is gone: a resync by difference deletes them.

@@ -21,10 +21,10 @@ async fn ready_means_caught_up_or_standing_by() -> Result<()> {
     // The copy is stopped for a moment, so that it can be checked.
     link.standby.pause_member(0)?;
     leader.resume()?;
-    await_ready(&leader, 503, "first-sync under way: ", PATIENCE).await?;
+    await_ready(&leader, 503, "first-sync in progress: ", PATIENCE).await?;
     // What an installation waits for.
     let (code, told) = leader.http("/readyz?copying").await?;
-    assert!(code == 200 && told.contains("first-sync under way: "), "{code} {told}");
+    assert!(code == 200 && told.contains("first-sync in progress: "), "{code} {told}");
     assert_eq!(leader.metric("etcd_sync_phase{phase=\"first-sync\"}").await, Some(1.0));
     assert!(leader.metric("etcd_sync_lag_revisions").await.is_some_and(f64::is_nan), "there is no lag before a copy");
     assert_eq!(leader.http("/healthz").await?, (200, "ok\n".to_owned()));
@@ -211,7 +211,7 @@ async fn no_value_leaks(format: &str) -> Result<()> {
     link.standby.put("/registry/configmaps/team-b/local", SECRET).await?;
     let flags = ["--detail", "--log-level=trace", &format!("--log-format={format}"), "--checkpoint-interval=100ms"];
     let daemon = link.daemon(&flags)?;
-    let line = daemon.wait_line("does not fit a transaction of the standby", PATIENCE).await?;
+    let line = daemon.wait_line("its value is too large for a transaction of the standby", PATIENCE).await?;
     ensure!(line.contains("2900000") && line.contains("team-a/huge"), "{line}");
     daemon.wait_line("Start Sync update", PATIENCE).await?;
     let mark = daemon.mark();

@@ -112,13 +112,14 @@ async fn both_families_are_switched_and_an_old_answer_runs_out() -> Result<()> {
         "Now:    10.0.0.1, fd00::1 (TTL 2s)\n",
         "  global.example.test. 2 IN A 10.0.0.2\n",
         "\nprereq yxrrset global.example.test. AAAA fd00::1\n",
-        "Changed: global.example.test was 10.0.0.1, fd00::1, is 10.0.0.2, fd00::2.\n",
         "good    authoritative 127.0.0.1:",
         "good    resolver 127.0.0.1:",
         "points at the target on every server queried (2).\n",
     ] {
         assert!(output.stdout.contains(part), "no {part:?} in {}", output.stdout);
     }
+    let changed = "Changed: global.example.test pointed at 10.0.0.1, fd00::1 and now points at 10.0.0.2, fd00::2.";
+    assert!(output.says(changed), "{}", output.stdout);
     assert!(output.stdout.lines().all(|line| line.len() <= 80 || line.contains("nsupdate -k")), "{}", output.stdout);
     for bind in [&fixture.primary, &fixture.resolver] {
         assert_eq!(fixture.addresses(&bind.address()).await?, ["10.0.0.2", "fd00::2"]);
@@ -150,10 +151,10 @@ async fn a_rejected_update_says_what_to_do_and_changes_nothing() -> Result<()> {
     let foreign = ["--domain=global.foreign.test".to_owned(), "--dns-zone=foreign.test".to_owned()];
     for (changes, parts) in [
         (&[unknown][..], ["does not know the TSIG key unknown", "(BADKEY)"]),
-        (&[secret], ["knows the TSIG key failover-key, but with another secret", "(BADSIG)"]),
+        (&[secret], ["has a different secret for the TSIG key failover-key", "(BADSIG)"]),
         (&[algorithm], ["does not know the TSIG key failover-key with that algorithm", "(BADKEY)"]),
-        (&[closed_name, closed_zone], ["refuses to change the zone closed.test", "allow-update or update-policy"]),
-        (&foreign, ["it answers with an error: REFUSED", "primary server of --dns-zone"]),
+        (&[closed_name, closed_zone], ["refused to update the zone closed.test", "allow-update or update-policy"]),
+        (&foreign, ["the server returned an error: REFUSED", "primary server of --dns-zone"]),
     ] {
         let mut flags = with(fixture.updating(), &["--yes"]);
         for change in changes {
@@ -168,7 +169,7 @@ async fn a_rejected_update_says_what_to_do_and_changes_nothing() -> Result<()> {
     }
     let mut unsigned = with(fixture.updating(), &["--yes"]);
     unsigned.retain(|flag| !flag.starts_with("--dns-tsig-key-file"));
-    ended(&dns("switch", &unsigned, &[]).await?, 2, &["is --dns-tsig-key-file missing?"]);
+    ended(&dns("switch", &unsigned, &[]).await?, 2, &["without a TSIG key, because --dns-tsig-key-file is not set"]);
     assert_eq!(fixture.addresses(&fixture.primary.address()).await?, ["10.0.0.1", "fd00::1"]);
     Ok(())
 }
@@ -184,7 +185,7 @@ async fn what_stands_in_the_way_is_named() -> Result<()> {
     );
     let wildcard = Fixture::start("* IN A 10.0.0.1\n").await?;
     let output = dns("switch", &with(wildcard.updating(), &["--yes"]), &[]).await?;
-    ended(&output, 2, &["nothing was changed", "says 10.0.0.1 for global.example.test", "a wildcard record"]);
+    ended(&output, 2, &["nothing was changed", "returns 10.0.0.1 for global.example.test", "a wildcard record"]);
     Ok(())
 }
 
@@ -192,7 +193,8 @@ async fn what_stands_in_the_way_is_named() -> Result<()> {
 async fn the_change_by_hand_works_as_it_is_printed() -> Result<()> {
     let fixture = Fixture::start(OLD).await?;
     let output = dns("switch", &with(fixture.updating(), &["--dry-run"]), &[]).await?;
-    let (_, script) = output.stdout.split_once("By hand, where the zone takes updates:\n").context("it is shown")?;
+    let (_, script) =
+        output.stdout.split_once("To do it by hand, if the zone accepts dynamic updates:\n").context("it is shown")?;
     let pasted = tokio::process::Command::new("bash").args(["-ec", script]).output().await?;
     assert!(pasted.status.success(), "{pasted:?}\n{script}");
     assert_eq!(fixture.addresses(&fixture.primary.address()).await?, ["10.0.0.2", "fd00::2"]);
@@ -209,14 +211,14 @@ async fn a_server_that_is_gone_is_told_with_the_change_to_make_by_hand() -> Resu
     fixture.primary.resume()?;
     fixture.primary.kill()?;
     let output = dns("switch", &with(fixture.updating(), &["--yes", "-o=json"]), &[]).await?;
-    ended(&output, 2, &["it cannot be reached: Connection refused"]);
+    ended(&output, 2, &["the server cannot be reached: Connection refused"]);
     let told: Value = serde_json::from_str(&output.stdout)?;
     assert_eq!(told["change"]["addresses"], json!(["10.0.0.2", "fd00::2"]));
     // Nobody knows where the name points: that is not good.
     let mut flags = fixture.asking();
     flags.retain(|flag| !flag.starts_with("--dns-verify-timeout"));
     let output = dns("verify", &with(flags, &["--dns-verify-timeout=0"]), &[]).await?;
-    ended(&output, 1, &["no authoritative and no resolver server says anything"]);
+    ended(&output, 1, &["no authoritative and no resolver server answered"]);
     Ok(())
 }
 
@@ -255,8 +257,8 @@ async fn a_command_that_fails_is_told_with_what_it_wrote() -> Result<()> {
     let fixture = Fixture::start(OLD).await?;
     for (script, more, parts) in [
         ("echo first >&2; echo 'no such zone'; exit 3", "30s", ["exit status: 3", "no such zone"]),
-        ("exit 1", "30s", ["exit status: 1", "check whether the name is changed"]),
-        ("echo waiting >&2; exec sleep 600", "5s", ["did not end within 5 s, and its shell was killed", "waiting\n"]),
+        ("exit 1", "30s", ["exit status: 1", "Check whether the record changed"]),
+        ("echo waiting >&2; exec sleep 600", "5s", ["did not finish within 5 s, so its shell was killed", "waiting\n"]),
     ] {
         let limit = format!("--dns-command-timeout={more}");
         let flags = with(fixture.asking(), &["--yes", &limit, &format!("--dns-command={script}")]);
@@ -283,7 +285,7 @@ async fn a_change_by_people_is_waited_for() -> Result<()> {
 async fn people_are_asked_before_a_change() -> Result<()> {
     let fixture = Fixture::start(OLD).await?;
     let output = dns("switch", &fixture.updating(), &[]).await?;
-    ended(&output, 1, &["nothing was changed: this is no terminal to ask on"]);
+    ended(&output, 1, &["nothing was changed: there is no terminal to ask on"]);
     let output = dns("switch", &with(fixture.updating(), &["-o=json"]), &[]).await?;
     ended(&output, 1, &["JSON output cannot ask"]);
     let args = [&["dns".to_owned(), "switch".to_owned()], &fixture.updating()[..]].concat();
@@ -305,11 +307,15 @@ async fn an_answer_that_outlasts_the_limit_is_named_with_its_time() -> Result<()
     flags.retain(|flag| !flag.starts_with("--dns-verify-timeout"));
     flags.push("--dns-verify-timeout=5s".to_owned());
     let output = dns("switch", &flags, &[]).await?;
-    ended(&output, 1, &["does NOT point at the target yet: 1 of 2 say otherwise", "empty that resolver's cache"]);
+    ended(
+        &output,
+        1,
+        &["does NOT point at the target yet: 1 of 2 gave a different answer", "flush that resolver's cache"],
+    );
     assert!(output.stdout.contains("OLD     resolver 127.0.0.1:"), "{}", output.stdout);
     // It may have learned of the other address meanwhile.
     assert!(output.stdout.contains("        10.0.0.1"), "{}", output.stdout);
-    assert!(output.stdout.contains("; it may keep this for 9m "), "{}", output.stdout);
+    assert!(output.stdout.contains("; cached for up to 9m "), "{}", output.stdout);
     Ok(())
 }
 
@@ -329,7 +335,7 @@ async fn a_key_file_is_judged_before_anything_is_sent() -> Result<()> {
     let file = fixture.key_file();
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644))?;
     let output = dns("switch", &with(fixture.updating(), &["--dry-run"]), &[]).await?;
-    ended(&output, 0, &["may be read by others (mode 0644): chmod 600"]);
+    ended(&output, 0, &["is readable by other users (mode 0644): run chmod 600"]);
     std::fs::write(&file, fixture.key.text().replace("secret", "sekret"))?;
     let output = dns("switch", &with(fixture.updating(), &["--yes"]), &[]).await?;
     ended(&output, 2, &["(--dns-tsig-key-file): line 3: expected algorithm, secret or }"]);
@@ -443,10 +449,10 @@ async fn what_became_of_an_update_is_asked_and_never_guessed() -> Result<()> {
     };
     let fixture = Fixture::start(OLD).await?;
     let output = through(&fixture, Fault::Lost).await?;
-    ended(&output, 2, &["the update got lost (the connection broke", "the name is as it was"]);
+    ended(&output, 2, &["the update was lost (the connection broke", "does not return the new record"]);
     let output = through(&fixture, Fault::AnswerLost).await?;
     ended(&output, 0, &[]);
-    assert!(output.stdout.contains("is 10.0.0.2, fd00::2.\n"), "{}", output.stdout);
+    assert!(output.says("and now points at 10.0.0.2, fd00::2."), "{}", output.stdout);
     assert_eq!(fixture.primary.count_lines("adding an RR at"), 2, "sent once: {}", fixture.primary.tail());
 
     let fixture = Fixture::start(OLD).await?;
@@ -454,7 +460,7 @@ async fn what_became_of_an_update_is_asked_and_never_guessed() -> Result<()> {
     theirs.retain(|flag| !flag.starts_with("--dns-address"));
     theirs.push("--dns-address=10.0.0.9".to_owned());
     let output = through(&fixture, Fault::Late(theirs)).await?;
-    ended(&output, 2, &["somebody else changes global.example.test at the same time", "it says 10.0.0.9 now"]);
+    ended(&output, 2, &["another client changed global.example.test at the same time", "it now points at 10.0.0.9"]);
     assert_eq!(fixture.addresses(&fixture.primary.address()).await?, ["10.0.0.9"]);
     Ok(())
 }

@@ -84,7 +84,7 @@ async fn deletions_arrive(compacted: Compacted) -> Result<()> {
             Compacted::Nobody => ensure!(!log.contains(RESYNC), "it need not have resynced:\n{log}"),
             _ => {
                 ensure!(log.contains(RESYNC), "{log}");
-                ensure!(log.contains("counted what the resync would take away"), "{log}");
+                ensure!(log.contains("counted what the resync would delete or overwrite"), "{log}");
             }
         }
         ensure!(!log.contains("ERROR"), "{log}");
@@ -115,7 +115,7 @@ async fn a_key_of_unknown_origin_is_never_deleted() -> Result<()> {
     daemon.wait_line(SYNCED, PATIENCE).await?;
     link.verify(&local).await?;
     let report = link.run("check", &[]).await?.stdout;
-    ensure!(report.matches("(mirrored once, or of unknown origin)").count() == local.len(), "{report}");
+    ensure!(report.matches("(copied earlier, or of unknown origin)").count() == local.len(), "{report}");
     daemon.kill()?;
 
     delete_all(&client, &keys[..10]).await?;
@@ -149,7 +149,7 @@ async fn many_deletions_ask_first() -> Result<()> {
         link.expire_leader().await?;
         let daemon = link.daemon(&[])?;
         let line = daemon.wait_line("paused", PATIENCE).await?;
-        ensure!(line.contains("would delete 300 and overwrite with older data 0 of 1000"), "{line}");
+        ensure!(line.contains("would delete 300 and overwrite 0 with older data, out of 1000"), "{line}");
         ensure!(line.contains("run `etcd-sync accept`"), "{line}");
         await_ready(&daemon, 503, "would delete 300", PATIENCE).await?;
         ensure!(dump(&client, &registry(), 0).await? == before, "a paused resync changed the standby");
@@ -168,7 +168,7 @@ async fn many_deletions_ask_first() -> Result<()> {
     link.expire_leader().await?;
     let daemon = link.daemon(&[])?;
     let output = link.run("accept", &[&backup, "--yes"]).await?;
-    ensure!(output.code == Some(0) && output.stdout.contains("300  keys, deleted"), "{output:?}");
+    ensure!(output.code == Some(0) && output.stdout.contains("300  keys (deleted)"), "{output:?}");
     link.await_passed(link.primary.revision().await?, PATIENCE).await?;
     let standby = link.verify(&local).await?;
     assert_eq!(standby.keys.len(), 710);
@@ -199,13 +199,13 @@ async fn nothing_proves(count: usize) -> Result<()> {
     let daemon = link.daemon(&["--deletion-limit-count=100000", "--deletion-limit-percent=100"])?;
     let asks = count > SAVED_KEYS_MAX as usize;
     if asks {
-        await_ready(&daemon, 503, "nothing proves that the primary's history", PATIENCE).await?;
+        await_ready(&daemon, 503, "cannot verify that the primary's history", PATIENCE).await?;
         let now = dump(&client, &registry(), 0).await?;
         ensure!(before.iter().all(|(key, kv)| now.get(key) == Some(kv)), "something is gone:\n{}", daemon.tail());
         let folder = tempfile::tempdir()?;
         let backup = format!("--backup={}", folder.path().join("saved.jsonl").display());
         let output = link.run("accept", &[&backup, "--yes"]).await?;
-        ensure!(output.code == Some(0) && output.stdout.contains("1100  keys, deleted"), "{output:?}");
+        ensure!(output.code == Some(0) && output.stdout.contains("1100  keys (deleted)"), "{output:?}");
     }
     link.await_passed(link.primary.revision().await?, PATIENCE).await.with_context(|| daemon.tail())?;
     link.verify(&Keys::new()).await?;

@@ -141,7 +141,7 @@ async fn a_standby_that_does_not_tell_its_quota_is_not_judged() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), standby).await?;
     link.primary.put(&config_keys(1)[0], "first").await?;
     let daemon = link.daemon(&[])?;
-    daemon.wait_line("does not tell its quota", PATIENCE).await?;
+    daemon.wait_line("does not report its quota", PATIENCE).await?;
     link.await_equal(PATIENCE).await
 }
 
@@ -386,10 +386,10 @@ async fn a_primary_that_comes_back_in_the_middle_of_a_copy_is_waited_for() -> Re
     daemon.run_in_slices("something is copied", copied).await?;
     link.primary.kill_member(0)?;
     daemon.resume()?;
-    daemon.wait_line("a read failed and is tried again", PATIENCE).await?;
+    daemon.wait_line("a read failed; retrying", PATIENCE).await?;
     link.primary.restart_member(0).await?;
     link.await_equal(PATIENCE).await?;
-    let again = daemon.lines().iter().any(|line| line.contains("beginning again"));
+    let again = daemon.lines().iter().any(|line| line.contains("restarting replication"));
     assert!(!again, "the copy started again: {}", daemon.tail());
     Ok(())
 }

@@ -118,7 +118,7 @@ async fn damage_is_put_back_while_the_primary_is_silent() -> Result<()> {
     let is_gone = || async { Ok(link.standby.get(deployment).await?.is_none()) };
     await_true("the primary's deletion has come", PATIENCE, is_gone).await?;
     link.primary.kill_all()?;
-    daemon.wait_line("no session runs", PATIENCE).await?;
+    daemon.wait_line("replication is not running; repairing", PATIENCE).await?;
     // As the garbage collector of the standby does it now.
     link.standby.delete(replica_set).await?;
     let damage = || async {
@@ -185,7 +185,7 @@ async fn repairs_outlive_compactions_and_restarts() -> Result<()> {
     daemon.kill()?;
     link.standby.delete(WIDGET).await?;
     let repair = link.run("repair", &["--yes"]).await?;
-    ensure!(repair.stdout.contains("All of them are back") && is_back().await?, "{repair:?}");
+    ensure!(repair.stdout.contains("All keys were repaired") && is_back().await?, "{repair:?}");
     ensure!(link.standby.get(GOING).await?.is_none(), "what the primary was deleting was put back");
     Ok(())
 }

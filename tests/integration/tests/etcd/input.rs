@@ -42,7 +42,7 @@ async fn a_saved_file_is_restored_after_an_editor_has_touched_it_and_its_command
     ensure!(daemon.terminate(PATIENCE).await?.success());
     std::fs::create_dir(folder.path().join("my backups"))?;
     let pruned = link.run("prune", &["--yes", &format!("--backup={}", backup.display())]).await?;
-    let line = pruned.stdout.lines().find_map(|line| line.strip_prefix("To put them back: etcd-sync "));
+    let line = pruned.stdout.lines().find_map(|line| line.strip_prefix("To restore them: etcd-sync "));
     let script = format!("\"$0\" {} --yes \"$@\"", line.with_context(|| format!("{pruned:?}"))?);
     let args = [vec!["-c".to_owned(), script, tools::etcd_sync()?.display().to_string()], link.flags(&[])].concat();
 

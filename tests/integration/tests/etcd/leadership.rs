@@ -229,9 +229,9 @@ async fn after_a_promotion_nothing_is_written_any_more() -> Result<()> {
     let fixture = Fixture::start().await?;
     let leader_mark = fixture.leader.mark();
     let promoted = fixture.link.standby.put(&fixture.link.keys.role, ROLE_PRIMARY).await?;
-    let line = fixture.leader.wait_line_from(leader_mark, "it was promoted", PATIENCE).await?;
+    let line = fixture.leader.wait_line_from(leader_mark, "It was promoted", PATIENCE).await?;
     assert!(line.contains("ERROR") && line.contains("reason=\"promoted\""), "{line}");
-    await_ready(&fixture.leader, 503, "it was promoted", PATIENCE).await?;
+    await_ready(&fixture.leader, 503, "It was promoted", PATIENCE).await?;
     assert_eq!(fixture.leader.metric("etcd_sync_paused").await, Some(1.0));
     // It tried once more, from a fresh look at the role, and was refused.
     fixture.leader.wait_line_from(leader_mark, "serves users now", PATIENCE).await?;
@@ -240,7 +240,7 @@ async fn after_a_promotion_nothing_is_written_any_more() -> Result<()> {
     // The candidate becomes leader, and is as harmless.
     fixture.leader.kill()?;
     fixture.candidate.wait_line(LEADS, PATIENCE).await?;
-    await_ready(&fixture.candidate, 503, "it was promoted", PATIENCE).await?;
+    await_ready(&fixture.candidate, 503, "It was promoted", PATIENCE).await?;
     assert_eq!((fixture.leader.exited()?.is_some(), fixture.candidate.exited()?), (true, None));
 
     assert!(fixture.writer.stop().await?.transactions > 0);
@@ -256,7 +256,7 @@ async fn a_daemon_started_against_a_promoted_standby_writes_nothing() -> Result<
     link.primary.put("/registry/configmaps/team-a/new", "1").await?;
     let promoted = link.standby.put(&link.keys.role, ROLE_PRIMARY).await?;
     let daemon = link.daemon(FLAGS)?;
-    await_ready(&daemon, 503, "it was promoted and serves users now", PATIENCE).await?;
+    await_ready(&daemon, 503, "It was promoted and serves users now", PATIENCE).await?;
     daemon.wait_line("paused: the role of this standby is", PATIENCE).await?;
     assert!(daemon.terminate(PATIENCE).await?.success(), "{}", daemon.tail());
     let history = link.standby_history(promoted + 1).await?;
@@ -294,7 +294,7 @@ async fn a_cluster_that_is_no_standby_is_not_written_by_any_link() -> Result<()>
     for role in ["primary", "demoted:0123456789abcdef"] {
         let promoted = link.standby.put(&link.keys.role, role).await?;
         let daemon = link.daemon(&[FLAGS[0], "--link=new"])?;
-        await_ready(&daemon, 503, "it was promoted and serves users now", PATIENCE).await?;
+        await_ready(&daemon, 503, "It was promoted and serves users now", PATIENCE).await?;
         assert!(daemon.terminate(PATIENCE).await?.success(), "{}", daemon.tail());
         let history = link.standby_history(promoted + 1).await?;
         let others = history.iter().filter(|event| !event.key().starts_with(STATE_ROOT)).count();
@@ -358,7 +358,7 @@ async fn of_two_links_with_the_same_keys_the_second_is_refused() -> Result<()> {
     let first = link.daemon(&[])?;
     link.await_equal(PATIENCE).await?;
     let second = link.daemon(&[SECOND, "--prefix=/registry/configmaps/"])?;
-    let refused = "below /registry/configmaps/ by its link default already";
+    let refused = "already receives keys below /registry/configmaps/ through the link default";
     await_ready(&second, 503, refused, PATIENCE).await?;
     let line = second.wait_line(refused, PATIENCE).await?;
     assert!(line.contains("ERROR") && line.contains("etcd-sync unlink default"), "{line}");
@@ -366,7 +366,7 @@ async fn of_two_links_with_the_same_keys_the_second_is_refused() -> Result<()> {
         assert!(link.standby.get(format!("/etcd-sync/second/{key}")).await?.is_none(), "{key}");
     }
     let plan = link.run("plan", &[SECOND]).await?;
-    assert!(plan.stdout.contains("by its link default already"), "{plan:?}");
+    assert!(plan.says("through the link default. Two links"), "{plan:?}");
     // The first one does not care, not even when it starts again.
     assert!(first.terminate(PATIENCE).await?.success());
     let first = link.daemon(&["--exclude-namespace=other"])?;
@@ -395,7 +395,7 @@ async fn two_links_with_other_keys_run_side_by_side() -> Result<()> {
     // One that takes the other's keys in later is refused, not the other.
     assert!(second.terminate(PATIENCE).await?.success());
     let second = link.daemon(&[SECOND, "--prefix=/other/", "--prefix=/registry/"])?;
-    await_ready(&second, 503, "below /registry/ by its link default already", PATIENCE).await?;
+    await_ready(&second, 503, "already receives keys below /registry/ through the link default", PATIENCE).await?;
     assert!(first.terminate(PATIENCE).await?.success());
     let first = link.daemon(&["--deletion-limit-count=7"])?;
     first.wait_line("Start Sync update", PATIENCE).await?;
@@ -413,7 +413,7 @@ async fn of_two_links_with_the_same_keys_that_start_at_once_one_goes_on() -> Res
         for daemon in &daemons {
             bodies.push(daemon.http("/readyz").await?.1);
         }
-        let refused = bodies.iter().filter(|body| body.contains("already: two links")).count();
+        let refused = bodies.iter().filter(|body| body.contains("Two links with the same keys")).count();
         let ready = bodies.iter().filter(|body| body.contains("caught up")).count();
         Ok(((refused, ready) != (1, 1)).then(|| bodies.join("; ")))
     })

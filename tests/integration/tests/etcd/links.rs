@@ -62,7 +62,7 @@ async fn the_promotion_of_one_link_ends_all_and_each_rejoins() -> Result<()> {
     ensure!(role.value == ROLE_PRIMARY);
 
     link.primary.put(KEY, "only here").await?;
-    second.wait_line("it was promoted", PATIENCE).await?;
+    second.wait_line("It was promoted", PATIENCE).await?;
     let written = link.standby_history(role.mod_revision + 1).await?;
     let leaders = KeyRange::prefix(&StateKeys::new("second").leader_prefix);
     let keys: Vec<String> = written.iter().map(|event| printable(event.key())).collect();
@@ -116,12 +116,12 @@ async fn a_failover_asks_before_it_ends_a_link_whose_primary_serves() -> Result<
     link.primary.kill_all()?;
     let folder = tempfile::tempdir()?;
     let refused = command(&link, "failover", folder.path(), &["--accept-unchecked"]).await?;
-    ensure!(refused.code == Some(1) && refused.stdout.contains("still serve: second"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.says("still serving: second"), "{refused:?}");
     let done = command(&link, "failover", folder.path(), &["--accept-unchecked", "--accept=synchronizer"]).await?;
     ensure!(done.is_complete(), "{done:?}");
     let activate: Vec<String> = ["activate".to_owned()].into_iter().chain(flags).collect();
     let refused = run_command(&activate).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("stop it first"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("Stop that primary first"), "{refused:?}");
 
     // What `unlink` advises works.
     for daemon in daemons {
@@ -133,14 +133,17 @@ async fn a_failover_asks_before_it_ends_a_link_whose_primary_serves() -> Result<
         run_command(&args).await
     };
     let shown = unlink("--dry-run").await?;
-    ensure!(shown.stdout.contains("not live here (1). If the primary of this link serves, it has them"), "{shown:?}");
-    ensure!(shown.stdout.contains("If it is gone, put them in place first"), "{shown:?}");
+    ensure!(
+        shown.stdout.contains("volumes and claims (1). If the primary of this link is running, it has them"),
+        "{shown:?}"
+    );
+    ensure!(shown.stdout.contains("If it is gone, activate them first"), "{shown:?}");
     other.kill_all()?;
     let activated = run_command(&activate).await?;
-    ensure!(activated.is_complete() && activated.stdout.contains("1 object put in place"), "{activated:?}");
+    ensure!(activated.is_complete() && activated.stdout.contains("1 object activated"), "{activated:?}");
     ensure!(link.standby.get(VOLUME).await?.is_some(), "it still waits");
     let removed = unlink("--yes").await?;
-    ensure!(removed.is_complete() && !removed.stdout.contains("not live"), "{removed:?}");
+    ensure!(removed.is_complete() && !removed.stdout.contains("waiting objects"), "{removed:?}");
     Ok(())
 }
 
@@ -162,7 +165,7 @@ async fn the_record_of_a_link_is_removed_by_a_command() -> Result<()> {
         "{unknown:?}"
     );
     let shown = unlink(&["second", "--dry-run"]).await?;
-    ensure!(shown.is_complete() && shown.stdout.contains("Other links stay: default"), "{shown:?}");
+    ensure!(shown.is_complete() && shown.stdout.contains("Remaining links: default"), "{shown:?}");
     let asked = unlink(&["second"]).await?;
     ensure!(asked.code == Some(1) && asked.stderr.contains("--yes"), "{asked:?}");
     ensure!(link.standby.get(&StateKeys::new("second").checkpoint).await?.is_some());
@@ -177,7 +180,7 @@ async fn the_record_of_a_link_is_removed_by_a_command() -> Result<()> {
     // With the last one it is no standby any more.
     first.terminate(PATIENCE).await?;
     let removed = unlink(&["default", "--yes"]).await?;
-    ensure!(removed.is_complete() && removed.stdout.contains("no standby afterwards"), "{removed:?}");
+    ensure!(removed.is_complete() && removed.stdout.contains("will no longer be a standby"), "{removed:?}");
     ensure!(link.standby.get(&link.keys.role).await?.is_none());
     let _daemon = link.daemon(&[])?;
     link.await_equal(PATIENCE).await

@@ -197,7 +197,7 @@ async fn preflight_drill_and_monitor_name_the_odd_member() -> Result<()> {
     };
     shows("etcd_sync_monitor_members_agree{side=\"primary\"} 0").await?;
     shows("etcd_sync_monitor_members_agree{side=\"standby\"} 1").await?;
-    let line = monitor.wait_line("do not hold the same", PATIENCE).await?;
+    let line = monitor.wait_line("hold different data", PATIENCE).await?;
     ensure!(line.contains("ERROR") && line.contains(&odd), "{line}");
 
     // As docs/troubleshooting.md says: out of the cluster, and in again without its data.

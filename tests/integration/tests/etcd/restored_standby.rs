@@ -33,7 +33,7 @@ async fn a_restored_standby_pauses_and_says_from_when_its_record_is() -> Result<
     await_ready(&daemon, 503, "the standby's etcd was restored from a backup", PATIENCE)
         .await
         .with_context(|| daemon.tail())?;
-    await_ready(&daemon, 503, "If this cluster was promoted since then, do not stream into it", PATIENCE).await?;
+    await_ready(&daemon, 503, "If this cluster was promoted since then, do not replicate into it", PATIENCE).await?;
     ensure!(link.difference().await?.missed.len() == 10, "it streamed into it");
     Ok(())
 }

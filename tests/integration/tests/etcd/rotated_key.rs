@@ -20,7 +20,7 @@ use tempfile::TempDir;
 const SEVERAL_TRIES: Duration = Duration::from_secs(12);
 
 const LOCKED: &str = "cannot be decrypted";
-const WITHHELD: &str = "no change of secrets reaches the standby";
+const WITHHELD: &str = "changes of secrets are not replicated";
 
 /// The key of this number, for tests only.
 fn secret(number: u8) -> [u8; 32] {
@@ -269,14 +269,11 @@ async fn a_failover_names_the_withheld_resource_and_can_accept_it() -> Result<()
     let (config, journal) = (fixture.flag(), format!("--journal-folder={}", fixture.folder.path().display()));
     let flags = ["--yes", "--accept-unchecked", &config, &journal];
     let refused = link.run("failover", &flags).await?;
-    ensure!(
-        refused.code == Some(1) && refused.says("no change of secrets") && refused.says("--accept encryption"),
-        "{refused:?}"
-    );
+    ensure!(refused.code == Some(1) && refused.says(WITHHELD) && refused.says("--accept encryption"), "{refused:?}");
 
     let output = link.run("failover", &[&flags[..], &["--accept=encryption"]].concat()).await?;
     ensure!(link.standby.get(&link.keys.role).await?.is_some_and(|kv| kv.value == "primary"), "{output:?}");
-    ensure!(output.says("its owner never arrived") && link.standby.get(DEPENDENT).await?.is_none(), "{output:?}");
+    ensure!(output.says("its owner is missing") && link.standby.get(DEPENDENT).await?.is_none(), "{output:?}");
     Ok(())
 }
 

@@ -85,7 +85,8 @@ async fn the_deciding_rule_and_the_idle_one_are_named() -> Result<()> {
     }
     let idle = "this rule matches nothing on the primary: exclude secrets name=mistyped";
     let plan = link.run("plan", &RULES).await?.stdout;
-    ensure!(plan.starts_with("Not synchronized, because each cluster has its own: the namespaces default,"), "{plan}");
+    let excluded = "These namespaces are not synchronized, because each cluster has its own: default,";
+    ensure!(plan.replace('\n', " ").starts_with(excluded), "{plan}");
     ensure!(plan.contains(idle), "{plan}");
     for row in [
         "1  exclude machines.platform.tkestack.io name=global\n",
@@ -131,7 +132,7 @@ async fn a_file_of_rules_is_taken_up_while_both_programs_run() -> Result<()> {
     monitor.wait_line("serving", PATIENCE).await?;
 
     std::fs::write(&file, "inlcude secrets\n")?;
-    daemon.wait_line("the old rules stay in force", PATIENCE).await?;
+    daemon.wait_line("the old rules still apply", PATIENCE).await?;
     link.primary.put("/registry/configmaps/apps/goes-on", "first").await?;
     link.await_caught_up(PATIENCE).await?;
     ensure!(link.standby.get(PLAN).await?.is_none());

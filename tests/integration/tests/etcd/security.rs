@@ -107,7 +107,7 @@ async fn the_reader_role_is_enough_where_status_needs_root() -> Result<()> {
     daemon.wait_line("Start Sync update", PATIENCE).await?;
     link.primary.put(&config_keys(1)[0], "second").await?;
     link.await_equal(PATIENCE).await?;
-    daemon.wait_line("its version, size and alarms are not checked", PATIENCE).await?;
+    daemon.wait_line("Its version, size and alarms are not checked", PATIENCE).await?;
     let check = run_command(&[vec!["check".to_owned()], flags].concat()).await?;
     ensure!(check.code == Some(0), "{check:?}");
     Ok(())

@@ -308,7 +308,7 @@ async fn named_or_there(link: &Link, daemon: &Daemon, keys: &[Bytes]) -> Result<
     // A key that could not be overwritten keeps its old value.
     for key in difference.missed.iter().chain(&difference.mismatched) {
         let name = printable(key);
-        let named = |line: &String| line.contains("does not fit a transaction") && line.contains(&name);
+        let named = |line: &String| line.contains("its value is too large for a transaction") && line.contains(&name);
         // Named at the time it came; an earlier daemon has said so of earlier ones.
         ensure!(!keys.contains(key) || daemon.lines().iter().any(named), "{name} is missed and not named");
         ensure!(name.ends_with("-largest"), "{name} is missed");

@@ -34,7 +34,7 @@ async fn the_key_its_size_and_the_way_out_are_named_everywhere() -> Result<()> {
     daemon.wait_line("Start Sync update", PATIENCE).await?;
     link.await_caught_up(PATIENCE).await?;
 
-    let log = daemon.wait_line("does not fit a transaction of the standby", PATIENCE).await?;
+    let log = daemon.wait_line("its value is too large for a transaction of the standby", PATIENCE).await?;
     tells("the log", &log)?;
     // The record is written a moment after the copy.
     await_until("check tells", PATIENCE, || async {

@@ -187,7 +187,9 @@ async fn https_with_a_certificate_that_is_replaced() -> Result<()> {
     let mark = monitor.mark();
     await_until("the half is noticed", PATIENCE, || async {
         ensure!(check("old-ca").await?.status.success(), "the old certificate is gone");
-        let seen = monitor.lines()[mark..].iter().any(|line| line.contains("keeps its old certificate"));
+        let seen = monitor.lines()[mark..]
+            .iter()
+            .any(|line| line.contains("cannot load the new server certificate; keeping the old one"));
         Ok((!seen).then(|| "no line in the log".to_owned()))
     })
     .await?;

@@ -139,7 +139,7 @@ async fn a_claim_waits_while_the_standby_has_a_volume_of_its_own_under_that_name
     let flags = ["--yes", "--accept-unchecked", &format!("--journal-folder={}", folder.path().display())];
     let output = link.run("failover", &flags).await?;
     let told = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(told.contains("this cluster has a volume of its own under that name"), "{output:?}");
+    ensure!(told.contains("this cluster already has its own volume with that name"), "{output:?}");
     must_be(&link, &["pending"], &["pv-data", "pv-free"], &["data", "other", "pv-data"]).await
 }
 
@@ -246,7 +246,7 @@ async fn what_waits_is_compared_and_put_in_place_by_the_promotion() -> Result<()
     let folder = tempfile::tempdir()?;
     let flags = ["--yes", "--accept-unchecked", &format!("--journal-folder={}", folder.path().display())];
     let output = link.run("failover", &flags).await?;
-    ensure!(output.is_complete() && output.stdout.contains("3 objects put in place"), "{output:?}");
+    ensure!(output.is_complete() && output.stdout.contains("3 objects activated"), "{output:?}");
     must_be(&link, &["data", "pending"], &["pv-data", "pv-free"], &[]).await?;
     back(link, folder.path()).await
 }
@@ -278,14 +278,17 @@ async fn nothing_is_left_waiting_by_the_uninstallation() -> Result<()> {
     let link = start().await?;
     let before_uninstall = async || link.run("before-uninstall", &[]).await;
     let never = before_uninstall().await?;
-    ensure!(never.is_complete() && never.stdout.contains("nothing waits"), "{never:?}");
+    ensure!(never.is_complete() && never.stdout.contains("there are no waiting objects"), "{never:?}");
     let daemon = link.daemon(&[])?;
     daemon.wait_line(SYNCED, PATIENCE).await?;
     link.await_equal(PATIENCE).await?;
 
     let state = link.synchronized_state().await?;
     let refused = before_uninstall().await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("the primary answers"), "{refused:?}");
+    ensure!(
+        refused.code == Some(1) && refused.stderr.contains("the primary is up: its etcd accepts reads and writes"),
+        "{refused:?}"
+    );
     for way in ["`etcd-sync switchover`", "`etcd-sync unlink default`", "uninstall.activate=false"] {
         ensure!(refused.stderr.contains(way), "{way}: {refused:?}");
     }
@@ -297,26 +300,26 @@ async fn nothing_is_left_waiting_by_the_uninstallation() -> Result<()> {
     link.standby.put(&taken, own.clone()).await?;
     link.primary.kill_all()?;
     let left = before_uninstall().await?;
-    ensure!(left.code == Some(1) && left.stdout.contains("this cluster is primary since"), "{left:?}");
-    ensure!(left.stderr.contains("a volume of its own under that name"), "{left:?}");
+    ensure!(left.code == Some(1) && left.says("promoted at its revision"), "{left:?}");
+    ensure!(left.stderr.contains("its own volume with that name"), "{left:?}");
     ensure!(role(&link).await? == "primary");
     must_be(&link, &["data", "pending"], &["pv-data", "pv-free"], &["pv-free"]).await?;
     ensure!(link.standby.get(&taken).await?.is_some_and(|kv| kv.value == own), "it was overwritten");
     link.standby.delete(&taken).await?;
     let done = before_uninstall().await?;
-    ensure!(done.is_complete() && done.stdout.contains("1 object put in place"), "{done:?}");
+    ensure!(done.is_complete() && done.stdout.contains("1 object activated"), "{done:?}");
     must_be(&link, &["data", "pending"], &["pv-data", "pv-free"], &[]).await?;
 
     link.primary.restart_all().await?;
     link.primary.delete("/registry/persistentvolumes/pv-data").await?;
-    daemon.wait_line("it was promoted", PATIENCE).await?;
+    daemon.wait_line("It was promoted", PATIENCE).await?;
     let after = link.synchronized_state().await?;
     stop(&link, &daemon).await?;
     let later = link.daemon(&[])?;
-    later.wait_line("it was promoted", PATIENCE).await?;
+    later.wait_line("It was promoted", PATIENCE).await?;
     ensure!(link.synchronized_state().await? == after, "the old primary still writes here");
     let again = before_uninstall().await?;
-    ensure!(again.is_complete() && again.stdout.contains("nothing waits"), "{again:?}");
+    ensure!(again.is_complete() && again.stdout.contains("there are no waiting objects"), "{again:?}");
     Ok(())
 }
 
@@ -393,7 +396,7 @@ async fn a_full_etcd_interrupts_the_move_and_loses_nothing() -> Result<()> {
 
     let output = link.run("before-uninstall", &[]).await?;
     ensure!(output.code == Some(2), "{output:?}");
-    for part in ["nothing of it is lost", "out of space (alarm NOSPACE)", "etcdctl defrag", "etcdctl alarm disarm"] {
+    for part in ["none are lost", "out of space (alarm NOSPACE)", "etcdctl defrag", "etcdctl alarm disarm"] {
         ensure!(output.stderr.contains(part), "no {part:?} in {output:?}");
     }
     let [_, live, waiting] = places(&link).await?;
@@ -405,7 +408,7 @@ async fn a_full_etcd_interrupts_the_move_and_loses_nothing() -> Result<()> {
     link.standby.etcdctl(&["defrag"]).await?;
     link.standby.etcdctl(&["alarm", "disarm"]).await?;
     let output = link.run("activate", &[]).await?;
-    let placed = format!("{} objects put in place", waiting.len());
+    let placed = format!("{} objects activated", waiting.len());
     ensure!(output.is_complete() && output.stdout.contains(&placed), "{output:?}");
     let found = dump(&link.standby.client(), &KeyRange::prefix(b"/registry/persistentvolumes/"), 0).await?;
     for index in 0..VOLUMES {

@@ -125,7 +125,7 @@ async fn the_sides_swapped_at_first() -> Result<()> {
     let before = history(&link.primary.client(), 1).await?.len();
     let swapped = [link.standby.flags(Side::Primary), link.primary.flags(Side::Standby)].concat();
     let daemon = Daemon::start(&swapped, &[])?;
-    await_ready(&daemon, 503, "the primary holds no key below the synchronized prefixes", PATIENCE).await?;
+    await_ready(&daemon, 503, "the primary has no key under the synchronized prefixes", PATIENCE).await?;
     assert!(daemon.terminate(PATIENCE).await?.success());
     let changes = history(&link.primary.client(), 1).await?;
     assert!(changes[before..].iter().all(|event| event.key().starts_with(STATE_ROOT)), "something else was written");
@@ -151,7 +151,7 @@ async fn refused_on_the_primary(count: usize, there: &[Bytes]) -> Result<()> {
     fill(&link.standby, there, "new").await?;
     let swapped = [link.standby.flags(Side::Primary), link.primary.flags(Side::Standby)].concat();
     let daemon = Daemon::start(&swapped, &[])?;
-    await_ready(&daemon, 503, "the two are swapped, perhaps", PATIENCE).await?;
+    await_ready(&daemon, 503, "The two may be swapped", PATIENCE).await?;
     assert!(daemon.terminate(PATIENCE).await?.success());
     assert!(link.primary.get(&link.keys.role).await?.is_none(), "the primary has the role of a standby");
     let daemon = link.daemon(&[])?;
@@ -164,7 +164,7 @@ async fn an_empty_primary_at_the_first_sync() -> Result<()> {
     link.standby.put(LOCAL, "local").await?;
     let before = link.synchronized_state().await?;
     let daemon = link.daemon(&[])?;
-    let line = await_refusal(&link, &daemon, "empty_primary", "the primary holds no key below").await?;
+    let line = await_refusal(&link, &daemon, "empty_primary", "the primary has no key under").await?;
     await_second_look(&daemon, "empty_primary").await?;
     assert_eq!(link.synchronized_state().await?, before);
     assert!(line.contains("run `etcd-sync accept`"), "{line}");
@@ -202,7 +202,7 @@ async fn an_empty_primary_of_a_standby_that_was_in_sync() -> Result<()> {
     assert_eq!(before.0.len(), keys.len() + 2);
 
     let daemon = link.daemon(&[])?;
-    await_refusal(&link, &daemon, "empty_primary", "the primary holds no key below").await?;
+    await_refusal(&link, &daemon, "empty_primary", "the primary has no key under").await?;
     await_second_look(&daemon, "empty_primary").await?;
     assert_eq!(position().await?, before);
 
@@ -285,7 +285,8 @@ async fn the_rest_of_an_accepted_copy_is_asked_about_when_the_answer_is_void() -
     link.standby.put(&link.keys.acceptance, late.encode()).await?;
     link.expire_leader().await?;
     let daemon = link.daemon(&[])?;
-    await_refusal(&link, &daemon, "deletion_guard", "would delete 0 and overwrite with older data").await?;
+    let line = await_refusal(&link, &daemon, "deletion_guard", "would delete 0 and overwrite ").await?;
+    assert!(line.contains(" with older data"), "{line}");
     assert_eq!(value(&keys[599]).await?, "first");
     Ok(())
 }

@@ -43,7 +43,7 @@ async fn what_changed_since_the_plan_stays() -> Result<()> {
     assert_eq!(status.code(), Some(1), "{shown}");
     for line in [
         "Deleted: 1 (saved in ",
-        "Gone meanwhile, by the garbage collector or another client: 1",
+        "Already deleted by the garbage collector or another client: 1",
         "Not deleted: 2",
         "/registry/configmaps/apps/surplus-0  (changed since the plan",
         "/registry/configmaps/apps/surplus-1  (the primary has it now",
@@ -83,7 +83,7 @@ async fn a_promotion_in_between_stops_it() -> Result<()> {
     terminal.type_line("4")?;
     let (status, shown) = terminal.wait(PATIENCE).await?;
     assert_eq!(status.code(), Some(2), "{shown}");
-    ensure!(shown.contains("with 0 keys deleted") && shown.contains("it was promoted"), "{shown}");
+    ensure!(shown.contains("after deleting 0 keys") && shown.contains("The cluster was promoted"), "{shown}");
     ensure!(held(&link).await? == before, "something was deleted from a promoted cluster");
     Ok(())
 }
@@ -120,7 +120,7 @@ async fn what_came_since_the_plan_is_not_overwritten() -> Result<()> {
     let mut args = vec!["restore".to_owned()];
     args.extend(link.flags(&[&file]));
     let mut terminal = Terminal::start(&args)?;
-    terminal.wait_for("Type the number of keys (4) to put them back", PATIENCE).await?;
+    terminal.wait_for("Type the number of keys (4) to restore them", PATIENCE).await?;
     link.standby.put(key(0), "made since").await?;
     link.standby.put(key(1), SECRET).await?;
     link.primary.put(key(2), "the primary's").await?;
@@ -128,10 +128,10 @@ async fn what_came_since_the_plan_is_not_overwritten() -> Result<()> {
     let (status, shown) = terminal.wait(PATIENCE).await?;
     assert_eq!(status.code(), Some(1), "{shown}");
     for line in [
-        "1  put back",
-        "1  there already, with the same value",
-        "1  left alone: there with another value",
-        "1  left alone: the primary has it",
+        "1  restored",
+        "1  already present with the same value",
+        "1  skipped: present with a different value",
+        "1  skipped: the primary has the key",
     ] {
         ensure!(shown.contains(line), "{line:?} is not in:\n{shown}");
     }

@@ -85,7 +85,12 @@ async fn what_cannot_be_decrypted_is_checked_again() -> Result<()> {
     };
     let (output, collected) = tokio::join!(restoring, collecting);
     let (output, collected) = (output?, collected?);
-    ensure!(output.code == Some(0) && output.stderr.contains("putting back"), "{}{}", output.stdout, output.stderr);
+    ensure!(
+        output.code == Some(0) && output.stderr.contains("restoring them again"),
+        "{}{}",
+        output.stdout,
+        output.stderr
+    );
     let back = link.standby.get(key).await?.map(|kv| kv.create_revision);
     ensure!(back > Some(collected), "deleted at {collected}, and now {back:?}");
     Ok(())
@@ -104,12 +109,12 @@ async fn what_the_primary_has_got_is_not_part_of_its_family() -> Result<()> {
     let mut args = vec!["restore".to_owned()];
     args.extend(link.flags(&[&file]));
     let mut terminal = Terminal::start(&args)?;
-    terminal.wait_for("Type the number of keys (3) to put them back", PATIENCE).await?;
+    terminal.wait_for("Type the number of keys (3) to restore them", PATIENCE).await?;
     link.primary.put(FAMILY[0].0, Bytes::from_static(b"the primary's")).await?;
     terminal.type_line("3")?;
     let (status, shown) = terminal.wait(PATIENCE).await?;
     assert_eq!(status.code(), Some(1), "{shown}");
-    ensure!(shown.contains("1  left alone: the primary has it") && shown.contains("2  put back"), "{shown}");
+    ensure!(shown.contains("1  skipped: the primary has the key") && shown.contains("2  restored"), "{shown}");
     let [a, b, owner] = revisions(&link).await?[..] else { unreachable!("three keys") };
     ensure!(a.is_none() && b.is_some() && b == owner, "{a:?} {b:?} {owner:?}");
     Ok(())

@@ -30,7 +30,7 @@ async fn too_many_keys_need_accept_deletions() -> Result<()> {
     {
         let output = run(&link, "prune", &[flags, &[&backup]].concat()).await?;
         assert_eq!(output.code, Some(1), "{}", output.stderr);
-        ensure!(output.stderr.contains("then give --accept-deletions 101"), "{}", output.stderr);
+        ensure!(output.stderr.contains("then pass --accept-deletions 101"), "{}", output.stderr);
         ensure!(output.stdout.contains("… and 1 more (--limit 0 shows all)"), "{}", output.stdout);
     }
     ensure!(held(&link).await? == before, "something was deleted");
@@ -43,7 +43,11 @@ async fn too_many_keys_need_accept_deletions() -> Result<()> {
 async fn only_a_standby_is_written_to() -> Result<()> {
     let untouched = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     let output = run(&untouched, "prune", &["--yes"]).await?;
-    ensure!(output.code == Some(1) && output.stderr.contains("nothing was ever synchronized"), "{}", output.stderr);
+    ensure!(
+        output.code == Some(1) && output.stderr.contains("has never synchronized into this standby"),
+        "{}",
+        output.stderr
+    );
 
     let (other, link) = tokio::try_join!(link(2), link(2))?;
     let folder = tempfile::tempdir()?;
@@ -57,7 +61,7 @@ async fn only_a_standby_is_written_to() -> Result<()> {
     ensure!(output.code == Some(1) && output.stderr.contains("no role at all"), "{}", output.stderr);
     // A standby, but another one.
     let output = run(&other, "restore", &["--yes", &file]).await?;
-    ensure!(output.code == Some(1) && output.stderr.contains("give --accept-other-cluster"), "{}", output.stderr);
+    ensure!(output.code == Some(1) && output.stderr.contains("pass --accept-other-cluster"), "{}", output.stderr);
     ensure!(held(&other).await?.len() == 2, "put back into another cluster");
     let output = run(&other, "restore", &["--yes", "--accept-other-cluster", &file]).await?;
     ensure!(output.code == Some(0) && held(&other).await?.len() == 8, "{}{}", output.stdout, output.stderr);
@@ -65,7 +69,11 @@ async fn only_a_standby_is_written_to() -> Result<()> {
     link.standby.put(&link.keys.role, ROLE_PRIMARY).await?;
     for (command, flags) in [("prune", ["--yes", &backup]), ("restore", ["--yes", &file])] {
         let output = run(&link, command, &flags).await?;
-        ensure!(output.code == Some(1) && output.stderr.contains("it was promoted"), "{command}: {}", output.stderr);
+        ensure!(
+            output.code == Some(1) && output.stderr.contains("The cluster was promoted"),
+            "{command}: {}",
+            output.stderr
+        );
     }
     ensure!(held(&link).await? == before, "a promoted cluster was written to");
     Ok(())
@@ -112,9 +120,9 @@ async fn only_a_whole_file_is_put_back() -> Result<()> {
     flipped[whole.len() / 2] ^= 1;
     let last_line = whole[..whole.len() - 1].iter().rposition(|&byte| byte == b'\n').context("one line")?;
     for (damaged, why) in [
-        (&whole[..whole.len() / 2], "cut off"),
-        (&whole[..last_line + 1], "cut off"),
-        (&whole[..0], "no file of saved keys"),
+        (&whole[..whole.len() / 2], "truncated"),
+        (&whole[..last_line + 1], "truncated"),
+        (&whole[..0], "not a file of saved keys"),
         (&flipped, ""),
     ] {
         std::fs::write(&path, damaged)?;
@@ -126,7 +134,7 @@ async fn only_a_whole_file_is_put_back() -> Result<()> {
     std::fs::write(&path, &whole)?;
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644))?;
     let output = run(&link, "restore", &["--dry-run", &file]).await?;
-    ensure!(output.code == Some(0) && output.stderr.contains("others may read the values"), "{}", output.stderr);
+    ensure!(output.code == Some(0) && output.stderr.contains("other users can read this file"), "{}", output.stderr);
 
     // One is in the way with another value, one with the same, one is on the primary, three are absent.
     let key = |number: usize| format!("/registry/configmaps/apps/surplus-{number}");

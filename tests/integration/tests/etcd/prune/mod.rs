@@ -103,7 +103,7 @@ async fn what_is_pruned_comes_back_byte_for_byte() -> Result<()> {
     let path = file.display().to_string();
     let planned = run(&link, "restore", &[&path, "--dry-run"]).await?;
     assert_eq!(planned.code, Some(0), "{}", planned.stderr);
-    ensure!(planned.stdout.contains("6  to put back") && held(&link).await? == left, "{}", planned.stdout);
+    ensure!(planned.stdout.contains("6  to restore") && held(&link).await? == left, "{}", planned.stdout);
     let unasked = run(&link, "restore", &[&path]).await?;
     ensure!(unasked.code == Some(1) && held(&link).await? == left, "put back without a word");
     let restored = run(&link, "restore", &[&path, "--yes"]).await?;

@@ -40,11 +40,16 @@ async fn refused(link: &Link, more: &[&str], words: &str) -> Result<()> {
 async fn another_scope_than_the_daemons_is_refused() -> Result<()> {
     let (link, _folder, file) = pruned().await?;
     let flag = "--exclude-namespace=apps";
-    refused(&link, &[&file, flag], "has another scope than this command").await?;
-    refused(&link, &[&file, "--rule=include nodes name=own"], "has another scope than this command").await?;
+    refused(&link, &[&file, flag], "this command and the synchronizer have different scopes").await?;
+    refused(
+        &link,
+        &[&file, "--rule=include nodes name=own"],
+        "this command and the synchronizer have different scopes",
+    )
+    .await?;
     let output = run(&link, "prune", &["--yes", flag, &format!("--backup={file}-2")]).await?;
     ensure!(
-        output.code == Some(2) && output.stderr.contains("has another scope than this command"),
+        output.code == Some(2) && output.stderr.contains("this command and the synchronizer have different scopes"),
         "{}",
         output.stderr
     );
@@ -56,7 +61,7 @@ async fn another_scope_than_the_daemons_is_refused() -> Result<()> {
     daemon.terminate(PATIENCE).await?;
     let before = held(&link).await?;
     let output = run(&link, "restore", &["--yes", &file, flag]).await?;
-    ensure!(output.code == Some(1) && output.stdout.contains("6  refused: out of scope"), "{}", output.stdout);
+    ensure!(output.code == Some(1) && output.stdout.contains("6  refused: not in scope"), "{}", output.stdout);
     ensure!(held(&link).await? == before, "put back what is out of scope");
     Ok(())
 }
@@ -73,7 +78,7 @@ async fn nothing_is_put_back_into_half_a_copy() -> Result<()> {
         refused(&link, &[&file], words).await?;
     }
     link.standby.delete(&link.keys.checkpoint).await?;
-    refused(&link, &[&file], "nothing was ever synchronized").await
+    refused(&link, &[&file], "has never synchronized into this standby").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -91,10 +96,10 @@ async fn restore_checks_the_primary_on_record() -> Result<()> {
     ensure!(held(&link).await? == before, "another primary was believed");
 
     link.primary.kill_all()?;
-    refused(&link, &[&file], "give --without-primary").await?;
+    refused(&link, &[&file], "pass --without-primary").await?;
     let output = run(&link, "restore", &["--yes", "--without-primary", &file]).await?;
     ensure!(output.code == Some(0), "{}{}", output.stdout, output.stderr);
-    ensure!(output.stderr.contains("the primary does not answer"), "{}", output.stderr);
+    ensure!(output.stderr.contains("the primary does not respond"), "{}", output.stderr);
     assert_eq!(held(&link).await?.len(), before.len() + 6);
     Ok(())
 }
@@ -132,7 +137,7 @@ async fn a_lease_bound_key_of_the_primary_does_not_count() -> Result<()> {
     ensure!(output.code == Some(0) && output.stdout.contains("Deleted: 1 "), "{}{}", output.stdout, output.stderr);
     ensure!(link.standby.get(&key).await?.is_none());
     let output = run(&link, "restore", &["--yes", &file]).await?;
-    ensure!(output.code == Some(0) && output.stdout.contains("1  put back"), "{}{}", output.stdout, output.stderr);
+    ensure!(output.code == Some(0) && output.stdout.contains("1  restored"), "{}{}", output.stdout, output.stderr);
     Ok(())
 }
 
@@ -159,7 +164,7 @@ async fn what_a_pod_saves_outlives_it() -> Result<()> {
     ensure!(output.code == Some(0) && output.stdout.contains("restore --saved"), "{}{}", output.stdout, output.stderr);
     ensure!(held(&link).await? != before && folder.path().read_dir()?.next().is_none(), "{}", output.stdout);
     let output = link.run("restore", &["--saved", "--yes"]).await?;
-    ensure!(output.code == Some(0) && output.stdout.contains("6  put back"), "{}{}", output.stdout, output.stderr);
+    ensure!(output.code == Some(0) && output.stdout.contains("6  restored"), "{}{}", output.stdout, output.stderr);
 
     // More than the standby's etcd has room for.
     let large = "x".repeat(1 << 20);
@@ -167,7 +172,11 @@ async fn what_a_pod_saves_outlives_it() -> Result<()> {
         link.standby.put(&format!("/registry/configmaps/team-a/large-{number}"), &large).await?;
     }
     let output = in_pod(&["--yes"]).await?;
-    ensure!(output.code == Some(1) && output.stderr.contains("give --backup FILE on a volume"), "{}", output.stderr);
+    ensure!(
+        output.code == Some(1) && output.stderr.contains("use --backup FILE on a persistent volume"),
+        "{}",
+        output.stderr
+    );
     let output = in_pod(&["--yes", &format!("--backup={}", folder.path().join("saved").display())]).await?;
     ensure!(output.code == Some(0), "{}{}", output.stdout, output.stderr);
     Ok(())
