@@ -94,7 +94,7 @@ async fn nothing_is_approved_that_cannot_be_saved() -> Result<()> {
     let link = synchronized(&keys).await?;
     delete_unseen(&link, &keys[..1_001]).await?;
     let daemon = link.daemon(&["--accept-deletions=2000"])?;
-    daemon.wait_line("has approved nothing", PATIENCE).await?;
+    daemon.wait_line("is consumed, but the approval failed", PATIENCE).await?;
     ensure!(link.standby.get(&link.keys.acceptance).await?.is_none());
     ensure!(count(&link.standby, b"/registry/").await? == keys.len());
     Ok(())
@@ -112,7 +112,7 @@ async fn a_new_primary_is_approved_by_its_id_and_its_deletions_by_their_own_flag
 
     let new_primary = format!("--accept-new-primary={:x}", link.primary.client().cluster_id().await?);
     let daemon = link.daemon(&[LOW_LIMITS[0], LOW_LIMITS[1], &new_primary])?;
-    daemon.wait_line("has approved this question", PATIENCE).await?;
+    daemon.wait_line("has approved the pending change", PATIENCE).await?;
     daemon.wait_line("deletion_guard", PATIENCE).await?;
     daemon.terminate(PATIENCE).await?;
     ensure!(count(&link.standby, &link.keys.saved_prefix).await? == keys.len());

@@ -120,7 +120,7 @@ impl Circle {
         let text = live.typed("kubectl logs -n cpaas-system -l app=etcd-sync").await?;
         ensure!(text.contains("this cluster serves users") && !text.contains("paused"), "{text}");
         let text = told(&live.shell(CHECK).await?);
-        ensure!(text.contains("ask the monitor there"), "{text}");
+        ensure!(text.contains("use the monitor of the other cluster"), "{text}");
         self.turn();
         Ok(())
     }
@@ -131,7 +131,9 @@ impl Circle {
         let run = self.standby()?.shell("kubectl etcd-sync failover --yes").await?;
         let text = told(&run);
         ensure!(
-            run.status.code() == Some(1) && text.contains("is ready: the primary serves"),
+            run.status.code() == Some(1)
+                && text.contains("the primary is up: its API server")
+                && text.contains("is ready"),
             "{}: {text}",
             run.status
         );

@@ -50,7 +50,7 @@ async fn follows(sites: &Sites) -> Result<()> {
     replace("no configuration")?;
     await_until("it says that the file is broken", PATIENCE, || async {
         let log = standby.typed("kubectl logs -n cpaas-system deploy/etcd-sync-encryption").await?;
-        Ok((!log.contains("etcd-sync-encryption stays as it is")).then_some(log))
+        Ok((!log.contains("etcd-sync-encryption was not updated")).then_some(log))
     })
     .await?;
     ensure!(held().await? == new.as_bytes(), "a broken file took the place of keys that work");

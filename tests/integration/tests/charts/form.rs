@@ -19,7 +19,7 @@ use crate::release::{Release, await_holder, json_of};
 /// A value that no log may show.
 const WORD: &str = "vermilion-and-zinnober";
 /// The primary's version is not known.
-const NOT_TOLD: &str = "warn api-versions the primary's API server did not say what it serves (";
+const NOT_TOLD: &str = "warn api-versions the primary's API versions cannot be read (";
 
 /// One pair for all: its start is what costs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -97,9 +97,12 @@ async fn all_others_change_it(sites: &Sites, helm: &Helm) -> Result<()> {
     });
     let release = install(sites, helm, &values.to_string()).await?;
     let told = release.bootstrapped().await?;
-    ensure!(told.contains("Secret cpaas-system/etcd-sync-standby-etcd: stays as it is"), "{told}");
+    ensure!(told.contains("Secret cpaas-system/etcd-sync-standby-etcd: unchanged"), "{told}");
     let told = unwrapped(&told);
-    ensure!(told.contains(NOT_TOLD) && told.contains("check --active-cluster-token-file: it is"), "{told}");
+    ensure!(
+        told.contains(NOT_TOLD) && told.contains("check --active-cluster-token-file: the API server rejects"),
+        "{told}"
+    );
     ensure!(!told.contains("not-a-token"), "it shows the token: {told}");
 
     let daemon = release.synchronizer("etcd-sync-5b8d4-bbbbb").await?;

@@ -147,7 +147,7 @@ async fn a_drill_is_ready(release: &Release<'_>, bind: &Bind) -> Result<()> {
 /// The node has a new certificate, and the pods are given it; what is not in order takes the place of nothing.
 async fn copies_are_renewed(sites: &Sites, release: &Release<'_>) -> Result<()> {
     let told = text(&release.scheduled("etcd-sync-renew", "bootstrap").await?)?;
-    ensure!(told.contains("etcd-sync-standby-etcd: stays as it is"), "{told}");
+    ensure!(told.contains("etcd-sync-standby-etcd: unchanged"), "{told}");
     let certs = sites.pair.link.standby.certs().context("certificates")?;
     let pki = &sites.standby.node.folders.iter().find(|(path, _)| path.ends_with("pki/etcd")).context("a folder")?.1;
     let place = |cert: &Path, key: &Path| -> Result<()> {
@@ -174,7 +174,7 @@ async fn copies_are_renewed(sites: &Sites, release: &Release<'_>) -> Result<()> 
     place(&certs.server_cert, &certs.server_key)?;
     let told = text(&release.scheduled("etcd-sync-renew", "bootstrap").await?)?;
     ensure!(told.contains("etcd-sync-standby-etcd: renewed"), "{told}");
-    ensure!(told.contains("etcd-sync-encryption: stays as it is"), "{told}");
+    ensure!(told.contains("etcd-sync-encryption: unchanged"), "{told}");
     ensure!(decoded(&held().await?, "tls.crt")? == fs::read(&certs.server_cert)?, "it has another certificate");
     let next = release.synchronizer("etcd-sync-7d9c5-bbbbb").await?;
     await_ready(&next, 200, "", PATIENCE).await?;

@@ -72,7 +72,11 @@ async fn with_the_key_on_nodes(sites: &Sites) -> Result<Live> {
     let (failed, refused) = tokio::join!(standby.install(&helm, &values, &[]), refuse_image(sites));
     refused?;
     let failed = format!("{:#}", failed.err().context("there is no image")?);
-    for words in ["(no such image): name one", "bootstrap.primaryImage", "create secret tls remote-etcd-client"] {
+    for words in [
+        "(no such image). Set bootstrap.primaryImage",
+        "bootstrap.primaryImage",
+        "create secret tls remote-etcd-client",
+    ] {
         ensure!(failed.contains(words), "{words}: {failed}");
     }
     standby.uninstall(&helm).await?;
@@ -83,7 +87,7 @@ async fn with_the_key_on_nodes(sites: &Sites) -> Result<Live> {
     for line in LOOKS {
         log += &standby.typed(line).await.context(line)?;
     }
-    ensure!(log.contains("kube-system/etcd-sync-sign signs there") && !log.contains(&token), "{log}");
+    ensure!(log.contains("kube-system/etcd-sync-sign signs the certificate there") && !log.contains(&token), "{log}");
     standby.await_consistent().await?;
 
     // Nothing of it stays on the primary, and its CA's key has not left it.
@@ -116,7 +120,7 @@ async fn keeps_what_works(sites: &mut Sites, standby: &Live) -> Result<()> {
     let before = all().await?;
     let other = with_token(sites.standby.vip.address(), &account(&pair.standby).await?);
     let refused = format!("{:#}", standby.upgrade(&helm, &other).await.err().context("that is another primary")?);
-    ensure!(refused.contains("these values name another cluster"), "{refused}");
+    ensure!(refused.contains("these values point to another cluster"), "{refused}");
     ensure!(all().await? == before, "the Secrets were replaced");
 
     // The primary is gone, and nobody can renew what has ended.
@@ -166,7 +170,7 @@ async fn in_a_secret(sites: &Sites) -> Result<()> {
     pair.primary.kubectl(&admin.split(' ').collect::<Vec<_>>()).await?;
     standby.install(&helm, &values(sites), &[]).await?;
     let log = standby.typed(LOOKS[1]).await?;
-    ensure!(log.contains("is in its Secret cpaas-system/global-etcd") && !log.contains("fingerprint"), "{log}");
+    ensure!(log.contains("in the primary's Secret cpaas-system/global-etcd") && !log.contains("fingerprint"), "{log}");
     standby.await_consistent().await
 }
 

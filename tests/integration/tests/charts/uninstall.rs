@@ -47,7 +47,7 @@ async fn the_synchronizer_goes(sites: &Sites, helm: &Helm) -> Result<()> {
 
     let (output, job) = uninstall(sites, helm).await?;
     ensure!(!output.status.success() && job.status.code() == Some(1), "{output:?} {}", told(&job));
-    ensure!(told(&job).contains("the primary answers"), "{}", told(&job));
+    ensure!(told(&job).contains("the primary is up: its etcd accepts"), "{}", told(&job));
     standby.need(&format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments/etcd-sync")).await?;
     ensure!(role(pair).await? == "standby" && standby.get(VOLUME).await?.is_none());
 
@@ -57,7 +57,7 @@ async fn the_synchronizer_goes(sites: &Sites, helm: &Helm) -> Result<()> {
     pair.link.primary.kill_all()?;
     let (output, job) = uninstall(sites, helm).await?;
     ensure!(output.status.success(), "{output:?} {}", told(&job));
-    ensure!(told(&job).contains("this cluster is primary since"), "{}", told(&job));
+    ensure!(told(&job).contains("promoted at its revision"), "{}", told(&job));
     ensure!(role(pair).await? == "primary");
     for place in [CLAIM, VOLUME] {
         is(standby, place, "Bound").await.context("on the standby")?;

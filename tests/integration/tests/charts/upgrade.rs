@@ -74,7 +74,11 @@ async fn comes_changes_and_goes(sites: &Sites, helm: &Helm) -> Result<()> {
     a_primary_that_is_gone_forbids_nothing(sites, helm, &values).await.context("without a primary")?;
 
     let (output, job) = uninstall(sites, helm).await?;
-    ensure!(output.status.success() && told(&job).contains("nothing waits"), "{output:?} {}", told(&job));
+    ensure!(
+        output.status.success() && told(&job).contains("there are no waiting objects"),
+        "{output:?} {}",
+        told(&job)
+    );
     for pod in &pods {
         pod.terminate(GRACE).await?;
     }
@@ -135,11 +139,11 @@ async fn values_that_would_end_it_are_refused(sites: &Sites, helm: &Helm, values
     own_secret(sites).await?;
     let before = secrets(sites).await?;
     for (mistake, code, said) in [
-        (nowhere.as_str(), 1, "is connected to the primary, and this Job is not"),
-        (&own, 1, "these values name another cluster"),
+        (nowhere.as_str(), 1, "is connected to the primary, but this Job cannot connect"),
+        (&own, 1, "these values point to another cluster"),
         ("encryption.hostFile=", 1, "the running replication continues unchanged"),
-        ("link=another", 1, "with the link default: is --link"),
-        ("standby.hostFiles.cert=ca.crt", 2, "the files of this node are not in order"),
+        ("link=another", 1, "the link default already replicates from this primary. Check whether --link"),
+        ("standby.hostFiles.cert=ca.crt", 2, "the files on this node failed validation"),
     ] {
         let set = format!("--set={mistake}");
         let (output, job) = attempt(sites, helm, &["upgrade", &set], &file(CHART), values).await?;
@@ -176,7 +180,7 @@ async fn a_primary_that_is_gone_forbids_nothing(sites: &Sites, helm: &Helm, valu
     await_until("the last contact with the primary is old, and the upgrade goes through", PATIENCE, || async {
         let (output, job) = attempt(sites, helm, &["upgrade"], &file(CHART), values).await?;
         let told = told(&job);
-        let warned = told.contains("the preflight is incomplete") && told.contains("This pauses nothing here");
+        let warned = told.contains("the preflight is incomplete") && told.contains("This does not pause replication");
         Ok((!output.status.success() || !warned).then_some(told))
     })
     .await

@@ -112,7 +112,7 @@ async fn raise(sites: &Sites<'_>, primary: Site<'_>, standby: Site<'_>, daemon: 
 
 /// After the command that changed the roles, changes where the address leads.
 async fn send_clients(output: &Output, to: Site<'_>, address: &mut VirtualIp, clients: &Clients) -> Result<()> {
-    ensure!(output.is_complete() && !output.stdout.contains("what watches this platform"), "{output:?}");
+    ensure!(output.is_complete() && !output.says("Restart the external clients"), "{output:?}");
     to.plane.api().create(&config_map(APPS, &format!("made-on-{}", to.name), &[])).await?;
     lead_to(address, to.plane).await?;
     clients.await_same(to.plane, IN_TIME).await.with_context(|| format!("on {}", to.name))

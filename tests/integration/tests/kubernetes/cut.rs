@@ -49,24 +49,23 @@ async fn a_failover_says_whether_the_workload_clusters_answer_from_here() -> Res
     let (output, said) = failover(&link, folder.path(), &[&east, &again], "--dry-run").await?;
     println!("{}", output.stdout);
     let (cut, _) = said.split_once("Plan of run").context("there is a plan")?;
-    ensure!(cut.contains("2 of 2 workload clusters answer from here: this site is probably not"), "{}", output.stdout);
+    ensure!(cut.contains("2 of 2 workload clusters reachable: this site is probably not cut off"), "{}", output.stdout);
     let (output, said) = failover(&link, folder.path(), &[&east, &broken, &hangs], "--dry-run").await?;
-    ensure!(said.contains("1 of 1 workload cluster answers from here"), "{}", output.stdout);
-    ensure!(said.contains("the kubeconfig cannot be used: 2."), "{}", output.stdout);
+    ensure!(said.contains("1 of 1 workload cluster reachable"), "{}", output.stdout);
+    ensure!(said.contains("Not checked: 2 unusable kubeconfigs."), "{}", output.stdout);
     ensure!(output.stderr.contains("broken.conf cannot be used"), "{}", output.stderr);
 
     plane.kill_apiserver()?;
     let (output, said) = failover(&link, folder.path(), &[&east, &again], "--dry-run").await?;
     println!("{}", output.stdout);
     let (cut, _) = said.split_once("Plan of run").context("there is a plan")?;
-    let warning =
-        "WARNING: none of 2 workload clusters answers from here either: this site may be the one that is cut off.";
+    let warning = "WARNING: 0 of 2 workload clusters reachable from here. This site may be the one that is cut off.";
     ensure!(cut.contains(warning), "{}", output.stdout);
     assert_one_screen(&output.stdout)?;
 
     // It warns, and nothing of it stops a failover.
     let (output, said) = failover(&link, folder.path(), &[&east, &broken, &hangs], "--yes").await?;
-    ensure!(said.contains("none of 1 workload cluster answers"), "{}", output.stdout);
+    ensure!(said.contains("WARNING: 0 of 1 workload cluster reachable"), "{}", output.stdout);
     ensure!(said.contains("The failover is complete"), "{}", output.stdout);
     Ok(())
 }
@@ -93,7 +92,12 @@ async fn a_primary_whose_api_server_is_ready_is_not_gone() -> Result<()> {
     let role = async || anyhow::Ok(pair.link.standby.get(&pair.link.keys.role).await?.map(|role| role.value));
     let output = failover().await?;
     let said = output.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(output.code == Some(1) && said.contains("the primary serves, although its etcd cannot"), "{output:?}");
+    ensure!(
+        output.code == Some(1)
+            && said.contains("the primary is up: its API server")
+            && said.contains("although its etcd is not reachable"),
+        "{output:?}"
+    );
     ensure!(role().await?.is_some_and(|role| role == "standby"), "it was promoted: {output:?}");
 
     pair.primary.kill_apiserver()?;

@@ -244,7 +244,8 @@ async fn broken(sites: &Sites<'_>, daemon: &Daemon) -> Result<()> {
     // And a name that somebody uses is left alone.
     let used = "ns1.example.test";
     let (text, report) = fails(sites, &[&format!("--drill-name={used}")]).await?;
-    ensure!(failures(&report) == [used] && text.contains("it exists already (127.0.0.1)"), "{text}");
+    let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    ensure!(failures(&report) == [used] && unwrapped.contains("this name already exists (127.0.0.1)"), "{text}");
     ensure!(sites.bind.lookup(used).await.len() == 1, "{used} is gone");
     let same = drill(sites, &[&format!("--drill-name={NAME}")]).await?;
     ensure!(same.code == Some(2) && same.stderr.contains("it is the domain itself"), "{same:?}");

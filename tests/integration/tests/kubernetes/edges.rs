@@ -52,7 +52,9 @@ async fn bindings_are_named_the_kubeconfig_proves_the_key_and_an_idle_api_server
     ];
     let output = pair.link.run("switchover", &flags).await?;
     ensure!(
-        output.code == Some(1) && output.says("stopped at stop-writers") && output.says("is still written to"),
+        output.code == Some(1)
+            && output.says("stopped at stop-writers")
+            && output.says("the primary still receives writes"),
         "{output:?}"
     );
     Ok(())

@@ -50,7 +50,8 @@ async fn failover(fixture: &Fixture) -> Result<()> {
     let said = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
         "before Elasticsearch run `echo …`",
-        "failed (exit status: 7); what it wrote is above: run it again once Elasticsearch is ready; 3 pods restarted and ready",
+        "failed (exit status: 7); see its output above. Run it again when Elasticsearch is ready; 3 pods restarted \
+         and ready",
         "NOW: `echo …`",
     ] {
         ensure!(said.contains(part), "no {part:?} in {}", output.stdout);

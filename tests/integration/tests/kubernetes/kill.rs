@@ -115,7 +115,7 @@ async fn failover(fixture: &Fixture) -> Result<()> {
     let output = sites.command("failover", a, b, &flags).await?;
     ensure!(output.is_complete(), "{output:?}");
     ensure!(output.stdout.contains("5 pods restarted and ready"), "{}", output.stdout);
-    ensure!(output.stdout.contains("run the platform's ensure-asm-template.sh"), "{}", output.stdout);
+    ensure!(output.stdout.contains("Run the platform's ensure-asm-template.sh"), "{}", output.stdout);
     deleted_once_by_each_step(b.plane, 1)?;
     journal_tells(&sites, &[Step::RestartServices]).await
 }
@@ -199,7 +199,7 @@ async fn journal_tells(sites: &Sites<'_>, killed: &[Step]) -> Result<()> {
     ensure!(interrupted == killed.iter().copied().collect(), "{run:?}");
     let shown = sites.command("journal", sites.a, sites.b, &[&run.id]).await?.stdout;
     println!("{shown}");
-    ensure!(shown.matches("went on").count() == killed.len(), "{shown}");
+    ensure!(shown.matches("resumed").count() == killed.len(), "{shown}");
     for step in killed {
         let told = shown.lines().any(|line| line.contains(step.name()) && line.contains("interrupted"));
         ensure!(told, "{} is not told: {shown}", step.name());

@@ -188,7 +188,7 @@ async fn bootstrap_puts_the_hosts_files_into_secrets_and_looks_at_both_clusters(
     let secret = plane.api().need("/api/v1/namespaces/cpaas-system/secrets/encryption").await?;
     ensure!(secret["data"]["encryption-provider.conf"].is_string(), "it holds nothing");
     let again = bootstrap(&["--encryption-secret=encryption", "--skip-preflight"]).await?;
-    ensure!(again.stdout.contains("stays as it is") && !again.stdout.contains("pass"), "{again:?}");
+    ensure!(again.stdout.contains("encryption: unchanged") && !again.stdout.contains("pass"), "{again:?}");
     std::fs::write(&encryption, format!("{config}# renewed\n"))?;
     let again = bootstrap(&["--encryption-secret=encryption", "--skip-preflight"]).await?;
     ensure!(again.stdout.contains("renewed"), "{again:?}");
@@ -196,9 +196,12 @@ async fn bootstrap_puts_the_hosts_files_into_secrets_and_looks_at_both_clusters(
     // A node without the file: a cluster that encrypts nothing.
     std::fs::remove_file(&encryption)?;
     let without = bootstrap(&["--encryption-secret=encryption"]).await?;
-    ensure!(without.code == Some(0) && without.stdout.contains("encrypts nothing"), "{without:?}");
+    ensure!(without.code == Some(0) && without.stdout.contains("assumed not to use encryption"), "{without:?}");
     let kept = plane.api().need("/api/v1/namespaces/cpaas-system/secrets/encryption").await?;
-    ensure!(kept["data"] != secret["data"] && without.stdout.contains("stays as it is"), "the keys were taken away");
+    ensure!(
+        kept["data"] != secret["data"] && without.stdout.contains("encryption: unchanged"),
+        "the keys were taken away"
+    );
     plane.api().delete("/api/v1/namespaces/cpaas-system/secrets/encryption").await?;
     let without = bootstrap(&["--encryption-secret=encryption"]).await?;
     ensure!(without.code == Some(0) && without.stdout.contains("encryption: created"), "{without:?}");
@@ -209,7 +212,7 @@ async fn bootstrap_puts_the_hosts_files_into_secrets_and_looks_at_both_clusters(
         json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "foreign", "namespace": NAMESPACE } });
     plane.api().create(&foreign).await?;
     let left = bootstrap(&["--encryption-secret=foreign", "--skip-preflight"]).await?;
-    ensure!(left.stdout.contains("left as it is"), "{left:?}");
+    ensure!(left.stdout.contains("unchanged, because this chart did not create it"), "{left:?}");
     let missing = bootstrap(&["--standby-secret=standby-etcd"]).await?;
     ensure!(missing.code == Some(2) && missing.stderr.contains("--standby-cacert is missing"), "{missing:?}");
     let forbidden = bootstrap(&["--encryption-secret=another"]).await?;

@@ -22,17 +22,13 @@ async fn each_is_called_by_its_name() -> Result<()> {
         (
             "the API server's port",
             vec![at(API), ca.clone(), cert.clone(), key.clone()],
-            "this port is an API server's, and etcd's is 2379",
+            "this is an API server's port, and etcd's is 2379",
         ),
-        (
-            "the same, with its CA",
-            vec![at(API), api_ca, cert.clone(), key.clone()],
-            "as a web server does, and no etcd",
-        ),
+        ("the same, with its CA", vec![at(API), api_ca, cert.clone(), key.clone()], "like a web server, not like etcd"),
         (
             "an expired certificate",
             [vec![at(ETCD), ca.clone()], expired.to_vec()].concat(),
-            "our client certificate ended on",
+            "the client certificate expired on",
         ),
         ("no certificate", vec![at(ETCD), ca.clone()], "set --primary-cert and --primary-key"),
         ("http", vec![format!("--primary-endpoints=http://{vip}:{ETCD}")], "whether the endpoint is http or https"),

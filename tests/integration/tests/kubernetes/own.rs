@@ -138,7 +138,7 @@ async fn a_namespace_goes_while_the_link_is_down(pair: &KubePair) -> Result<()> 
     for line in [
         "configmaps/gone/kube-root-ca.crt  (left behind",
         "pods/gone/runs  (left behind",
-        "configmaps/gone/blocked  (made on",
+        "configmaps/gone/blocked  (created on",
     ] {
         ensure!(check.contains(line), "{line}: {check}");
     }
@@ -172,6 +172,6 @@ async fn other_signing_keys(pair: &KubePair) -> Result<()> {
         .map(|(flag, file)| format!("--service-account-{flag}-file={}", file.display()));
     pair.primary.start_apiserver_with(&rotated).await?;
     let other = pair.link.run("preflight", &flags).await?;
-    ensure!(other.stdout.contains("lacks a key that the primary signs with"), "{other:?}");
+    ensure!(other.stdout.contains("lacks one of the primary's signing keys"), "{other:?}");
     Ok(())
 }

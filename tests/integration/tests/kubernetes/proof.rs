@@ -106,7 +106,7 @@ async fn a_secret_made_on_the_standby_proves_the_key() -> Result<()> {
     let outside = pair.daemon(&[])?;
     let outcome = async {
         // Who cannot ask the standby's API server has no proof.
-        await_ready(&outside, 503, "the standby holds no encrypted value of its own", PATIENCE).await?;
+        await_ready(&outside, 503, "The standby holds no encrypted value of its own", PATIENCE).await?;
         ensure!(secrets(&pair).await?.is_empty() && pair.link.checkpoint().await?.is_none(), "something was written");
         ensure!(outside.terminate(PATIENCE).await?.success());
         anyhow::Ok(())
@@ -139,10 +139,10 @@ async fn without_the_key_nothing_is_copied_until_the_standby_has_it() -> Result<
     let (pair, pod, _folder) = pair(&[NEW, OLD], &[]).await?;
     let daemon = daemon(&pair, &pod, &[])?;
     let outcome = async {
-        await_ready(&daemon, 503, "it does not encrypt a new Secret", PATIENCE).await?;
+        await_ready(&daemon, 503, "It does not encrypt a new Secret", PATIENCE).await?;
         // The primary's keys were rotated, the standby's were not.
         pair.standby.change_encryption(&config(&[OLD])).await?;
-        await_ready(&daemon, 503, "it has encrypted its own values with aescbc key old", PATIENCE).await?;
+        await_ready(&daemon, 503, "It has encrypted its own values with aescbc key old", PATIENCE).await?;
         let copied = secrets(&pair).await?.into_iter().filter(|key| key.contains(APPS)).count();
         ensure!(copied == 0 && pair.link.checkpoint().await?.is_none(), "something was copied");
         pair.standby.change_encryption(&config(&[NEW, OLD])).await?;

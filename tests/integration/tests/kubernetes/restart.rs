@@ -183,7 +183,7 @@ async fn restarted(site: &Site, east: &Site) -> Result<()> {
     let skipped = "Skipped: no pod has service_name=cluster-transformer.";
     ensure!(planned.stdout.contains(skipped) && !planned.stdout.contains("other"), "{}", planned.stdout);
     let refused = restart_services(&flags).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("give --yes"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("pass --yes"), "{refused:?}");
     ensure!(site.ready(ES).await? == es && site.deletions()? == 0, "a plan deletes nothing");
 
     let done = restart_services(&[&flags[..], &["--yes"]].concat()).await?;
@@ -193,7 +193,7 @@ async fn restarted(site: &Site, east: &Site) -> Result<()> {
         "standby: 4 pods deleted.",
         "cpaas-system/StatefulSet/cpaas-elasticsearch: 2 ready",
         "cpaas-system/Deployment/vminsert: 0 of 1 ready, as many as before",
-        "Everything that was deleted is ready again",
+        "All deleted pods were replaced",
     ] {
         ensure!(done.stdout.contains(part), "{part}: {}", done.stdout);
     }
@@ -238,7 +238,7 @@ async fn it_asks_on_a_terminal_and_says_what_is_not_ready() -> Result<()> {
 
 async fn asked(site: &Site) -> Result<()> {
     let empty = restart_services(&[&site.flag(), "--yes"]).await?;
-    ensure!(empty.code == Some(0) && empty.stdout.starts_with("No pod is to be restarted."), "{empty:?}");
+    ensure!(empty.code == Some(0) && empty.stdout.starts_with("No pods to restart."), "{empty:?}");
 
     site.api().create(&workload("StatefulSet", "es", ("service_name", "cpaas-elasticsearch"), 1)).await?;
     let lone = json!({
@@ -268,7 +268,7 @@ async fn asked(site: &Site) -> Result<()> {
         "NOT READY within 3.0 s: 0 of 1 ready",
         "deleted: es-0",
         "kubectl -n cpaas-system get pods -l 'service_name=cpaas-elasticsearch'",
-        "Warning: cpaas-system/lone stays: no controller owns it",
+        "Warning: cpaas-system/lone is not restarted: no controller owns it",
     ] {
         ensure!(shown.contains(part), "{part}: {shown}");
     }
@@ -318,9 +318,9 @@ async fn twice(site: &Site) -> Result<()> {
     let made = plan(&cluster, &labels).await;
     site.api().delete(&web).await?;
     let gone = execute(&[&cluster], &made, PATIENCE, &|_| {}).await?;
-    ensure!(gone.is_complete() && gone.text().contains("Deployment/web: gone since the plan"), "{}", gone.text());
+    ensure!(gone.is_complete() && gone.text().contains("Deployment/web: deleted since the plan"), "{}", gone.text());
     let other = execute(&[], &made, PATIENCE, &|_| {}).await.unwrap_err();
-    ensure!(other.to_string().contains("names the cluster standby"), "{other}");
+    ensure!(other.to_string().contains("includes the cluster standby"), "{other}");
     Ok(())
 }
 
@@ -462,7 +462,7 @@ async fn forbidden(site: &Site) -> Result<()> {
     let nowhere = restart_services(&["--standby-api-server=https://127.0.0.1:1", "--yes"]).await?;
     ensure!(nowhere.code == Some(2) && nowhere.stdout.contains("Connection refused"), "{nowhere:?}");
     let nobody = restart_services(&[]).await?;
-    ensure!(nobody.code == Some(2) && nobody.stderr.contains("give --standby-kubeconfig FILE"), "{nobody:?}");
+    ensure!(nobody.code == Some(2) && nobody.stderr.contains("pass --standby-kubeconfig FILE"), "{nobody:?}");
     let absent = restart_services(&["--standby-kubeconfig=/nonexistent/file"]).await?;
     ensure!(absent.code == Some(2) && absent.stderr.contains("/nonexistent/file cannot be used"), "{absent:?}");
     let wrong = restart_services(&[&site.flag(), "--restart-labels=a b"]).await?;

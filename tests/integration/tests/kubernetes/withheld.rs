@@ -34,7 +34,7 @@ async fn a_value_that_the_standby_cannot_read_is_never_written() -> Result<()> {
     standby.need(&path(&streamed)?).await?;
     ensure!(standby.get(&path(&withheld)?).await?.is_none());
     pair.standby.kubectl(&["get", "configmaps", "-A"]).await?;
-    await_ready(&daemon, 503, "no change of configmaps", PATIENCE).await?;
+    await_ready(&daemon, 503, "changes of configmaps are not replicated", PATIENCE).await?;
     for (command, flags, code) in [("check", &["--deep", &flag][..], 1), ("preflight", &[&flag], 2)] {
         let output = pair.link.run(command, flags).await?;
         ensure!(output.code == Some(code) && output.says("does not list for this resource"), "{output:?}");

@@ -113,9 +113,9 @@ async fn contested(pair: &KubePair, daemon: &Daemon) -> Result<()> {
         let ours = pair.synchronized(begun + 1).await?.iter().filter(|event| *event.key() == key).count();
         ensure!(ours <= 1, "it was put back {ours} times in {LEFT:?}");
         let (_, ready) = daemon.http("/readyz").await?;
-        ensure!(ready.contains("again and again: labels: 1"), "/readyz says nothing of it: {ready}");
+        ensure!(ready.contains("keep changing on the standby: labels: 1"), "/readyz says nothing of it: {ready}");
         let status = pair.link.run("status", &[]).await?;
-        ensure!(status.stdout.contains("by relabeler"), "status does not name who keeps changing it: {status:?}");
+        ensure!(status.says("by relabeler"), "status does not name who keeps changing it: {status:?}");
         Ok(())
     };
     tokio::select! {
