@@ -38,8 +38,8 @@ struct Place<'a> {
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> Result<()> {
-    let folder = std::env::args().nth(1).context("usage: clusters FOLDER, which is made")?;
-    fs::create_dir(&folder).with_context(|| format!("make {folder}"))?;
+    let folder = std::env::args().nth(1).context("usage: clusters FOLDER (the folder must not exist yet)")?;
+    fs::create_dir(&folder).with_context(|| format!("create {folder}"))?;
     let folder = fs::canonicalize(folder)?;
     let mut stop = Shutdown::on_signals()?;
     let outcome = tokio::select! {
@@ -99,7 +99,10 @@ impl<'a> Place<'a> {
         let kubernetes = &site.node.folders.iter().find(|(path, _)| path == "/etc/kubernetes").context("a folder")?.1;
         std::os::unix::fs::symlink(kubernetes, folder.join("etc-kubernetes"))?;
         fs::create_dir(kubernetes.join("manifests"))?;
-        fs::write(kubernetes.join("manifests/kube-apiserver.yaml"), "# kubelet runs what is described here.\n")?;
+        fs::write(
+            kubernetes.join("manifests/kube-apiserver.yaml"),
+            "# Placeholder. Move this file away to stop the API server.\n",
+        )?;
         fs::copy(plane.kubeconfig_file(), kubernetes.join("admin.conf"))?;
         fs::write(folder.join("power"), "")?;
         let repository = fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."))?;
@@ -161,7 +164,7 @@ async fn install(place: &Place<'_>) -> Result<()> {
 /// Tells where the domain leads.
 fn users(bind: &Bind) -> String {
     format!(
-        "#!/bin/sh\n# Where users are: 10.0.0.1 is site a, 10.0.0.2 is site b.\ndig +short -p {} @127.0.0.1 {NAME}\n",
+        "#!/bin/sh\n# DNS lookup: 10.0.0.1 is site a, 10.0.0.2 is site b.\ndig +short -p {} @127.0.0.1 {NAME}\n",
         bind.port()
     )
 }
@@ -170,11 +173,11 @@ fn told(folder: &Path) -> String {
     let folder = folder.display();
     format!(
         "\
-Two sites. Users are on a; b is its standby, with the synchronizer installed.
-  . {folder}/b/env              kubectl, helm and kubectl etcd-sync for site b; likewise a
-  sh {folder}/users             where the domain leads
-  {folder}/a/etc-kubernetes     /etc/kubernetes of its control-plane node
-  rm {folder}/a/power           the site loses its power; touch it, and it is back
-Ctrl-C ends all of it."
+Two sites are running. Site a is the primary. Site b is the standby, with the synchronizer installed.
+  . {folder}/b/env              set up kubectl, helm and kubectl etcd-sync for site b (a/env for site a)
+  sh {folder}/users             show the address that the domain points at
+  {folder}/a/etc-kubernetes     /etc/kubernetes of site a's control plane node
+  rm {folder}/a/power           power off site a; create the file again to power it on
+Press Ctrl-C to stop both sites and delete the folder."
     )
 }

@@ -69,7 +69,7 @@ impl Facts {
         for _ in 0..count {
             let number = self.local.len();
             let key = Bytes::from(format!("/registry/configmaps/standby-only/local-{number}"));
-            let value = Bytes::from(format!("made on the standby {when}, {number}"));
+            let value = Bytes::from(format!("created on the standby {when}, {number}"));
             link.standby.put(&key, &value).await?;
             self.local.insert(key, value);
         }
@@ -79,7 +79,7 @@ impl Facts {
     /// Counts what the plan filters.
     pub fn read_plan(&mut self, output: &Output) -> Result<()> {
         let plan: Value = serde_json::from_str(&output.stdout).context("plan printed no JSON")?;
-        for group in plan["groups"].as_array().context("a plan without groups")? {
+        for group in plan["groups"].as_array().context("the plan has no groups")? {
             if group["outcome"] == "filtered" {
                 let reason = group["reason"].as_str().unwrap_or_default();
                 let reason = if reason.starts_with("excluded namespace") { "excluded namespaces" } else { reason };
@@ -92,7 +92,7 @@ impl Facts {
     /// Keeps the report of the check.
     pub fn read_check(&mut self, output: &Output) -> Result<()> {
         self.report = serde_json::from_str(&output.stdout)
-            .with_context(|| format!("check gave no report (exit code {:?}): {}", output.code, output.stderr))?;
+            .with_context(|| format!("check printed no report (exit code {:?}): {}", output.code, output.stderr))?;
         self.check_code = output.code;
         Ok(())
     }
@@ -130,19 +130,19 @@ impl Facts {
     pub fn broken(&self) -> Vec<String> {
         let (local, doomed) = (self.local.len(), self.doomed.len());
         let holds = [
-            (self.missed == 0 && self.reported("missed") == 0, "no key is missed"),
+            (self.missed == 0 && self.reported("missed") == 0, "no key is missing"),
             (self.mismatched == 0 && self.reported("mismatched") == 0, "no value differs"),
             (self.surplus_not_local == 0 && self.reported_local() == local, "only local keys are surplus"),
             (self.reported("surplus") == local as u64, "every local key is reported"),
             (self.reported("keysCompared") == self.in_scope_now as u64, "the check compared every key in scope"),
-            (self.check_code == Some(if local == 0 { 0 } else { 1 }), "the check's exit code says what it found"),
-            (self.local_untouched == local, "every local key is untouched"),
-            (doomed > 0 && self.deletions_arrived == doomed, "every deletion arrived"),
+            (self.check_code == Some(if local == 0 { 0 } else { 1 }), "the check's exit code matches its report"),
+            (self.local_untouched == local, "every local key is unchanged"),
+            (doomed > 0 && self.deletions_arrived == doomed, "every deletion was replicated"),
             (self.filtered_found == 0, "no filtered key was copied"),
-            (self.kills > 0 && self.kills_survived == self.kills, "every kill was survived"),
-            (self.written.errors == 0, "every change of the writer succeeded"),
+            (self.kills > 0 && self.kills_survived == self.kills, "replication resumed after every kill"),
+            (self.written.errors == 0, "every write to the primary succeeded"),
         ];
-        holds.iter().filter(|(holds, _)| !holds).map(|(_, claim)| format!("it does not hold that {claim}")).collect()
+        holds.iter().filter(|(holds, _)| !holds).map(|(_, claim)| format!("failed check: {claim}")).collect()
     }
 
     /// An error unless everything held.

@@ -47,11 +47,11 @@ async fn main() -> ExitCode {
 }
 
 async fn story(screen: &mut Screen) -> Result<()> {
-    screen.step("Start two etcds: a primary, and a standby that is alive and has keys of its own");
+    screen.step("Start two etcds: a primary and a standby");
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     screen.say(format!("primary {}, standby {}", link.primary.endpoint(0), link.standby.endpoint(0)));
 
-    screen.step("Fill the primary as a Kubernetes management cluster would, and put local keys on the standby");
+    screen.step("Load Kubernetes objects into the primary, and create local keys on the standby");
     let items = data::kubernetes(2_024, OBJECTS);
     let sorted = Sorted::new(&items)?;
     let loaded = load(&link.primary.client(), items, 1).await?;
@@ -65,7 +65,7 @@ async fn story(screen: &mut Screen) -> Result<()> {
         facts.local.len()
     ));
 
-    screen.step("etcd-sync plan: what a first sync would do, before anything is written");
+    screen.step("etcd-sync plan: preview the first sync without writing anything");
     let plan = command(&link, "plan", &["--limit=0"]).await?;
     ensure!(plan.code == Some(0), "plan failed: {}", plan.stderr);
     facts.read_plan(&command(&link, "plan", &["-o", "json", "--limit=1"]).await?)?;
@@ -79,45 +79,45 @@ async fn story(screen: &mut Screen) -> Result<()> {
     facts.first_sync = since.elapsed();
     screen.log(&first, &[LEADING, "first sync begins", "all values are copied", STREAMING]);
     let missed = link.difference().await?.missed.len();
-    ensure!(missed == 0, "{missed} keys are missed after the first sync");
+    ensure!(missed == 0, "{missed} keys are missing after the first sync");
     facts.first_sync_keys = sorted.in_scope.len() - missed;
     screen.say(format!("{} keys in {:.2} s", facts.first_sync_keys, facts.first_sync.as_secs_f64()));
 
-    screen.step("Change the primary all the time, and kill the synchronizer in the middle with SIGKILL");
+    screen.step("Write to the primary continuously, and kill the synchronizer with SIGKILL");
     let [busy, doomed, changed] = facts::choose(&sorted.in_scope, [BUSY_KEYS, DELETED, CHANGED])?;
     let options = WriterOptions { per_second: 300.0, ..WriterOptions::new(busy) };
     let writer = Writer::start(link.primary.client(), options);
-    let begin = link.checkpoint().await?.context("no record after the first sync")?.revision;
+    let begin = link.checkpoint().await?.context("no checkpoint after the first sync")?.revision;
     await_true("300 changes are synchronized", WAIT, || async {
         Ok(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.revision >= begin + 300))
     })
     .await?;
     first.kill()?;
     facts.kills += 1;
-    let record = link.checkpoint().await?.context("the record is gone")?.revision;
-    screen.say(format!("{} changes followed; killed; the standby's record says revision {record}", record - begin));
+    let record = link.checkpoint().await?.context("the checkpoint is missing")?.revision;
+    screen.say(format!("killed after {} replicated changes; the checkpoint is at revision {record}", record - begin));
 
-    screen.step("While nobody synchronizes: delete and change keys, then compact the primary to its head");
+    screen.step("While the synchronizer is down, delete and change keys, then compact the primary's history");
     let before = dump(&link.standby.client(), &registry(), 0).await?;
     facts.doomed = doomed.into_iter().filter(|key| before.contains_key(key)).collect();
     for key in &facts.doomed {
         link.primary.delete(key).await?;
     }
     for (number, key) in changed.iter().enumerate() {
-        link.primary.put(key, format!("changed while nobody looked, {number}")).await?;
+        link.primary.put(key, format!("changed during the outage, {number}")).await?;
     }
-    facts.put_local(&link, "while nobody synchronizes", 2).await?;
+    facts.put_local(&link, "during the outage", 2).await?;
     let head = link.primary.revision().await?;
-    ensure!(record < head, "the record is at the head: there was nothing to lose");
+    ensure!(record < head, "the checkpoint is at the primary's latest revision, so the compaction would test nothing");
     link.primary.compact(head).await?;
     screen.say(format!(
         "{} keys deleted, {} changed, 2 more local keys on the standby",
         facts.doomed.len(),
         changed.len()
     ));
-    screen.say(format!("compacted at {head}: the history from {record} to {head} is gone forever"));
+    screen.say(format!("compacted at revision {head}; revisions {record} to {head} can no longer be watched"));
 
-    screen.step("etcd-sync run again: it must find the difference without that history");
+    screen.step("etcd-sync run again: find and apply the differences without that history");
     let since = Instant::now();
     let second = daemon(&link, "replica-2")?;
     second.wait_line(LEADING, WAIT).await?;
@@ -130,14 +130,14 @@ async fn story(screen: &mut Screen) -> Result<()> {
     screen.log_from(&second, 0, &[LEADING]);
     screen.log_from(&second, mark, &[RESYNC, "counted what", "all values are copied", STREAMING]);
     screen.say(format!(
-        "waited {:.1} s for the dead leader's lease ({LEADER_TTL}), then {:.2} s until it streamed again",
+        "the old leader's lease ({LEADER_TTL}) expired after {:.1} s; replication resumed {:.2} s later",
         facts.waited.as_secs_f64(),
         facts.resync.as_secs_f64()
     ));
 
-    screen.step("Stop the changes, let the standby catch up, and check the link");
+    screen.step("Stop writing, let the standby catch up, and show the status");
     let mark = writer.transactions();
-    await_true("the writer goes on", WAIT, || {
+    await_true("the writer makes 100 more changes", WAIT, || {
         let more = writer.transactions() >= mark + 100;
         async move { Ok(more) }
     })
@@ -147,24 +147,24 @@ async fn story(screen: &mut Screen) -> Result<()> {
     link.await_caught_up(WAIT).await?;
     facts.level = since.elapsed();
     let status = command(&link, "status", &[]).await?;
-    screen.say(format!("level {} ms after the last change; etcd-sync status:", facts.level.as_millis()));
+    screen.say(format!("caught up {} ms after the last change; etcd-sync status:", facts.level.as_millis()));
     screen.quote(&status.stdout.lines().collect::<Vec<_>>(), usize::MAX);
-    ensure!(status.code == Some(0), "status says that the link does not move (exit code {:?})", status.code);
+    ensure!(status.code == Some(0), "status reports that replication is not progressing (exit code {:?})", status.code);
 
-    screen.step("etcd-sync check --deep: every key and every value of both clusters, compared at one moment");
+    screen.step("etcd-sync check --deep: compare all keys and values of both clusters");
     let check = command(&link, "check", &["--deep", "--limit=10"]).await?;
     screen.quote(&check.stdout.lines().collect::<Vec<_>>(), usize::MAX);
     facts.read_check(&command(&link, "check", &["--deep", "-o", "json"]).await?)?;
     let (surplus, local) = (facts.reported("surplus"), facts.reported_local());
-    let code = check.code.context("check was ended by a signal")?;
-    screen.say(format!("{local} of the {surplus} surplus keys were made on the standby; exit code {code}"));
+    let code = check.code.context("check was killed by a signal")?;
+    screen.say(format!("{local} of the {surplus} surplus keys were created on the standby; exit code {code}"));
 
-    screen.step("Ask both etcds once more without etcd-sync, and end");
+    screen.step("Verify the result by reading both etcds directly, then stop the synchronizer");
     facts.look(&link, &sorted, &before).await?;
     let ended = second.terminate(WAIT).await?;
     ensure!(ended.success(), "the synchronizer did not stop cleanly: {ended}");
     screen.say(format!(
-        "plain reads: {} keys in scope, {} missed, {} with another value, {} surplus of unknown origin; stopped ({ended})",
+        "{} keys in scope: {} missing, {} with a different value, {} unexpected surplus; stopped ({ended})",
         facts.in_scope_now, facts.missed, facts.mismatched, facts.surplus_not_local
     ));
     screen.summary(&facts);

@@ -18,7 +18,7 @@ pub struct Screen {
 
 impl Screen {
     pub fn new() -> Screen {
-        println!("etcd-sync demo: real etcds and the real program on this machine; nothing else is touched.");
+        println!("etcd-sync demo: runs etcd-sync between two temporary etcd servers on this machine.");
         Screen { began: Instant::now(), steps: Vec::new() }
     }
 
@@ -74,18 +74,18 @@ impl Screen {
             row("", format!("{count:>5}  {reason}"));
         }
         let (puts, deletes) = (facts.written.puts, facts.written.deletes);
-        row("changes while it ran", format!("{puts} puts and {deletes} deletes, before, during and after the kill"));
+        row("writes to the primary", format!("{puts} puts and {deletes} deletes, before, during and after the kill"));
         row("kills survived", format!("{} of {}", facts.kills_survived, facts.kills));
         row(
             "deleted, then compacted",
-            format!("{} of {} deletions arrived", facts.deletions_arrived, facts.doomed.len()),
+            format!("{} of {} deletions replicated", facts.deletions_arrived, facts.doomed.len()),
         );
-        row("local keys of the standby", format!("{} of {} untouched", facts.local_untouched, facts.local.len()));
+        row("local keys on the standby", format!("{} of {} unchanged", facts.local_untouched, facts.local.len()));
         let (missed, mismatched) = (facts.reported("missed"), facts.reported("mismatched"));
         let compared = facts.reported("keysCompared");
-        row("deep check", format!("{compared} keys compared: {missed} missed, {mismatched} with another value"));
+        row("deep check", format!("{compared} keys compared: {missed} missing, {mismatched} with a different value"));
         let (surplus, local) = (facts.reported("surplus"), facts.reported_local());
-        row("", format!("{surplus} surplus, {local} of them made on the standby; such keys are expected and stay"));
+        row("", format!("{surplus} surplus, {local} of them created on the standby (expected, and kept)"));
         let ends = self.steps.iter().skip(1).map(|(at, _)| *at).chain([Instant::now()]);
         let seconds: Vec<String> = self
             .steps
@@ -96,11 +96,11 @@ impl Screen {
             .collect();
         row(
             "seconds for each step",
-            format!("{}; in all {:.1}", seconds.join("  "), self.began.elapsed().as_secs_f64()),
+            format!("{}; total {:.1}", seconds.join("  "), self.began.elapsed().as_secs_f64()),
         );
         let broken = facts.broken();
-        let verdict = if broken.is_empty() { "everything held".to_owned() } else { broken.join("; ") };
-        row("verdict", verdict);
+        let verdict = if broken.is_empty() { "all checks passed".to_owned() } else { broken.join("; ") };
+        row("result", verdict);
     }
 }
 
