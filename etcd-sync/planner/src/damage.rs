@@ -162,7 +162,7 @@ impl Damaged {
 /// What is damaged, for people; `limit` keys are shown.
 pub fn text(damaged: &[Damaged], limit: usize) -> String {
     let mut text =
-        format!("Changed on this standby by others, and not put back: {}\n", count(damaged.len() as u64, "key"));
+        format!("Changed on this standby by other clients, and not repaired: {}\n", count(damaged.len() as u64, "key"));
     damaged.iter().take(limit).for_each(|one| text += &format!("  {}\n", one.text()));
     if damaged.len() > limit {
         text += &format!("  … and {} more\n", damaged.len() - limit);

@@ -50,39 +50,44 @@ impl Written {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// There is none.
-    #[error("this cluster was not promoted (its role is {0}): there is nothing to undo")]
+    #[error("this cluster was not promoted (its role is {0}), so there is nothing to undo")]
     NotPromoted(String),
     /// Nobody may be the primary then.
-    #[error("the old primary does not serve ({0}): a promotion is undone only when it does")]
+    #[error("the old primary is not available ({0}). A promotion can be undone only while the old primary is up")]
     Silent(String),
     /// It has begun to follow this cluster, or is a third one.
     #[error(
-        "the cluster of --primary-endpoints is not the one that this cluster was promoted over, or has the role of a standby by now: go on with \
-         `etcd-sync rejoin` there, then `etcd-sync switchover`"
+        "the cluster at --primary-endpoints is not this cluster's old primary, or it is already a standby. To switch \
+         back, run `etcd-sync rejoin`, then `etcd-sync switchover`"
     )]
     OtherPrimary,
     /// Each has its own checkpoint and its own primary.
     #[error(
-        "this cluster has other links ({0}), which ended with the promotion too: `etcd-sync rejoin`, then `etcd-sync switchover`"
+        "the promotion also ended other links of this cluster ({0}), so it cannot be undone. To switch back, run \
+         `etcd-sync rejoin`, then `etcd-sync switchover`"
     )]
     OtherLinks(String),
     /// Nobody knows what was written.
     #[error(
-        "this cluster has compacted its history since the promotion (an API server does that every five minutes), so what was written here \
-         since cannot be told: make the old primary the standby with `etcd-sync rejoin`, then change the roles with `etcd-sync switchover`"
+        "this cluster has compacted its history since the promotion (an API server does that every five minutes), so \
+         the writes since then cannot be listed. To switch back, run `etcd-sync rejoin`, then `etcd-sync switchover`"
     )]
     Compacted,
     /// More than is kept in etcd.
     #[error(
-        "{0} were changed here since the promotion, too many to save: `etcd-sync rejoin`, then `etcd-sync switchover`"
+        "{0} were changed here since the promotion, which is too many to save. To switch back, run `etcd-sync \
+         rejoin`, then `etcd-sync switchover`"
     )]
     TooMany(String),
     /// People went on working here.
-    #[error("others wrote on this cluster while you decided: give the same command again, and read the new list")]
+    #[error(
+        "other clients wrote to this cluster after the list was shown. Run this command again and read the new list"
+    )]
     WrittenMeanwhile,
     /// Somebody was faster.
     #[error(
-        "the role or the checkpoint of this cluster was changed meanwhile: look at `etcd-sync status`, then give the same command again"
+        "another client changed the role or the checkpoint of this cluster. Check `etcd-sync status`, then run this \
+         command again"
     )]
     Changed,
 }
@@ -116,21 +121,24 @@ pub fn judge_key(
 pub fn text(written: &[Written], limit: usize) -> String {
     let told = written.iter().filter(|one| !one.is_silent());
     let (deleted, others): (Vec<&Written>, Vec<&Written>) = told.partition(|one| one.what == What::Deleted);
-    let mut text = format!("Written here since by people and others: {}\n", others.len());
+    let mut text = format!("Written here since the promotion, except by Kubernetes controllers: {}\n", others.len());
     for Written { what, kv, by } in others.iter().take(limit) {
-        let what = match what {
-            What::Made => "made, stays as this cluster's own",
-            What::Changed => "changed: is saved, and becomes as on the primary",
+        let (what, effect) = match what {
+            What::Made => ("created", "stays as a local object"),
+            What::Changed => ("changed", "will be saved, then replaced by the primary's value"),
             What::Deleted => continue,
         };
         let by = by.as_ref().map(|by| format!(" by {by}")).unwrap_or_default();
-        text += &wrap(&format!("{}: {what}{by}", printable(&kv.key)), "  ", "    ");
+        text += &wrap(&format!("{}: {what}{by}; {effect}", printable(&kv.key)), "  ", "    ");
     }
     if others.len() > limit {
         text += &format!("  … and {} more\n", others.len() - limit);
     }
     if !deleted.is_empty() {
-        text += &format!("Deleted here since, and coming back: {}\n", count(deleted.len() as u64, "key"));
+        text += &format!(
+            "Deleted here since the promotion, and to be copied again: {}\n",
+            count(deleted.len() as u64, "key")
+        );
     }
     text
 }
@@ -173,7 +181,7 @@ mod tests {
         let gone = judge_key(&Profiles::new(&[], false), &Keyring::none(), Some(&old), None).unwrap();
         let text = text(&[written.clone(), written, gone], 1);
         assert!(
-            text.contains("by kubectl") && text.contains("and 1 more") && text.contains("coming back: 1 key"),
+            text.contains("by kubectl") && text.contains("and 1 more") && text.contains("to be copied again: 1 key"),
             "{text}"
         );
     }

@@ -54,12 +54,12 @@ impl<'a> Primary<'a> {
                 };
             }
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {TIMEOUT:?}"),
+            Err(_) => format!("no response within {TIMEOUT:?}"),
         };
         if !may_be_silent {
             return Err(format!(
-                "the primary cannot be queried for the keys it has ({silence}): check --primary-endpoints, or if it is gone \
-                 for good, give --without-primary"
+                "the primary cannot be read ({silence}). Check --primary-endpoints. If the primary is permanently \
+                 lost, pass --without-primary"
             ));
         }
         primary.fell_silent(&silence);
@@ -84,13 +84,15 @@ impl<'a> Primary<'a> {
                 self.fell_silent(&error.to_string());
                 Ok(false)
             }
-            found => found.context("the primary cannot be queried for a key (--without-primary goes on)"),
+            found => {
+                found.context("a key cannot be read on the primary (pass --without-primary to continue without it)")
+            }
         }
     }
 
     fn fell_silent(&self, error: &str) {
         if !self.silent.swap(true, Ordering::Relaxed) {
-            tracing::warn!(error, "the primary does not answer: keys that it has are put back too");
+            tracing::warn!(error, "the primary does not respond, so keys are restored even if the primary has them");
         }
     }
 }

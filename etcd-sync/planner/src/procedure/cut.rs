@@ -19,23 +19,18 @@ impl Workloads {
     pub fn text(&self) -> String {
         let Workloads { answering, silent, unusable } = *self;
         let clusters = count(answering + silent, "workload cluster");
-        let cut =
-            "A cut between the two sites looks like the end of the primary: go on only if users are not served there.";
+        let cut = "A network outage looks the same. Continue only if the primary serves no users.";
         let mut text = match (answering, silent) {
             (0, 0) => cut.to_owned(),
             (0, _) => format!(
-                "WARNING: none of {clusters} answers from here either: this site may be the one that is cut off. Go on only if you know \
-                 from elsewhere that the primary serves no users."
+                "WARNING: 0 of {clusters} reachable from here. This site may be the one that is cut off. Continue \
+                 only if you know from another source that the primary serves no users."
             ),
-            (1, _) => format!("{cut} 1 of {clusters} answers from here."),
-            (_, _) => format!("{cut} {answering} of {clusters} answer from here."),
+            (_, 0) => format!("{cut} {answering} of {clusters} reachable: this site is probably not cut off."),
+            (_, _) => format!("{cut} {answering} of {clusters} reachable from here."),
         };
-        if answering > 0 && silent == 0 {
-            text.pop();
-            text += ": this site is probably not the one that is cut off.";
-        }
         if unusable > 0 {
-            text += &format!(" Not asked, because the kubeconfig cannot be used: {unusable}.");
+            text += &format!(" Not checked: {}.", count(unusable, "unusable kubeconfig"));
         }
         text
     }
@@ -50,17 +45,17 @@ mod tests {
     #[test]
     fn workload_clusters_tell_which_site_is_cut_off() {
         for (answering, silent, unusable, said) in [
-            (0, 0, 0, "go on only if users are not served there."),
-            (2, 0, 0, "2 of 2 workload clusters answer from here: this site is probably not"),
-            (1, 0, 0, "1 of 1 workload cluster answers from here: this site is probably not"),
-            (1, 2, 0, "1 of 3 workload clusters answers from here."),
+            (0, 0, 0, "Continue only if the primary serves no users"),
+            (2, 0, 0, "2 of 2 workload clusters reachable: this site is probably not cut off."),
+            (1, 0, 0, "1 of 1 workload cluster reachable: this site is probably not cut off."),
+            (1, 2, 0, "1 of 3 workload clusters reachable from here."),
             (
                 0,
                 2,
                 0,
-                "WARNING: none of 2 workload clusters answers from here either: this site may be the one that is cut off.",
+                "WARNING: 0 of 2 workload clusters reachable from here. This site may be the one that is cut off.",
             ),
-            (0, 0, 1, "served there. Not asked, because the kubeconfig cannot be used: 1."),
+            (0, 0, 1, "serves no users. Not checked: 1 unusable kubeconfig."),
         ] {
             let text = Workloads { answering, silent, unusable }.text();
             assert!(text.contains(said), "no {said:?} in {text}");

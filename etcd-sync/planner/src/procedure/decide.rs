@@ -164,25 +164,20 @@ pub fn may_switch_over(findings: &[Finding], accepted: &[String], silent: bool) 
 /// How the preflight ended as the first step of a run; `None`: an earlier attempt made it.
 pub fn preflight_outcome(findings: Option<&[Finding]>) -> Outcome {
     let Some(findings) = findings else {
-        return Outcome::Skipped("checked when the run was begun".into());
+        return Outcome::Skipped("checked when the run started".into());
     };
     let of = |level| findings.iter().filter(move |finding| finding.level == level);
-    let names = |level| {
-        let mut names: Vec<&str> = of(level).map(|finding| finding.check.name()).collect();
+    let is_skipped = |finding: &&Finding| finding.is_silence && finding.level == Level::Warn;
+    let mut parts = vec![format!("{} passed", of(Level::Pass).count())];
+    for (level, label) in [(Level::Warn, "warnings"), (Level::Fail, "failed and accepted")] {
+        let mut names: Vec<&str> =
+            of(level).filter(|finding| !is_skipped(finding)).map(|finding| finding.check.name()).collect();
         names.dedup();
-        names.join(", ")
-    };
-    let passed = of(Level::Pass).count();
-    match (of(Level::Warn).count(), of(Level::Fail).count()) {
-        (0, 0) => Outcome::Done(format!("{passed} passed")),
-        (_, 0) => Outcome::Warned(format!("{passed} passed; warned: {}", names(Level::Warn))),
-        (0, _) => Outcome::Warned(format!("{passed} passed; failed and accepted: {}", names(Level::Fail))),
-        _ => Outcome::Warned(format!(
-            "{passed} passed; warned: {}; failed and accepted: {}",
-            names(Level::Warn),
-            names(Level::Fail)
-        )),
+        parts.extend((!names.is_empty()).then(|| format!("{label}: {}", names.join(", "))));
     }
+    let skipped = findings.iter().filter(is_skipped).count();
+    parts.extend((skipped > 0).then(|| format!("{skipped} not checked (primary is down)")));
+    if parts.len() == 1 { Outcome::Done(parts.join("; ")) } else { Outcome::Warned(parts.join("; ")) }
 }
 
 #[cfg(test)]
@@ -268,9 +263,14 @@ mod tests {
         assert_eq!(missed(&missing(3), Some(3), &[], true), Ok(Question::None));
         assert_eq!(missed(&missing(3), None, &[], false), Ok(Question::Ask));
         for (accepted, checks, yes, said) in [
-            (Some(2), &[][..], false, "keys missed: 3, and --accept-missing says 2"),
-            (None, &accept[..], false, "keys missed: 3; --accept does not cover missed keys: give --accept-missing 3"),
-            (None, &[][..], true, "keys missed: 3"),
+            (Some(2), &[][..], false, "keys missing: 3, but --accept-missing is 2"),
+            (
+                None,
+                &accept[..],
+                false,
+                "keys missing: 3. --accept does not cover missing keys; pass --accept-missing 3",
+            ),
+            (None, &[][..], true, "keys missing: 3"),
         ] {
             assert_eq!(missed(&missing(3), accepted, checks, yes).unwrap_err().to_string(), said);
         }
@@ -280,7 +280,7 @@ mod tests {
     fn what_failed_must_be_accepted_by_name() {
         let findings = [finding(Check::Lag, Level::Fail), finding(Check::Comparison, Level::Fail)];
         let text = may_begin(&findings, &[]).unwrap_err().to_string();
-        assert!(text.contains("fix that first; if you accept the risk, give --accept"), "{text}");
+        assert!(text.contains("Fix the cause first. To accept the risk, pass --accept"), "{text}");
         assert_eq!(may_begin(&findings, &[Check::Lag.name().to_owned()]), Ok(()));
         assert!(matches!(may_begin(&findings, &["nothing".into()]), Err(Refusal::UnknownCheck { .. })));
         let role = [finding(Check::Role, Level::Fail)];
@@ -289,7 +289,7 @@ mod tests {
         let text = may_switch_over(&findings, &[], true).unwrap_err().to_string();
         assert!(text.starts_with("the preflight failed (check)") && text.ends_with("`etcd-sync failover`"), "{text}");
         let text = may_switch_over(&role, &[], true).unwrap_err().to_string();
-        assert!(text.ends_with("if the primary is gone: `etcd-sync failover`"), "{text}");
+        assert!(text.ends_with("If the primary is down, run `etcd-sync failover`"), "{text}");
     }
 
     #[test]
@@ -301,5 +301,11 @@ mod tests {
         assert_eq!(outcome(&[Level::Pass]), Outcome::Done("1 passed".into()));
         assert!(matches!(outcome(&[Level::Pass, Level::Warn]), Outcome::Warned(_)));
         assert!(outcome(&[Level::Warn, Level::Fail]).what().contains("failed and accepted"));
+        let silent = Finding { is_silence: true, ..finding(Check::Role, Level::Warn) };
+        let expected = "0 passed; warnings: lag; 1 not checked (primary is down)";
+        assert_eq!(
+            preflight_outcome(Some(&[finding(Check::Lag, Level::Warn), silent])),
+            Outcome::Warned(expected.into())
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! What a switch leaves to people, once the new primary works.
 
-use common_text::wrap;
+use common_text::{WIDTH, wrap};
 use serde::{Deserialize, Serialize};
 
 use super::{Command, Outcome, Restarting, Run, State, Step};
@@ -13,6 +13,16 @@ const SCRIPT: &str = "ensure-asm-template.sh";
 pub const STOP_API_SERVER: &str =
     "mkdir -p /etc/kubernetes/stopped && mv /etc/kubernetes/manifests/kube-apiserver.yaml /etc/kubernetes/stopped/";
 
+/// Lays out a shell command on lines of its own, broken only where it can still be pasted.
+pub fn command_text(command: &str, indent: &str) -> String {
+    // A label selector may contain a line break.
+    let broken = match indent.len() + command.len() > WIDTH {
+        true => command.replace(" && ", " &&\n").replace(" in (", " in\n("),
+        false => command.to_owned(),
+    };
+    broken.lines().map(|line| format!("{indent}{line}\n")).collect()
+}
+
 /// Something that a command cannot do, or has not done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -21,6 +31,9 @@ pub struct Left {
     pub what: String,
     /// Users are not served as they should be before it is done.
     pub urgent: bool,
+    /// The shell command at the end of `what`, if there is one.
+    #[serde(skip)]
+    command: Option<String>,
 }
 
 impl Run {
@@ -30,7 +43,7 @@ impl Run {
             return Vec::new();
         }
         let mut left = Vec::new();
-        let mut add = |urgent: bool, what: String| left.push(Left { what, urgent });
+        let mut add = |item: Left| left.push(item);
         let is_not_planned = |step| self.plan.iter().any(|planned| planned.step == step && planned.is_skipped());
         let warned = |step| match self.outcome(step) {
             Some(Outcome::Warned(what)) => Some(what.as_str()),
@@ -38,63 +51,64 @@ impl Run {
         };
         if is_not_planned(Step::DnsSwitch) {
             let domain = if self.without_platform { "your domain" } else { "the platform's domain" };
-            add(true, format!("point {domain} at this cluster: users still reach the old one"));
+            add(Left::now(format!("Point {domain} at this cluster. Users still reach the old primary.")));
         }
-        for step in [Step::DnsVerify, Step::DnsInside] {
-            warned(step).into_iter().for_each(|what| add(true, format!("see to the domain: {what}")));
+        for what in [Step::DnsVerify, Step::DnsInside].into_iter().filter_map(warned) {
+            add(Left::now(format!("Check DNS: {what}")));
         }
         if is_not_planned(Step::RestartServices) && !self.without_platform {
-            let delete = format!("kubectl -n cpaas-system delete pod -l '{SERVICES_AT_ONCE}'");
-            add(
-                true,
-                format!(
-                    "restart what holds old state, where it runs (if Elasticsearch does, run {SCRIPT} first): {delete}"
-                ),
+            let what = format!(
+                "Restart the services that cache old state. If Elasticsearch is installed, run {SCRIPT} first. Then \
+                 run:"
             );
+            add(Left::now(what).with_command(format!("kubectl -n cpaas-system delete pod -l '{SERVICES_AT_ONCE}'")));
         }
-        if self.accepted.stale_clients && self.without_platform {
-            add(true, "restart the clients that watch this cluster from outside: they keep the old cluster's objects, without an error".into());
-        } else if self.accepted.stale_clients {
-            add(
-                true,
-                "restart what watches this platform from outside of this cluster: it goes on with the old cluster's objects, and no error \
-                 tells it. In workload clusters: kubectl -n cpaas-system rollout restart deployments"
-                    .into(),
-            );
+        if self.accepted.stale_clients {
+            let what = "Restart the external clients that watch this cluster. They keep the old primary's objects and \
+                 report no error.";
+            add(match self.without_platform {
+                true => Left::now(what),
+                false => Left::now(format!("{what} In each workload cluster, run:"))
+                    .with_command("kubectl -n cpaas-system rollout restart deployments"),
+            });
         }
-        warned(Step::RestartServices).into_iter().for_each(|what| add(true, what.to_owned()));
-        warned(Step::Activate).into_iter().for_each(|what| add(true, what.to_owned()));
+        for what in [Step::RestartServices, Step::Activate].into_iter().filter_map(warned) {
+            add(Left::now(what));
+        }
         let restarted = self.note(Step::RestartServices).and_then(|note| Restarting::deserialize(note).ok());
         if restarted.is_some_and(|restarted| restarted.has_elasticsearch() && restarted.prepared.is_none()) {
-            add(
-                false,
-                format!(
-                    "run the platform's {SCRIPT}, which must not be skipped, then restart Elasticsearch once more: kubectl -n cpaas-system \
-                     delete pod -l {ELASTICSEARCH} (next time: --before-elasticsearch-command)"
-                ),
+            let what = format!(
+                "Run the platform's {SCRIPT}. Do not skip it (--before-elasticsearch-command can run it next time). \
+                 Then restart Elasticsearch again:"
             );
+            add(Left::later(what).with_command(format!("kubectl -n cpaas-system delete pod -l {ELASTICSEARCH}")));
         }
         if !self.without_platform {
-            add(false, "clear the browser's cache, then open the platform's page".into());
+            add(Left::later("Clear the browser cache, then open the platform's page."));
         }
         if self.command == Command::Failover {
-            add(false, "if the old primary is back within minutes, and users are still on it: `etcd-sync undo`".into());
+            add(Left::later(
+                "If the old primary returns within minutes and users are still on it, you can reverse the failover \
+                 with `etcd-sync undo`.",
+            ));
         }
-        let stop = match self.without_kubernetes {
-            true => "keep all writers away from it".to_owned(),
-            false => format!("stop its API servers before anybody uses it (on each node: {STOP_API_SERVER})"),
-        };
-        add(
-            false,
-            format!(
-                "this cluster has no standby now. When the old primary is back, {stop}, and make it the standby: `etcd-sync rejoin`, here"
-            ),
-        );
+        add(match self.without_kubernetes {
+            true => Left::later("When the old primary is available, let no client write to it."),
+            false => Left::later(
+                "When the old primary is available, stop its API servers before anyone uses it. On each of its \
+                 control plane nodes, run:",
+            )
+            .with_command(STOP_API_SERVER),
+        });
+        add(Left::later(
+            "Then run `etcd-sync rejoin` here to make the old primary the standby. Until then, this cluster has no \
+             standby.",
+        ));
         if !self.without_platform {
-            add(
-            false,
-            "if the old primary never comes back: stop forwarding port 2379 on the virtual IPs. `rejoin` and the synchronizer need it".into(),
-        );
+            add(Left::later(
+                "If the old primary will never return, stop forwarding port 2379 on the virtual IPs. Otherwise keep \
+                 it: `rejoin` and the synchronizer need it.",
+            ));
         }
         left
     }
@@ -111,15 +125,33 @@ impl Run {
 }
 
 impl Left {
+    /// A task that users are waiting for.
+    pub fn now(what: impl Into<String>) -> Left {
+        Left { what: what.into(), urgent: true, command: None }
+    }
+
+    /// A task that is not urgent.
+    pub fn later(what: impl Into<String>) -> Left {
+        Left { urgent: false, ..Left::now(what) }
+    }
+
+    fn with_command(self, command: impl Into<String>) -> Left {
+        let command = command.into();
+        Left { what: format!("{} {command}", self.what), command: Some(command), ..self }
+    }
+
     /// All of them for people.
     pub fn text(left: &[Left]) -> String {
         let mut text = if left.is_empty() { String::new() } else { "\nLEFT TO YOU\n".to_owned() };
-        for (index, Left { what, urgent }) in left.iter().enumerate() {
+        for (index, Left { what, urgent, command }) in left.iter().enumerate() {
             let now = if *urgent { "NOW: " } else { "" };
+            let command = command.as_deref().unwrap_or_default();
+            let what = what.strip_suffix(command).unwrap_or(what);
             text += &wrap(&format!("{now}{what}"), &format!("  {}  ", index + 1), "     ");
+            text += &command_text(command, "       ");
         }
         if left.iter().any(|left| left.urgent) {
-            text += "Exit code 3: users wait for what is marked NOW.\n";
+            text += "Exit code 3: users are affected until the steps marked NOW are done.\n";
         }
         text
     }

@@ -32,21 +32,19 @@ pub enum Server {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Alive {
     /// Its etcd.
-    #[error("the primary answers: its etcd takes reads and writes")]
+    #[error("the primary is up: its etcd accepts reads and writes")]
     Etcd,
     /// Its API server.
-    #[error("the primary's API server {0} is ready: the primary serves, although its etcd cannot be reached from here")]
+    #[error("the primary is up: its API server {0} is ready, although its etcd is not reachable from here")]
     Api(String),
     /// The synchronizer has a connection.
-    #[error(
-        "the synchronizer still receives from the primary, although this command cannot reach it: the primary is alive"
-    )]
+    #[error("the primary is up: the synchronizer still receives from it, although this command cannot reach it")]
     Receiving,
     /// Something answers, but not this command.
-    #[error("it is not known whether the primary is alive ({0})")]
+    #[error("the primary may still be up ({0})")]
     Unknown(String),
     /// Something answers and serves nothing.
-    #[error("{0} answers, but nothing there serves: no etcd member has a quorum, no API server is ready")]
+    #[error("the primary responds ({0}), but no etcd member has a quorum and no API server is ready")]
     Answers(String),
 }
 

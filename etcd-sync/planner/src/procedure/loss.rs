@@ -7,6 +7,9 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use serde::{Deserialize, Serialize};
 
+/// Within this time, the time of day identifies a moment.
+const RECENT_MS: u64 = 12 * 60 * 60 * 1000;
+
 /// The most that can be lost: what the primary acknowledged behind the last revision applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -56,83 +59,77 @@ impl Loss {
         Some((seen.revision - self.applied_revision).max(0) as u64 + u64::from(self.offset > 0))
     }
 
-    /// For people before they decide.
+    /// The possible loss and the standby's state, shown before the confirmation.
     pub fn brief(&self) -> String {
-        row("Here", &format!("{} ({} ago)", self.applied(), self.ago(self.applied_ms)))
-            + &row("Lost at most", &self.lost())
+        wrap(&self.statement(), "", "") + &wrap(&self.applied(), "", "")
     }
 
     fn ago(&self, at_ms: u64) -> String {
         span(Duration::from_millis(self.now_ms.saturating_sub(at_ms)))
     }
 
-    /// For people, with all that is known.
+    /// The same with the evidence, for the journal.
     pub fn text(&self) -> String {
-        let ago = |at_ms| self.ago(at_ms);
-        let mut text = "What is lost at most\n".to_owned();
-        text += &row("Applied here", &self.applied());
-        text += &row("Written here", &format!("{}, {} ago", moment(self.applied_ms), ago(self.applied_ms)));
-        let sign = |seen: &PrimaryContact| {
-            format!("revision {} at {}, {} ago", seen.revision, moment(seen.at_ms), ago(seen.at_ms))
-        };
-        text += &row("Last seen there", &self.seen.as_ref().map_or_else(|| "nothing is on record".to_owned(), sign));
+        let at = |at_ms| format!("{}, {} ago", moment(at_ms), self.ago(at_ms));
+        let contact = |seen: &PrimaryContact| format!("revision {} at {}", seen.revision, at(seen.at_ms));
+        let mut text = self.brief() + &row("Last checkpoint", &at(self.applied_ms));
+        text += &row("Last contact", &self.seen.as_ref().map_or_else(|| "none recorded".to_owned(), contact));
         if let Some(compared) = &self.compared {
-            text += &row("Monitor saw", &sign(compared));
+            text += &row("Monitor saw", &contact(compared));
         }
-        text + &row("Lost at most", &self.lost())
+        text
     }
 
-    /// What was acknowledged there and is not here.
-    fn lost(&self) -> String {
+    /// The writes that may be lost, and how many of them are known.
+    pub fn statement(&self) -> String {
         let revision = self.applied_revision;
-        let after = match self.newest() {
-            None => "how many changes that are is not known".to_owned(),
-            Some(seen) => {
-                let known = self.known_revisions().unwrap_or(0);
-                let at = moment(seen.at_ms);
-                let known = match known {
-                    0 => "none is known".to_owned(),
-                    known => format!("{} known", count(known, "revision")),
-                };
-                format!("{known}, and whatever it took between {at} and its end")
-            }
+        if revision == 0 {
+            return "Any write that was not copied yet may be lost.".to_owned();
+        }
+        let seen = self.newest().map(|seen| self.clock(seen.at_ms)).zip(self.known_revisions());
+        let is_streaming = self.phase == Phase::Streaming;
+        let writes = match (&seen, self.offset) {
+            // A time is a safe bound only if the standby has every revision that the primary had then.
+            (Some((at, 0)), _) if is_streaming => format!("Writes after {at}"),
+            (_, 0) => format!("Writes after revision {revision}"),
+            _ => format!("The rest of revision {revision} and later writes"),
         };
-        let lost = match self.offset {
-            _ if revision == 0 => "what the primary acknowledged, but for what was copied".to_owned(),
-            0 => format!("what the primary acknowledged after revision {revision}"),
-            _ => format!("the rest of revision {revision}, and what the primary acknowledged after it"),
+        let unless = if is_streaming { "" } else { ", unless they were already copied" };
+        let known = match seen {
+            None => "Their number is unknown.".to_owned(),
+            Some((_, 0)) => "None are known.".to_owned(),
+            Some((at, known)) => format!("The primary was {} ahead at {at}.", count(known, "revision")),
         };
-        let copied = if self.phase == Phase::Streaming || revision == 0 { "" } else { ", but for what was copied" };
-        format!("{lost}{copied}: {after}")
+        format!("{writes} may be lost{unless}. {known}")
     }
 
-    /// What is here, as far as it is known.
+    /// The time of day, or the full date for a moment that is not recent.
+    fn clock(&self, at_ms: u64) -> String {
+        let moment = moment(at_ms);
+        match moment.split_once('T') {
+            Some((_, time)) if self.now_ms.abs_diff(at_ms) < RECENT_MS => time.replace('Z', " UTC"),
+            _ => moment,
+        }
+    }
+
+    /// The part of the primary's history that the standby has.
     fn applied(&self) -> String {
-        let (revision, changes) = (self.applied_revision, count(self.offset, "change"));
-        let copying = match self.phase {
-            Phase::Streaming => None,
-            Phase::FirstSync => Some("the first sync was never complete"),
-            Phase::Resync => Some("a resync was under way"),
-        };
-        match (copying, revision, self.offset) {
-            (None, _, 0) => format!("everything up to revision {revision} of the primary"),
-            (None, _, _) => format!(
-                "everything before revision {revision} of the primary, and of that revision itself only the first {changes}: what it \
-                 changed together is here in part"
-            ),
-            (Some(why), 0, _) => {
-                format!(
-                    "it is not known what: {why}, and the standby is not consistent with any revision of the primary"
-                )
+        let revision = self.applied_revision;
+        let bound = if self.offset == 0 { "up to" } else { "before" };
+        let has = format!("The standby has everything {bound} revision {revision}");
+        let why = match self.phase {
+            Phase::Streaming if self.offset == 0 => {
+                return format!("{has} (checkpoint {} ago).", self.ago(self.applied_ms));
             }
-            (Some(why), _, 0) => format!(
-                "everything up to revision {revision} of the primary, and a part of what came later: {why}, and the standby is not consistent with \
-                 one single revision"
-            ),
-            (Some(why), _, _) => format!(
-                "everything before revision {revision} of the primary, and a part of what came later: {why}, and the standby is not consistent with \
-                 one single revision"
-            ),
+            Phase::Streaming => {
+                return format!("{has}, and only the first {} of that revision.", count(self.offset, "change"));
+            }
+            Phase::FirstSync => "The first sync never finished",
+            Phase::Resync => "A resync was in progress",
+        };
+        match revision {
+            0 => format!("{why}, so the standby is not consistent with any revision of the primary."),
+            _ => format!("{has}, and some later writes. {why}, so it is not consistent with any single revision."),
         }
     }
 }

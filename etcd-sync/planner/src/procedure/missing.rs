@@ -38,15 +38,12 @@ impl Missing {
         text += &list(&self.missed_keys.iter().map(String::as_str).collect::<Vec<_>>(), self.missed);
         text += &match self.doomed.len() {
             0 if self.unreadable > 0 => String::new(),
-            0 => wrap(
-                "No object of the standby depends on a missing owner: as far as can be seen, nothing else is deleted.",
-                "",
-                "",
-            ),
+            0 => wrap("No object on the standby was found to depend on a missing owner.", "", ""),
             doomed => {
                 let keys: Vec<&str> = self.doomed.iter().map(|key| &**key).collect();
                 let what = format!(
-                    "DESTROYED by the standby's controllers, because their owners or namespaces are not there, or going: {}",
+                    "DESTROYED by the standby's controllers, because the owner or namespace is missing or being \
+                     deleted: {}",
                     count(doomed as u64, "key")
                 );
                 wrap(&what, "", "  ") + &list(&keys, doomed as u64)
@@ -54,16 +51,18 @@ impl Missing {
         };
         if self.unreadable > 0 {
             let what = format!(
-                "{} of the standby cannot be read here, so the list is not complete: give the API servers' --encryption-config",
+                "{} on the standby cannot be decrypted, so this list is incomplete. Pass the API servers' encryption \
+                 configuration with --encryption-config.",
                 count(self.unreadable, "value")
             );
             text += &wrap(&what, "NOT KNOWN: ", "  ");
         }
         if self.machines() {
-            let what = "Machine objects are among them. Going on DESTROYS VIRTUAL MACHINES.";
+            let what = "These include Machine objects. A failover DESTROYS VIRTUAL MACHINES.";
             text += &wrap(what, "WARNING: ", "         ");
         }
-        let first = "Get them back first: `etcd-sync repair` takes them from this standby's own history. What it does not list, only the primary has. If they cannot be brought back, and you have read what is destroyed:";
+        let first = "Run `etcd-sync repair` first: it recovers missing keys from the standby's own history. Keys that it \
+             does not list exist only on the primary. If you cannot recover them and accept the loss, run:";
         text += &wrap(first, "", "");
         text + &format!("  etcd-sync failover … --accept-missing {}\n", self.missed)
     }

@@ -62,7 +62,31 @@ pub enum WritersHow {
     Command(String),
 }
 
-/// The plan of a switchover or a failover.
+/// Stored phrases, and the phrases that are shown in their place.
+///
+/// A resumed run compares its stored plan with the new one word by word. If the stored wording changed, a run of an earlier
+/// release would be refused, or would repeat finished steps. So only the displayed wording may change.
+const SHOWN_AS: [(&str, &str); 12] = [
+    ("put in place what waits: volumes, unbound claims", "activate waiting objects (volumes, unbound claims)"),
+    ("see whether the old primary's etcd can be reached", "check whether the old primary's etcd is reachable"),
+    ("nobody writes to its etcd any more", "writes stop"),
+    ("nobody writes to the primary's etcd any more", "writes stop"),
+    ("wait until the standby has the primary's last revision", "wait until the standby has caught up"),
+    ("compare all keys and values, exactly", "compare all keys and values"),
+    ("every name server answers", "every name server returns"),
+    (", where it is installed", ", if installed"),
+    ("no API server of the standby is known (--standby-api-server)", "--standby-api-server is not set"),
+    ("no --domain is given", "--domain is not set"),
+    ("no --lookup-pod is given", "--lookup-pod is not set"),
+    ("nothing is to be restarted", "nothing to restart"),
+];
+
+/// The displayed form of a planned step's stored description.
+pub(super) fn shown(stored: &str) -> String {
+    SHOWN_AS.iter().fold(stored.to_owned(), |text, (stored, shown)| text.replace(stored, shown))
+}
+
+/// The plan of a switchover or a failover. Its wording is stored and compared, so it must not change.
 pub fn plan(intent: &Intent) -> Vec<Planned> {
     let steps = intent.command.steps().iter();
     steps.filter_map(|&step| Some(Planned { step, what: what(intent, step)? })).collect()

@@ -10,16 +10,16 @@ use super::{Command, Missing, Step};
 pub enum Refusal {
     /// It would end in the middle, with users on neither side.
     #[error(
-        "this command goes through the API server of the primary, which must stop on the way: run it on the other cluster, which is to take over"
+        "this command uses the API server of the primary, which the switchover stops. Run it on the standby cluster"
     )]
     ThroughPrimary,
     /// The standby has no record of the link.
-    #[error("nothing was ever synchronized into this standby: check --standby-endpoints and --link")]
+    #[error("this standby was never synchronized. Check --standby-endpoints and --link")]
     NeverSynchronized,
     /// The standby was promoted before.
     #[error(
-        "this cluster is primary already{}: to switch back, make the other cluster its standby with `etcd-sync rejoin`, then run \
-         this command there, with its own installation",
+        "this cluster is already the primary{}. To switch back, make the other cluster its standby with `etcd-sync \
+         rejoin`, then run this command on the other cluster, with the installation there",
         by_run(run)
     )]
     IsPrimary {
@@ -28,47 +28,48 @@ pub enum Refusal {
     },
     /// The standby is a primary that handed over.
     #[error(
-        "this cluster is demoted: run {run} handed over from it to the other one; check --primary-endpoints and --standby-endpoints"
+        "this cluster is a demoted primary (run {run}), not a standby. Check --primary-endpoints and \
+         --standby-endpoints"
     )]
     IsDemoted {
         /// The run that marked it.
         run: String,
     },
     /// The role is one that this program never writes.
-    #[error("the role of this cluster is \"{found}\", which this program never writes: find out who wrote it")]
+    #[error("this cluster has the unknown role \"{found}\". Find out who wrote it")]
     UnknownRole {
         /// It, for people.
         found: String,
     },
     /// The standby has only a part of the data.
     #[error(
-        "the first sync was never complete: the standby holds only a part of what the primary had, and no flag makes it \
-         more; bring the primary back, or restore a backup of its etcd"
+        "the first sync never finished, so the standby has only part of the primary's data. No flag overrides this. \
+         Recover the primary, or restore a backup of its etcd"
     )]
     FirstSync,
     /// The standby is between two states.
     #[error(
-        "a resync was under way: the standby is not consistent with any single revision of the primary, and it is not known \
-         what is missed; if there is no other option, give --accept-unchecked"
+        "a resync was in progress, so the standby is not consistent with any single revision of the primary, and \
+         keys may be missing. If you have no other option, pass --accept-unchecked"
     )]
     Resync,
     /// A failover is for a primary that is gone.
     #[error(
-        "{alive}, and what it takes from now on would be lost: use `etcd-sync switchover`, or stop the primary; to go on all \
-         the same, give --despite-live-primary \"{LOSE_ITS_WRITES}\""
+        "{alive}. A failover would lose its new writes. Use `etcd-sync switchover`, or stop the primary. To continue \
+         anyway, pass --despite-live-primary \"{LOSE_ITS_WRITES}\""
     )]
     Alive {
         /// What shows it.
         alive: Alive,
     },
     /// Something answers there, and nobody can be asked.
-    #[error("{alive}; if users are not served there, give --despite-live-primary \"{SERVES_NOTHING}\"")]
+    #[error("{alive}. If it serves no users, pass --despite-live-primary \"{SERVES_NOTHING}\"")]
     PerhapsAlive {
         /// What answers.
         alive: Alive,
     },
     /// The operator was asked about it and did not agree.
-    #[error("{alive}: {why}")]
+    #[error("{alive}; {why}")]
     PerhapsAliveDeclined {
         /// What answers.
         alive: Alive,
@@ -76,15 +77,17 @@ pub enum Refusal {
         why: String,
     },
     /// The primary came back while the run was under way.
-    #[error("it shows life again: {alive}. Stop the primary, or give this run up (`etcd-sync journal --abandon`)")]
+    #[error(
+        "the primary responds again; {alive}. Stop the primary, or abandon this run with `etcd-sync journal --abandon`"
+    )]
     AliveAgain {
         /// What shows it.
         alive: Alive,
     },
     /// Others deleted keys on the standby while the run was under way.
     #[error(
-        "others deleted {} on this standby since the plan was shown ({}): put them back with `etcd-sync repair`, then give the same command \
-         again",
+        "another client deleted {} on this standby after the plan was shown ({}). Run `etcd-sync repair`, then run \
+         this command again",
         count(keys.len() as u64, "key"),
         first(keys, keys.len() as u64, 5)
     )]
@@ -93,13 +96,13 @@ pub enum Refusal {
         keys: Vec<String>,
     },
     /// Nobody knows whether keys are missed.
-    #[error("{unknown}; to go on without knowing, give --accept-unchecked")]
+    #[error("{unknown}. To continue anyway, pass --accept-unchecked")]
     Unchecked {
         /// Why not.
         unknown: Unknown,
     },
     /// The operator was asked about it and did not agree.
-    #[error("{unknown}: {why}")]
+    #[error("{unknown}; {why}")]
     UncheckedDeclined {
         /// Why nobody knows.
         unknown: Unknown,
@@ -107,7 +110,7 @@ pub enum Refusal {
         why: String,
     },
     /// Keys are missed.
-    #[error("keys missed: {}{why}", missing.missed)]
+    #[error("keys missing: {}{why}", missing.missed)]
     Missed {
         /// What is missed, and what would be destroyed.
         missing: Box<Missing>,
@@ -115,7 +118,7 @@ pub enum Refusal {
         why: MissedWhy,
     },
     /// There is no such check.
-    #[error("--accept: there is no check {name}; the checks are {known}")]
+    #[error("--accept names an unknown check, {name}. The checks are {known}")]
     UnknownCheck {
         /// The name given.
         name: String,
@@ -123,7 +126,12 @@ pub enum Refusal {
         known: String,
     },
     /// Checks of the preflight failed.
-    #[error("the preflight failed ({}): fix that first{}{}", failed.join(", "), accept(failed, *acceptable), if_gone(*silent))]
+    #[error(
+        "the preflight failed ({}). Fix the cause first{}{}",
+        failed.join(", "),
+        accept(failed, *acceptable),
+        if_gone(*silent)
+    )]
     Preflight {
         /// The names of the checks.
         failed: Vec<&'static str>,
@@ -152,8 +160,8 @@ pub enum Refusal {
     },
     /// The run was begun with other flags.
     #[error(
-        "run {run} is not finished, and it was begun with other flags: they change its step {}; give the flags it was begun with \
-         (`etcd-sync journal {run}` shows its plan), or give it up with `etcd-sync journal --abandon`",
+        "run {run} is not finished, and it was started with other flags for its step {}. Use the same flags \
+         (`etcd-sync journal {run}` shows the run), or abandon it with `etcd-sync journal --abandon`",
         step.name()
     )]
     OtherFlags {
@@ -164,20 +172,20 @@ pub enum Refusal {
     },
     /// The synchronizer started over since everything was compared.
     #[error(
-        "the synchronizer copies everything again: the standby is not consistent with any single revision of the primary; give \
-         the same command again when `etcd-sync status` says streaming"
+        "the synchronizer started a resync, so the standby is not consistent with any single revision of the \
+         primary. Run this command again when `etcd-sync status` shows streaming"
     )]
     CopiesAgain,
     /// The primary took a write after everything was compared.
-    #[error("the primary was written to again ({what}): stop its API servers")]
+    #[error("the primary accepted another write ({what}). Stop its API servers")]
     WrittenAgain {
         /// The key and its revision.
         what: String,
     },
     /// A key vanished from the standby after everything was compared.
     #[error(
-        "{key} was deleted on the standby since everything was compared: give the same command again when the synchronizer has \
-         put it back"
+        "{key} was deleted on the standby after the comparison. Wait until the synchronizer has repaired it, then \
+         run this command again"
     )]
     DeletedSince {
         /// The key.
@@ -189,19 +197,21 @@ pub enum Refusal {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unknown {
     /// There is no comparison.
-    #[error("nobody knows whether keys are missed on this standby (--monitor URL names the monitor that may know)")]
+    #[error(
+        "it is not known whether keys are missing on this standby (pass --monitor URL to use the last check of the \
+         monitor)"
+    )]
     NoVerdict,
     /// The last comparison did not get to its end.
     #[error("{0} differences were not examined")]
     Unproved(u64),
     /// The last comparison says little about what the standby received last.
-    #[error(
-        "the monitor's last comparison is too old: it was made more than 15 minutes before the last contact with the primary"
-    )]
+    #[error("the monitor's last check is too old (more than 15 minutes before the last contact with the primary)")]
     TooOld,
     /// Others may have deleted keys on the standby, and nobody has judged that part of its history.
     #[error(
-        "nobody knows what others deleted on this standby: etcd has compacted a part of its history that nobody had judged"
+        "it is not known whether other clients deleted keys on this standby, because etcd compacted history that was \
+         not checked yet"
     )]
     History,
 }
@@ -223,9 +233,9 @@ impl std::fmt::Display for MissedWhy {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             MissedWhy::NotAccepted => Ok(()),
-            MissedWhy::OtherNumber(accepted) => write!(f, ", and --accept-missing says {accepted}"),
+            MissedWhy::OtherNumber(accepted) => write!(f, ", but --accept-missing is {accepted}"),
             MissedWhy::NotCovered(missed) => {
-                write!(f, "; --accept does not cover missed keys: give --accept-missing {missed}")
+                write!(f, ". --accept does not cover missing keys; pass --accept-missing {missed}")
             }
             MissedWhy::Declined(why) => write!(f, "; {why}"),
         }
@@ -237,19 +247,22 @@ fn by_run(run: &Option<String>) -> String {
 }
 
 fn accept(failed: &[&str], acceptable: bool) -> String {
-    if acceptable { format!("; if you accept the risk, give --accept {}", failed.join(",")) } else { String::new() }
+    if acceptable { format!(". To accept the risk, pass --accept {}", failed.join(",")) } else { String::new() }
 }
 
 fn if_gone(silent: bool) -> &'static str {
-    if silent { "; if the primary is gone: `etcd-sync failover`" } else { "" }
+    if silent { ". If the primary is down, run `etcd-sync failover`" } else { "" }
 }
 
 fn other_command(run: &str, command: Command, holder: Option<&str>) -> String {
     let run = format!("run {run} of `etcd-sync {}`", command.name());
     match holder {
-        Some(who) => format!(
-            "{who} carries {run} out at this moment, or did until a few seconds ago: leave it to that command, or stop it first"
+        Some(who) => {
+            format!("{who} is executing {run}, or was a few seconds ago. Wait for that command, or stop it first")
+        }
+        None => format!(
+            "{run} is not finished. Run that command again to finish it, or abandon it with `etcd-sync journal \
+             --abandon`"
         ),
-        None => format!("{run} is not finished: go on with it, or give it up with `etcd-sync journal --abandon`"),
     }
 }

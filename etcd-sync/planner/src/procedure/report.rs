@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common_text::{count, moment, span, wrap};
-use etcd_sync_core::link::state::Phase;
+
 use serde_json::{Value, json};
 
+use super::plan::shown;
 use super::{Command, Outcome, Planned, Replanned, Run, State, Step, StepRecord};
 
 /// Where a step's words begin: behind number, name, outcome and time.
@@ -17,18 +18,20 @@ impl Run {
     pub fn plan_text(&self) -> String {
         let mut text = format!("Plan of run {}\n", self.id);
         let mut skipped: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        let taken = self.plan.iter().filter(|planned| !planned.is_skipped());
+        let width = taken.map(|planned| planned.step.name().len()).max().unwrap_or(0);
         for (index, planned) in self.plan.iter().enumerate() {
             match planned.what.strip_prefix(Planned::SKIPPED) {
                 Some(why) => skipped.entry(why).or_default().push(planned.step.name()),
                 None if planned.step == Step::Preflight => {}
                 None => {
-                    let first = format!("  {:2}  {:20}  ", index + 1, planned.step.name());
-                    text += &wrap(&planned.what, &first, &" ".repeat(first.len()));
+                    let first = format!("  {:2}  {:width$}  ", index + 1, planned.step.name());
+                    text += &wrap(&shown(&planned.what), &first, &" ".repeat(first.len()));
                 }
             }
         }
         for (why, steps) in skipped {
-            text += &wrap(&format!("{}: {why}", steps.join(", ")), "  skipped  ", "           ");
+            text += &wrap(&format!("{} ({})", steps.join(", "), shown(why)), "  skipped  ", "           ");
         }
         text
     }
@@ -42,7 +45,7 @@ impl Run {
             Some(outcome) => (outcome.name(), outcome.what()),
             None => ("interrupted", ""),
         };
-        wrap(what, &format!("  {number:2}  {:20} {outcome:11} {took:>6}  ", record.step.name()), INDENT)
+        wrap(what, &format!("  {number:2}  {:20} {outcome:7} {took:>6}  ", record.step.name()), INDENT)
     }
 
     /// How it ended: what was lost, and how long it took.
@@ -50,15 +53,16 @@ impl Run {
         let mut text = String::new();
         match self.state {
             State::Completed if self.command == Command::Rejoin && self.warns() => {
-                text += &format!("The rejoin has ended, with a warning (run {}).\n", self.id);
+                text += &format!("The rejoin ended with a warning (run {}).\n", self.id);
             }
             State::Completed => text += &format!("{} is complete (run {}).\n", capital(self.command), self.id),
             State::Abandoned => text += &format!("Run {} was abandoned.\n", self.id),
-            State::Undone => text += &format!("Run {} was taken back: `etcd-sync undo`.\n", self.id),
+            State::Undone => text += &format!("Run {} was reversed by `etcd-sync undo`.\n", self.id),
             State::Open => {
                 let next = self.next().map_or("", Step::name);
                 let goes_on = format!(
-                    "Run {} stopped at {next}. Fix the cause and give the same command again: it goes on there.",
+                    "Run {} stopped at {next}. Fix the cause, then run the same command again to continue from that \
+                     step.",
                     self.id
                 );
                 text += &wrap(&goes_on, "", "");
@@ -69,7 +73,7 @@ impl Run {
             if let Some(recovery) = self.recovery() {
                 let from = match self.last(Step::StopWriters) {
                     Some(_) => "from stopping the writers",
-                    None => "from the call of this command",
+                    None => "from the start of this command",
                 };
                 let took = span(Duration::from_millis(recovery.until_ms - recovery.from_ms));
                 text += &wrap(
@@ -106,33 +110,29 @@ impl Run {
                 (Some(compared), Some(_)) if self.has_every_key() => {
                     format!("{}; {}", compared.what(), self.filtered.join("; "))
                 }
-                (_, Some(Outcome::Warned(what))) => format!("something was lost, or it is not known: {what}"),
-                (Some(Outcome::Warned(what)), _) => format!("not proved: {what}"),
-                _ => "not proved".into(),
+                (_, Some(Outcome::Warned(what))) => format!("writes may be lost: {what}"),
+                (Some(Outcome::Warned(what)), _) => format!("not verified: {what}"),
+                _ => "not verified".into(),
             };
         };
-        let mut text = match (loss.phase, loss.applied_revision) {
-            (Phase::Streaming, revision) => format!("what the old primary acknowledged after its revision {revision}"),
-            (_, 0) => "what the old primary acknowledged and a copy under way had not brought".to_owned(),
-            (_, revision) => format!(
-                "what the old primary acknowledged after its revision {revision} and a copy under way had not brought"
-            ),
-        };
-        if loss.offset > 0 {
-            text += &format!(", and of that revision all but the first {}", count(loss.offset, "change"));
-        }
+        let mut text = loss.statement();
         if self.accepted.missed > 0 {
-            text += &format!(", and {} that had been missed before", count(self.accepted.missed, "key"));
+            text += &format!(" Also lost: {}.", count(self.accepted.missed, "missing key"));
         }
-        text + " is lost here; `etcd-sync rejoin` finds and saves it"
+        text + " `etcd-sync rejoin` finds lost writes on the old primary and saves them."
     }
 
     /// Everything the journal has of it.
     pub fn text(&self) -> String {
+        self.history_text() + &self.end_text() + &self.left_text()
+    }
+
+    /// The attempts and steps so far, without a final status.
+    pub fn history_text(&self) -> String {
         let Run { id, command, link, .. } = self;
         let mut text = format!("Run {id}: {} of link {link}, {}\n", command.name(), self.state.name());
         for (index, attempt) in self.attempts.iter().enumerate() {
-            let again = if index == 0 { "begun" } else { "went on" };
+            let again = if index == 0 { "started" } else { "resumed" };
             text += &format!("{again} {} by {}\n", moment(attempt.at_ms), attempt.by);
             text += &self.replanned_text(index);
             let steps = self.steps.iter().filter(|record| record.attempt == index);
@@ -142,16 +142,15 @@ impl Run {
             text += &loss.text();
         }
         // Not begun yet: the call that shows this.
-        text += &self.replanned_text(self.attempts.len());
-        text + &self.end_text() + &self.left_text()
+        text + &self.replanned_text(self.attempts.len())
     }
 
     /// What an attempt planned otherwise.
     fn replanned_text(&self, attempt: usize) -> String {
         let changes = self.replanned.iter().filter(|change| change.attempt == attempt);
         let told = changes.map(|Replanned { step, was, .. }| {
-            let again = if self.last(*step).is_some() { ", and is taken again" } else { "" };
-            let text = format!("{} is not what it was any more ({was}){again}", step.name());
+            let again = if self.last(*step).is_some() { " and runs again" } else { "" };
+            let text = format!("{} has changed{again} (before: {})", step.name(), shown(was));
             wrap(&text, "  other flags:  ", "                ")
         });
         told.collect()
@@ -217,7 +216,7 @@ fn capital(command: Command) -> &'static str {
 /// A list of runs for people, a line each.
 pub fn table(runs: &[Run], link: &str) -> String {
     if runs.is_empty() {
-        return format!("The journal of link {link} is empty: no failover command was ever run for it here.\n");
+        return format!("The journal of link {link} is empty: it has no failover, switchover or rejoin.\n");
     }
     let head = ["RUN", "COMMAND", "STATE", "NEXT", "BY"].map(str::to_owned);
     let rows: Vec<[String; 5]> = std::iter::once(head).chain(runs.iter().map(Run::row)).collect();

@@ -47,7 +47,8 @@ mod tests {
 
     #[test]
     fn who_gave_no_command_for_elasticsearch_is_told_of_the_script() {
-        let script = "ensure-asm-template.sh, which must not be skipped, then restart Elasticsearch once more";
+        let script = "ensure-asm-template.sh. Do not skip it (--before-elasticsearch-command can run it next time). \
+                      Then restart Elasticsearch again";
         assert!(left_text(1, None).contains(script), "{}", left_text(1, None));
         // The step has said how the command ended, and there may be no Elasticsearch.
         for (pods, prepared) in [(1, Some(true)), (1, Some(false)), (0, None)] {

@@ -69,12 +69,12 @@ fn what_is_left_to_people_is_told_when_the_run_is_complete() {
     take(&mut whole, None);
     assert!(!whole.is_urgent() && whole.left_text().contains("etcd-sync rejoin"), "{}", whole.left_text());
     whole.accepted.stale_clients = true;
-    assert!(whole.is_urgent() && whole.left_text().contains("NOW: restart what watches this platform"));
+    assert!(whole.is_urgent() && whole.left_text().contains("NOW: Restart the external clients"));
     let intent = Intent { dns: Err("no --domain is given".into()), ..intent(Command::Failover) };
     let mut without = Run::new("r".into(), Command::Failover, "default", plan(&intent));
     without.attempt("ada@bastion", 0);
     take(&mut without, None);
-    assert!(without.is_urgent() && without.left_text().contains("NOW: point the platform's domain"));
+    assert!(without.is_urgent() && without.left_text().contains("NOW: Point the platform's domain"));
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn a_step_that_was_taken_and_is_wanted_otherwise_is_taken_again_and_told() {
     assert_eq!(run.replan(&to("10.9.9.9")), Ok(()));
     assert_eq!(run.next(), Some(Step::DnsSwitch));
     let said = run.text().split_whitespace().collect::<Vec<_>>().join(" ");
-    for part in ["dns-switch is not what it was", "at 10.1.0.10, through", "taken again", "dns-verify is not"] {
+    for part in ["dns-switch has changed", "at 10.1.0.10, through", "runs again", "dns-verify has changed"] {
         assert!(said.contains(part), "no {part:?} in {said}");
     }
     assert!(run.text().lines().all(|line| line.chars().count() <= WIDTH), "{}", run.text());
@@ -146,7 +146,7 @@ fn a_step_that_was_taken_and_is_wanted_otherwise_is_taken_again_and_told() {
     let mut run = before;
     assert_eq!(run.replan(&plan(&Intent { dns: Err("none".into()), ..intent(Command::Failover) })), Ok(()));
     assert_eq!(run.next(), Some(Step::DnsVerify));
-    assert!(run.text().contains("dns-verify is not what it was"), "{}", run.text());
+    assert!(run.text().contains("dns-verify has changed"), "{}", run.text());
 }
 
 #[test]
@@ -233,6 +233,58 @@ fn the_loss_says_what_is_known_and_what_is_not() {
     assert_eq!(loss(seen(8), 0).known_revisions(), Some(0));
 }
 
+#[test]
+fn the_loss_names_a_time_only_if_nothing_before_it_is_missing() {
+    let at_ms = 1_767_324_477_000;
+    let loss = |revision: Option<i64>, age_ms: u64| Loss {
+        applied_revision: 785,
+        offset: 0,
+        phase: Phase::Streaming,
+        applied_ms: at_ms,
+        seen: revision.map(|revision| PrimaryContact { revision, at_ms, stalled: false }),
+        compared: None,
+        now_ms: at_ms + age_ms,
+    };
+    let expected = [
+        "Writes after 03:27:57 UTC may be lost. None are known.",
+        "The standby has everything up to revision 785 (checkpoint 5.0 s ago).",
+    ];
+    assert_eq!(loss(Some(785), 5_000).brief().lines().collect::<Vec<_>>(), expected);
+    for (loss, expected) in [
+        (loss(Some(785), 86_400_000), "Writes after 2026-01-02T03:27:57Z may be lost. None are known."),
+        (
+            loss(Some(786), 0),
+            "Writes after revision 785 may be lost. The primary was 1 revision ahead at 03:27:57 UTC.",
+        ),
+        (loss(None, 0), "Writes after revision 785 may be lost. Their number is unknown."),
+    ] {
+        assert_eq!(loss.statement(), expected);
+    }
+}
+
+/// A run of an earlier release resumes only if the stored wording is the same.
+#[test]
+fn the_plan_is_reworded_for_display_only() {
+    let run = run(Command::Switchover);
+    let stored = |step| run.plan.iter().find(|planned| planned.step == step).unwrap().what.as_str();
+    assert_eq!(stored(Step::Activate), "put in place what waits: volumes, unbound claims");
+    assert_eq!(stored(Step::Drain), "wait until the standby has the primary's last revision");
+    let text = run.plan_text();
+    assert!(text.contains("activate waiting objects") && !text.contains("put in place"), "{text}");
+}
+
+#[test]
+fn commands_in_the_next_steps_can_be_pasted() {
+    let intent = Intent { restart: vec![], ..intent(Command::Failover) };
+    let mut run = Run::new("r".into(), Command::Failover, "default", plan(&intent));
+    run.attempt("ada@bastion", 0);
+    take(&mut run, None);
+    let text = run.left_text();
+    assert!(text.contains("\n       mkdir -p /etc/kubernetes/stopped &&\n       mv "), "{text}");
+    assert!(text.contains("\n       kubectl -n cpaas-system delete pod -l 'service_name in\n       ("), "{text}");
+    assert!(run.left().iter().any(|left| left.what.ends_with(STOP_API_SERVER)), "JSON has the command");
+}
+
 /// The monitor still saw what the synchronizer never received.
 #[test]
 fn the_loss_counts_what_the_monitor_saw_last() {
@@ -250,7 +302,10 @@ fn the_loss_counts_what_the_monitor_saw_last() {
         let (known, text) = told(on_record, 1197);
         assert_eq!(known, Some(4));
         assert!(text.contains("Monitor saw revision 1197 at 1970-01-01T00:01:00Z, 30.0 s ago"), "{text}");
-        assert!(text.contains("after revision 1193: 4 revisions known, and whatever"), "{text}");
+        assert!(
+            text.contains("after revision 1193 may be lost. The primary was 4 revisions ahead at 00:01:00 UTC."),
+            "{text}"
+        );
     }
     // What is older than the record, or was applied, adds nothing.
     let (known, text) = told(Some(seen(1200)), 1197);
@@ -268,17 +323,17 @@ fn no_loss_claims_more_than_is_here() {
         (loss.text().lines().all(|line| line.chars().count() <= WIDTH), text)
     };
     for (phase, revision, offset, said) in [
-        (Phase::Streaming, 10, 0, "Applied here everything up to revision 10 of the primary Written"),
-        (Phase::Streaming, 10, 3, "of that revision itself only the first 3 changes"),
-        (Phase::Streaming, 10, 3, "Lost at most the rest of revision 10, and what"),
-        (Phase::Resync, 10, 0, "a resync was under way"),
-        (Phase::Resync, 10, 0, "after revision 10, but for what was copied"),
-        (Phase::Resync, 0, 0, "it is not known what: a resync was under way"),
-        (Phase::FirstSync, 0, 0, "it is not known what: the first sync was never complete"),
+        (Phase::Streaming, 10, 0, "The standby has everything up to revision 10 (checkpoint"),
+        (Phase::Streaming, 10, 3, "only the first 3 changes of that revision"),
+        (Phase::Streaming, 10, 3, "The rest of revision 10 and later writes may be lost."),
+        (Phase::Resync, 10, 0, "A resync was in progress"),
+        (Phase::Resync, 10, 0, "after revision 10 may be lost, unless they were already copied"),
+        (Phase::Resync, 0, 0, "A resync was in progress, so the standby is not consistent with any revision"),
+        (Phase::FirstSync, 0, 0, "The first sync never finished, so the standby is not consistent with any revision"),
     ] {
         let (fits, text) = loss(phase, revision, offset);
         assert!(fits && text.contains(said), "{text}");
-        let whole = text.contains("everything up to revision") && !text.contains("a part of what came later");
+        let whole = text.contains("everything up to revision") && !text.contains("some later writes");
         assert_eq!(whole, phase == Phase::Streaming && offset == 0, "{text}");
     }
 }

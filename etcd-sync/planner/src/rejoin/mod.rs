@@ -102,8 +102,9 @@ impl std::fmt::Display for Switched {
         let Switched { endpoints, revision, at_ms } = self;
         write!(
             f,
-            "the cluster {endpoints} has the role of a standby of this one: it has everything up to revision {revision}, written {}, and nobody \
-             synchronizes into it any more. If users work there since a switch by hand, it becomes the primary",
+            "the cluster {endpoints} is still a standby of this cluster, but no synchronizer writes to it. It has \
+             everything up to revision {revision} (written {}). If users were switched to it by hand, rejoin \
+             promotes it first",
             moment(*at_ms)
         )
     }
@@ -114,8 +115,8 @@ impl std::fmt::Display for Switched {
 pub enum Refusal {
     /// Both sides are one cluster.
     #[error(
-        "both sides are the same etcd cluster (id {cluster}): --primary-endpoints must name the new primary, \
-         --standby-endpoints the old one"
+        "both sides are the same etcd cluster (id {cluster}). Set --primary-endpoints to the new primary and \
+         --standby-endpoints to the old primary"
     )]
     SameCluster {
         /// Its id.
@@ -123,8 +124,8 @@ pub enum Refusal {
     },
     /// The cluster named as the new primary is none.
     #[error(
-        "the cluster of --primary-endpoints is not the promoted one: its role is {found}; if the two are swapped, name the new \
-         primary with --primary-endpoints and the old one with --standby-endpoints; if it was never promoted, see `etcd-sync failover`"
+        "the cluster at --primary-endpoints was not promoted: its role is {found}. Set --primary-endpoints to the \
+         new primary and --standby-endpoints to the old primary. To promote a standby, use `etcd-sync failover`"
     )]
     NotPromoted {
         /// Its role, for people.
@@ -132,8 +133,8 @@ pub enum Refusal {
     },
     /// Somebody still synchronizes into the cluster that users are said to be on.
     #[error(
-        "the cluster of --primary-endpoints is a standby, and {holder} synchronizes into it: uninstall that synchronizer first, if users \
-         work there now"
+        "the cluster at --primary-endpoints is a standby, and the synchronizer {holder} still writes to it. If users \
+         work on that cluster now, uninstall the synchronizer first"
     )]
     StillSynchronized {
         /// Who.
@@ -149,9 +150,9 @@ pub enum Refusal {
     },
     /// Its role says primary, but nothing says since when.
     #[error(
-        "the new primary has the role \"primary\" but no record of its promotion ({key}): it was not promoted by this program; \
-         where the histories diverge cannot be told. If this cluster's data may go: save it with `etcdctl snapshot save`, then begin \
-         with an empty etcd"
+        "the new primary has the role \"primary\" but no promotion record ({key}), so etcd-sync did not promote it \
+         and the point of divergence is unknown. If you can discard the data of the old primary, save it with \
+         `etcdctl snapshot save`, then start with an empty etcd"
     )]
     NoPromotion {
         /// Where it should be.
@@ -159,12 +160,13 @@ pub enum Refusal {
     },
     /// It was promoted, but not over a cluster that this link read.
     #[error(
-        "the new primary has no record of this link: give the --link that its synchronizer had (`etcd-sync status` there names all)"
+        "the new primary has no record of this link. Pass the --link that its synchronizer used (`etcd-sync status` \
+         on the new primary lists all links)"
     )]
     OtherLink,
     /// It was promoted over a third cluster.
     #[error(
-        "the new primary was promoted over cluster {recorded}, and this one is {found}: it never was its primary; check \
+        "this cluster ({found}) is not the old primary: the new primary was a standby of cluster {recorded}. Check \
          --standby-endpoints"
     )]
     OtherCluster {
@@ -175,7 +177,8 @@ pub enum Refusal {
     },
     /// It is the standby of a third cluster.
     #[error(
-        "this cluster is already the standby of cluster {recorded}, not of {found}: check --primary-endpoints and --link"
+        "this cluster is already the standby of cluster {recorded}, not of {found}. Check --primary-endpoints and \
+         --link"
     )]
     OtherPrimary {
         /// Recorded id.
@@ -184,9 +187,7 @@ pub enum Refusal {
         found: String,
     },
     /// Its role is one that none of our programs writes.
-    #[error(
-        "the role of this cluster is {found}, which no program of ours writes: find out who did, then delete the key {key}"
-    )]
+    #[error("this cluster has the unknown role {found}. Find out who wrote it, then delete the key {key}")]
     UnknownRole {
         /// It, for people.
         found: String,
@@ -195,15 +196,15 @@ pub enum Refusal {
     },
     /// Another scope.
     #[error(
-        "the scope is not the one that the new primary was synchronized with, so what is missing there cannot be told: give the \
-         same --prefix, --plain-prefix, --rule, --exclude-namespace, --include-namespace, --live-volumes and --defer (one --config file serves all commands)"
+        "the scope differs from the one that the new primary was synchronized with, so the clusters cannot be \
+         compared. Use the same --prefix, --plain-prefix, --rule, --exclude-namespace, --include-namespace, \
+         --live-volumes and --defer (one --config file works for all commands)"
     )]
     OtherScope,
     /// Another history.
     #[error(
-        "this cluster's history is not the one that the new primary was synchronized from: {evidence}; it was restored from a \
-         backup, perhaps. Which of its keys the new primary had cannot be told; with --accept-other-history all that differ \
-         count as never copied, and are saved"
+        "the old primary's history is not the one that was synchronized ({evidence}). It may have been restored from \
+         a backup. To treat every value that differs as not synchronized and save it, pass --accept-other-history"
     )]
     OtherHistory {
         /// What shows it.
@@ -211,8 +212,8 @@ pub enum Refusal {
     },
     /// The new primary's own switch has not ended.
     #[error(
-        "run {run} on the new primary is not finished, so users may still be on this cluster: finish it there first, with the \
-         same command again, or give it up there with `etcd-sync journal --abandon`"
+        "run {run} on the new primary is not finished, so users may still be on the old primary. On the new primary, \
+         run the same command again to finish it, or abandon it with `etcd-sync journal --abandon`"
     )]
     UnfinishedRun {
         /// It.
@@ -223,8 +224,9 @@ pub enum Refusal {
     Preflight(String),
     /// It runs where files do not last, and there is too much for the cluster's etcd.
     #[error(
-        "there are too many values, or values of an earlier command (`etcd-sync restore --saved`), to save them on this cluster itself, and this runs in a pod, whose files are lost with it: run \
-         `etcd-sync rejoin` on a machine whose files stay, or give --backup FILE on a volume that stays"
+        "the values cannot be saved in etcd: there are too many, or an earlier command's values are still there \
+         (`etcd-sync restore --saved`). A file in this pod would be lost with the pod. Run `etcd-sync rejoin` on a \
+         host, or pass --backup FILE on a persistent volume"
     )]
     InPod,
 }
@@ -281,10 +283,10 @@ pub fn stand(facts: &Facts, role_key: &str, promotion_key: &str) -> Result<Stand
 
 fn role_text(role: &Role) -> String {
     match role {
-        Role::None => "none at all".into(),
+        Role::None => "not set".into(),
         Role::Standby => "\"standby\"".into(),
         Role::Primary => "\"primary\"".into(),
-        Role::Demoted { token } => format!("\"demoted:{token}\" (it was handed over itself)"),
+        Role::Demoted { token } => format!("\"demoted:{token}\""),
         Role::Other(other) => format!("\"{other}\""),
     }
 }
@@ -294,17 +296,17 @@ fn other_history(facts: &Facts, promotion: &Promotion) -> Option<String> {
     let found = cluster_id_text(facts.old_cluster);
     if promotion.primary != found {
         return Some(format!(
-            "its cluster id is {found}, and the one that was copied had {}; keys of that one are here",
+            "its cluster id is {found} instead of {}, although it has keys of that cluster",
             promotion.primary
         ));
     }
     if facts.old_revision < promotion.revision {
         return Some(format!(
-            "it is at revision {}, but revision {} of it was copied",
+            "it is at revision {}, but revision {} was already synchronized",
             facts.old_revision, promotion.revision
         ));
     }
     let witness = facts.new_checkpoint.as_ref().and_then(|checkpoint| checkpoint.witness.as_ref())?;
     (facts.witness_recognized == Some(false))
-        .then(|| format!("its revision {} is not the change of {} that was copied", witness.revision, witness.key))
+        .then(|| format!("its revision {} is not the synchronized change of {}", witness.revision, witness.key))
 }

@@ -10,15 +10,15 @@ impl Plan {
     /// What is going to be done. `file` is where values are saved.
     pub fn steps(&self, file: &str) -> Vec<Planned> {
         let part = match self.divergence.revision {
-            0 => "find what only this cluster has; where the histories diverge is not known".into(),
-            revision => format!("find what only this cluster has: the histories diverge after its revision {revision}"),
+            0 => "find unsynchronized writes (point of divergence unknown)".into(),
+            revision => format!("find unsynchronized writes after revision {revision}"),
         };
         let save = match self.to_save() {
-            0 => "skipped: nothing has to be saved".into(),
+            0 => "skipped: nothing to save".into(),
             values => format!("save {} in {file}", count(values, "value")),
         };
         let converge = format!(
-            "copy by difference: delete {}, replace {}, create {}",
+            "delete {}, replace {}, create {}",
             count(self.deletions(), "key"),
             count(self.overwrites(), "value"),
             count(self.creations(), "key")
@@ -30,11 +30,11 @@ impl Plan {
     /// What was found.
     pub fn found(&self) -> Ended {
         let after = match self.divergence.revision {
-            0 => "point of divergence not known".into(),
+            0 => "point of divergence unknown".into(),
             revision => format!("diverged after revision {revision}"),
         };
         Ended::Done(format!(
-            "{after}, looked at {}: {} written only here, {} deleted only here, {} only here for another reason",
+            "{after} (now at {}); on the old primary only: {} written, {} deleted, {} older",
             self.looked_at, self.unreplicated.count, self.deleted_here.count, self.only_here.count
         ))
     }
@@ -44,10 +44,10 @@ impl Plan {
 pub fn remaining_steps(rejoining: &Rejoining) -> Vec<Planned> {
     let role = format!("make this cluster the standby of cluster {}", rejoining.primary);
     let save = match rejoining.saved {
-        0 => "save what this cluster loses".into(),
+        0 => "save the values that will be deleted or replaced".into(),
         values => format!("save {} in {}", count(values, "value"), rejoining.file),
     };
-    planned(["find what only this cluster has".into(), save, role, "copy by difference".into()])
+    planned(["find unsynchronized writes".into(), save, role, "copy the differences".into()])
 }
 
 /// How the steps up to the change of the role have ended, for a run that could not write it down; `None`: the step is behind
@@ -55,10 +55,10 @@ pub fn remaining_steps(rejoining: &Rejoining) -> Vec<Planned> {
 pub fn settled_before(rejoining: &Rejoining, step: Step) -> Option<Ended> {
     let at = moment(rejoining.at_ms);
     match step {
-        Step::FindDivergence => Some(Ended::Done(format!("found by the call that changed the role at {at}"))),
-        Step::Save if rejoining.saved == 0 => Some(Ended::Skipped("nothing had to be saved".into())),
+        Step::FindDivergence => Some(Ended::Done(format!("done by the attempt that changed the role at {at}"))),
+        Step::Save if rejoining.saved == 0 => Some(Ended::Skipped("nothing to save".into())),
         Step::Save => Some(saved(rejoining.saved, &rejoining.file)),
-        Step::TakeRole => Some(Ended::Done(format!("changed at {at}, by a call that was interrupted"))),
+        Step::TakeRole => Some(Ended::Done(format!("changed at {at} by an interrupted attempt"))),
         _ => None,
     }
 }
@@ -67,24 +67,25 @@ impl Outcome {
     /// How the values were saved.
     pub fn saved_words(&self) -> Ended {
         match &self.file {
-            None => Ended::Skipped("nothing had to be saved".into()),
+            None => Ended::Skipped("nothing to save".into()),
             Some(file) => saved(self.saved, file),
         }
     }
 
     /// How the copy ended.
     pub fn converged_words(&self) -> Ended {
-        let mut words = format!("everything of the new primary up to its revision {} is here", self.revision);
+        let mut words = format!("caught up to revision {} of the new primary", self.revision);
         if let Some(file) = &self.later_file {
-            words += &format!("; {} written here meanwhile, saved in {file}", count(self.later, "value"));
+            words += &format!("; {} written during the rejoin, saved in {file}", count(self.later, "value"));
         }
         if self.later_deleted > 0 {
-            words += &format!("; {} deleted here meanwhile", count(self.later_deleted, "key"));
+            words += &format!("; {} deleted during the rejoin", count(self.later_deleted, "key"));
         }
         match self.untold {
             None => Ended::Done(words),
             Some((from, to)) => Ended::Warned(format!(
-                "{words}; what others wrote here between the revisions {from} and {to} is not known: etcd has compacted it"
+                "{words}; writes to the old primary between revisions {from} and {to} were compacted before they \
+                 could be saved"
             )),
         }
     }
@@ -95,11 +96,12 @@ impl Proof {
     pub fn words(&self) -> Ended {
         match self {
             Proof::Complete { revision, compared } => Ended::Done(format!(
-                "{} compared at the new primary's revision {revision}: all are here, with their values",
+                "{} compared at revision {revision} of the new primary, all equal",
                 count(*compared, "key")
             )),
             Proof::Differs { revision, missed, mismatched } => Ended::Warned(format!(
-                "of the new primary's revision {revision}, {} missed here and {} different: `etcd-sync check --deep` names them",
+                "{} missing and {} different at revision {revision} of the new primary; `etcd-sync check --deep` \
+                 lists them",
                 count(*missed, "key"),
                 count(*mismatched, "value")
             )),

@@ -246,12 +246,34 @@ fn the_text_is_as_documented() {
         "{}---\n{}---\n{}---\n{}",
         plan().text(100),
         Plan { divergence: Divergence { offset: 3, ..DIVERGENCE }, ..plan() }.text(1),
-        outcome().text(),
-        Outcome { proof: Some(differs), synchronizer: true, ..Outcome::default() }.text()
+        outcome().text() + &outcome().status_text(None, false),
+        Outcome { proof: Some(differs), synchronizer: true, ..Outcome::default() }.status_text(None, false)
     );
     assert_eq!(text, include_str!("golden.txt"), "\n{text}");
     for line in text.lines().filter(|line| !line.contains("/registry/") && !line.contains(".jsonl")) {
         assert!(line.chars().count() <= 80, "{line}");
+    }
+}
+
+#[test]
+fn a_rejoin_ends_with_one_status_and_the_next_step() {
+    let run = Run::new("r1".into(), Command::Rejoin, "default", plan().steps("f"));
+    let good = Outcome { untold: None, ..outcome() };
+    let differs = Some(Proof::Differs { revision: 78, missed: 2, mismatched: 1 });
+    for (done, failed, status, next) in [
+        (good.clone(), false, "is complete (run r1).", "install or start the synchronizer"),
+        (Outcome { synchronizer: true, ..good.clone() }, false, "is complete", "already running"),
+        (outcome(), false, "ended with a warning", "Read the warning"),
+        (Outcome { proof: differs, ..good.clone() }, false, "ended with differences", "check --deep"),
+        (Outcome::default(), true, "stopped at find-divergence (run r1).", "same command again"),
+        (good, true, "stopped", "same command again"),
+    ] {
+        let text = done.text() + &done.status_text(Some(&run), failed);
+        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        let (before, after) = words.split_once(" Next: ").unwrap();
+        assert!(before.contains(&format!("The rejoin {status}")) && after.contains(next), "{text}");
+        assert_eq!(words.matches("The rejoin").count(), 1, "{text}");
+        assert_eq!(words.to_lowercase().contains("complete"), status.starts_with("is complete"), "{text}");
     }
 }
 
@@ -336,11 +358,7 @@ fn a_run_that_finds_the_role_changed_says_who_did_what() {
 #[test]
 fn what_is_not_good_is_a_warning_in_the_journal() {
     let untold = Outcome { untold: Some((5, 9)), ..Outcome::default() };
-    assert!(
-        matches!(untold.converged_words(), Ended::Warned(words) if words.contains("between the revisions 5 and 9"))
-    );
+    assert!(matches!(untold.converged_words(), Ended::Warned(words) if words.contains("between revisions 5 and 9")));
     let differs = Proof::Differs { revision: 7, missed: 1, mismatched: 2 };
-    assert!(
-        matches!(differs.words(), Ended::Warned(words) if words.contains("1 key missed here and 2 values different"))
-    );
+    assert!(matches!(differs.words(), Ended::Warned(words) if words.contains("1 key missing and 2 values different")));
 }

@@ -1,12 +1,16 @@
 //! A plan and its outcome, for people and for programs.
 
-use common_text::{ago, wrap};
+use common_text::{ago, count, wrap};
 use etcd_sync_compare::check::Kept;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::How;
 use serde_json::{Value, json};
 
 use super::{Change, Line, Note, Origin, Plan};
+use crate::procedure::{Run, Step};
+
+/// The indentation of the values in the heading of a plan.
+const INDENT: &str = "             ";
 
 /// How the final comparison came out.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,26 +69,28 @@ impl Plan {
             How::Failover => "failover",
         };
         let ago = ago(self.now_ms, self.promotion.at_ms);
-        paragraph(
-            &mut text,
-            &format!(
-                "The old primary, {}, becomes the standby of {}, which was promoted {ago} ({how}, run {}).",
-                self.endpoints[0], self.endpoints[1], self.promotion.run
-            ),
-        );
+        text += &format!("REJOIN of link {}: the old primary becomes the standby.\n", self.link);
+        text += &wrap(&self.endpoints[0], "Old primary  ", INDENT);
+        text += &wrap(&self.endpoints[1], "New primary  ", INDENT);
+        text += &wrap(&format!("{ago} ({how}, run {})", self.promotion.run), "Promoted     ", INDENT);
         paragraph(&mut text, &self.divergence_text());
         text.push('\n');
-        list(&mut text, "Written there after that, never on the new primary", &self.unreplicated, limit);
-        list(&mut text, "Deleted there after that, still on the new primary", &self.deleted_here, limit);
-        list(&mut text, "Only there, and older than that", &self.only_here, limit);
-        text.push_str("\nWhat happens there:\n");
+        list(&mut text, "Written on the old primary after that, and not synchronized", &self.unreplicated, limit);
+        list(
+            &mut text,
+            "Deleted on the old primary after that, but still on the new primary",
+            &self.deleted_here,
+            limit,
+        );
+        list(&mut text, "Older keys that only the old primary has", &self.only_here, limit);
+        text.push_str("\nPlan for the old primary's keys:\n");
         let rows = [
-            (self.to_save(), "values are saved in a file before anything is changed"),
-            (self.deletions(), "keys are deleted"),
-            (self.overwrites(), "values are replaced by those of the new primary"),
-            (self.creations(), "keys are created"),
-            (self.same, "keys are the same already"),
-            (self.own, "keys stay: its own by their content"),
+            (self.to_save(), "to save before anything is changed"),
+            (self.deletions(), "to delete"),
+            (self.overwrites(), "to replace with the new primary's value"),
+            (self.creations(), "to create"),
+            (self.same, "already equal"),
+            (self.own, "to keep (filtered by content)"),
         ];
         let width = rows.iter().map(|(count, _)| count.to_string().len()).max().unwrap_or(1);
         for (count, what) in rows {
@@ -93,10 +99,7 @@ impl Plan {
         if self.same_later > 0 {
             paragraph(
                 &mut text,
-                &format!(
-                    "Of the same, {} were written there after the point of divergence, with the value that the new primary has.",
-                    self.same_later
-                ),
+                &format!("Of the equal keys, {} had the same value written after the divergence.", self.same_later),
             );
         }
         text
@@ -105,16 +108,16 @@ impl Plan {
     fn divergence_text(&self) -> String {
         match (self.divergence.is_known(), self.divergence.offset) {
             (false, _) => {
-                "Where their histories diverge is not known (--accept-other-history): every value that differs counts \
-                           as written after it."
+                "The point of divergence is unknown (--accept-other-history). Every value that differs counts as \
+                 written after it."
                     .into()
             }
             (true, 0) => {
-                format!("Their histories diverge after revision {} of this cluster.", self.divergence.revision)
+                format!("The clusters diverged after revision {} of the old primary.", self.divergence.revision)
             }
             (true, offset) => format!(
-                "Their histories diverge inside revision {} of this cluster, after {offset} of its changes; all of it counts \
-                 as after that, unless the new primary has the same value.",
+                "The clusters diverged inside revision {} of the old primary, after {offset} of its changes. Each \
+                 value of that revision that differs counts as written later.",
                 self.divergence.revision
             ),
         }
@@ -154,28 +157,29 @@ impl Outcome {
         matches!(self.proof, Some(Proof::Complete { .. })) && self.untold.is_none() && !self.later_may_go
     }
 
-    /// The outcome for people.
+    /// The saved files and the warnings, shown before [`Outcome::status_text`].
     pub fn text(&self) -> String {
         let mut text = String::new();
-        let mut saved = |count: u64, what: &str, file: &Option<String>| {
+        let mut saved = |values: u64, when: &str, file: &Option<String>| {
             if let Some(file) = file {
-                text.push_str(&format!("Saved: {count} {what}, in\n  {file}\n"));
+                text.push_str(&format!("Saved {}{when} in\n  {file}\n", count(values, "value")));
             }
         };
-        saved(self.saved, "values", &self.file);
-        saved(self.later, "values written there since", &self.later_file);
+        saved(self.saved, "", &self.file);
+        saved(self.later, " that clients wrote during the rejoin", &self.later_file);
         if self.later_may_go {
             paragraph(
                 &mut text,
-                "WARNING: this file goes with the pod. See what is in it before the pod ends: `etcd-sync restore FILE --dry-run`.",
+                "WARNING: this file will be lost with the pod. Review it now with `etcd-sync restore FILE --dry-run`.",
             );
         }
         if self.later_deleted > 0 {
+            let keys = count(self.later_deleted, "key");
             paragraph(
                 &mut text,
                 &format!(
-                    "Deleted there meanwhile: {} keys; those that the new primary has came back.",
-                    self.later_deleted
+                    "Clients deleted {keys} on the old primary during the rejoin. Keys that the new primary has were \
+                 copied again."
                 ),
             );
         }
@@ -183,50 +187,65 @@ impl Outcome {
             paragraph(
                 &mut text,
                 &format!(
-                    "WARNING: what was written there between the revisions {from} and {to} is not known any more, because \
-                     etcd has compacted it: if somebody still used that cluster then, it is lost.",
+                    "WARNING: etcd compacted revisions {from} to {to} of the old primary before they could be saved. \
+                     If clients wrote to it then, those writes are lost."
                 ),
-            );
-        }
-        if self.role_changed {
-            text.push_str("The old primary's role is \"standby\" now.\n");
-        }
-        match &self.proof {
-            None => {}
-            Some(Proof::Complete { revision, compared }) => paragraph(
-                &mut text,
-                &format!(
-                    "Complete: all {compared} keys of the new primary at its revision {revision} are there, with their values."
-                ),
-            ),
-            Some(Proof::Differs { revision, missed, mismatched }) => paragraph(
-                &mut text,
-                &format!(
-                    "NOT complete: of the new primary's revision {revision}, {missed} keys are missed there and {mismatched} \
-                     have other values; `etcd-sync check --deep` names them.",
-                ),
-            ),
-        }
-        if self.proof.is_some() {
-            let next = match self.synchronizer {
-                true => {
-                    "A synchronizer runs and keeps it caught up. If you stopped its API servers, start them again: a standby needs them."
-                }
-                false => {
-                    "NOT FINISHED: nobody synchronizes into the old primary yet. Start its API servers again, and install the synchronizer there \
-                     (docs/install.md); one that is installed already goes on by itself."
-                }
-            };
-            paragraph(&mut text, next);
-        }
-        if matches!(self.proof, Some(Proof::Complete { .. })) {
-            paragraph(
-                &mut text,
-                "One thing is left to you, on the hosts of the old primary's etcd, so that clients survive the next switch: `etcd-sync revisions` \
-                 prints the commands.",
             );
         }
         text
+    }
+
+    /// The last lines of a rejoin: one status, and the next step. `failed` is whether the command ends with an error.
+    pub fn status_text(&self, run: Option<&Run>, failed: bool) -> String {
+        let id = run.map(|run| format!(" (run {})", run.id)).unwrap_or_default();
+        let (status, next) = match &self.proof {
+            Some(Proof::Complete { revision, compared }) if !failed => {
+                let (ended, first) = match self.is_good() {
+                    true => ("is complete", ""),
+                    false => ("ended with a warning", "Read the warning above. "),
+                };
+                let keys = count(*compared, "key");
+                (
+                    format!(
+                        "The rejoin {ended}{id}. The old primary is now the standby, and matches revision {revision} \
+                         of the new primary ({keys})."
+                    ),
+                    format!(
+                        "{first}{} Also run `etcd-sync revisions`. It prints commands for the standby's etcd hosts \
+                         that let clients survive the next switch.",
+                        self.start_standby()
+                    ),
+                )
+            }
+            Some(Proof::Differs { missed, mismatched, .. }) if !failed => (
+                format!(
+                    "The rejoin ended with differences{id}. The old primary is now the standby, with {} missing and \
+                     {} different.",
+                    count(*missed, "key"),
+                    count(*mismatched, "value")
+                ),
+                format!("Run `etcd-sync check --deep` to list them. {}", self.start_standby()),
+            ),
+            _ => {
+                let at = run.and_then(Run::next).map(Step::name).map(|step| format!(" at {step}")).unwrap_or_default();
+                let role = if self.role_changed { " The old primary already has the standby role." } else { "" };
+                (
+                    format!("The rejoin stopped{at}{id}.{role}"),
+                    "Fix the cause, then run the same command again.".to_owned(),
+                )
+            }
+        };
+        wrap(&status, "", "") + &wrap(&next, "Next: ", "      ")
+    }
+
+    fn start_standby(&self) -> &'static str {
+        match self.synchronizer {
+            true => "Start the standby's API servers if you stopped them. A synchronizer is already running there.",
+            false => {
+                "Start the standby's API servers, and install or start the synchronizer there (docs/install.md). \
+                 Until then, the standby receives no changes."
+            }
+        }
     }
 
     /// The outcome for programs.
@@ -272,27 +291,28 @@ fn list(text: &mut String, heading: &str, kept: &Kept<Line>, limit: usize) {
     }
     let more = kept.count - shown as u64;
     if more > 0 {
-        text.push_str(&format!("  … and {more} more (--limit 0 shows all that are kept)\n"));
+        text.push_str(&format!("  … and {more} more (increase --limit)\n"));
     }
     if untold {
         paragraph(
             text,
-            "?: deleted on the new primary since its promotion, or never there; the history that would show it is compacted.",
+            "?: The new primary deleted this key after its promotion, or never had it. Its history from that time is \
+             compacted.",
         );
     }
 }
 
 fn words(note: Note) -> (&'static str, &'static str) {
     match note {
-        Note::Written { change: Change::Created, both: false, .. } => ("made", ""),
-        Note::Written { change: Change::Created, both: true, .. } => ("made", "made there, too"),
+        Note::Written { change: Change::Created, both: false, .. } => ("created", ""),
+        Note::Written { change: Change::Created, both: true, .. } => ("created", "created on both"),
         Note::Written { change: Change::Changed, both: false, .. } => ("changed", ""),
-        Note::Written { change: Change::Changed, both: true, replaced: true } => ("changed", "changed there, too"),
-        Note::Written { change: Change::Changed, both: true, replaced: false } => ("changed", "deleted there"),
+        Note::Written { change: Change::Changed, both: true, replaced: true } => ("changed", "changed on both"),
+        Note::Written { change: Change::Changed, both: true, replaced: false } => ("changed", "new primary deleted it"),
         Note::Deleted => ("", ""),
-        Note::Only { origin: Origin::DeletedThere } => ("", "deleted there since"),
+        Note::Only { origin: Origin::DeletedThere } => ("", "new primary deleted it"),
         Note::Only { origin: Origin::Missed } => ("", "missed at the promotion"),
-        Note::Only { origin: Origin::Waited } => ("", "waited here for its place"),
+        Note::Only { origin: Origin::Waited } => ("", "waiting object, never activated"),
         Note::Only { origin: Origin::Unknown } => ("", "?"),
     }
 }

@@ -13,7 +13,7 @@ use etcd_sync_planner::preflight::switch::{Compared, Last};
 use etcd_sync_planner::procedure::life::{Alive, Life, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{
     Accepted, Command, MissedWhy, Missing, Outcome as Ended, Question, Refusal, Run, Step, Unknown, Workloads, decide,
-    plan,
+    plan, readiness_text,
 };
 use serde_json::json;
 use tracing::warn;
@@ -39,8 +39,7 @@ pub async fn run(config: Config, options: FailoverConfig) -> Result<Outcome> {
     let equipment = Equipment::for_emergency(&config, procedure).await?;
     let context = equipment.context(&config, procedure);
     let executor = context.executor(Command::Failover);
-    executor
-        .show(&format!("FAILOVER of link {}: the primary is gone, and the standby takes its place.\n", config.link));
+    executor.show(&format!("FAILOVER of link {}: the standby replaces a primary that is down.\n", config.link));
     let planned = plan(&intent(&context, Command::Failover));
     let mut begun = match go_on_or_begin(&executor, planned).await {
         Ok(begun) => begun,
@@ -78,7 +77,10 @@ async fn nothing_lost_since(context: &Context<'_>, run: &Run) -> Result<()> {
         Ok(found) => found,
         // An emergency does not wait for it.
         Err(error) => {
-            warn!(error = format!("{error:#}"), "what others changed on this standby since then is not known");
+            warn!(
+                error = format!("{error:#}"),
+                "cannot check whether other clients changed this standby after the plan was shown"
+            );
             return Ok(());
         }
     };
@@ -139,7 +141,8 @@ impl Judge<'_> {
         {
             loss.learn(PrimaryContact { revision: known.revision, at_ms, stalled: false });
         }
-        executor.show(&format!("\n{}{}", looked.brief(&self.options.procedure.accept), loss.brief()));
+        let readiness = readiness_text(Command::Failover, &looked.findings, &options.procedure.accept);
+        executor.show(&format!("{readiness}\n{}", loss.brief()));
         if !run.accepted.live_primary {
             executor.show(&wrap(&workloads.text(), "", ""));
         }
@@ -166,7 +169,7 @@ impl Judge<'_> {
                 return Ok(Life::Silent);
             }
             executor.show(&format!(
-                "Watching for {} whether the primary serves.\n",
+                "Checking for {} that the primary is down.\n",
                 humantime::format_duration(options.silent_for)
             ));
             anyhow::Ok(watched(config, pair, options.silent_for).await)
@@ -179,9 +182,16 @@ impl Judge<'_> {
         (run.accepted.live_primary, run.accepted.serves_nothing) = (alive.serves(), !alive.serves());
         if question == Question::Ask {
             if procedure.dry_run {
-                executor.show(&format!("PERHAPS ALIVE: {alive}. To go on needs a word.\n\n"));
+                executor.show(&wrap(
+                    &format!("PERHAPS ALIVE: {alive}. A real run asks you to confirm that it serves no users."),
+                    "",
+                    "",
+                ));
             }
-            let asked = format!("{alive}.\nType {SERVES_NOTHING} if no user is served there, anything else to stop: ");
+            let asked = format!(
+                "{}If it serves no users, type \"{SERVES_NOTHING}\". Press Enter to stop: ",
+                wrap(&format!("WARNING: {alive}."), "", "")
+            );
             if let Answer::No(why) = typed(&asked, SERVES_NOTHING, procedure.dry_run, procedure.output)? {
                 return refuse(Refusal::PerhapsAliveDeclined { alive, why: why.to_string() });
             }
@@ -197,9 +207,11 @@ impl Judge<'_> {
         let question = decide::unchecked(unknown.as_ref(), self.options.accept_unchecked, procedure.yes);
         let (Question::Ask, Some(unknown)) = (question.or_else(refuse)?, unknown) else { return Ok(()) };
         if procedure.dry_run {
-            self.executor.show(&format!("NOT KNOWN: {unknown}. To go on needs a word, or --accept-unchecked.\n\n"));
+            let notice = format!("WARNING: {unknown}. A real run needs your approval or --accept-unchecked.");
+            self.executor.show(&format!("{}\n", wrap(&notice, "", "")));
         }
-        let question = format!("{unknown}. Type unchecked to go on without knowing, anything else to stop: ");
+        let question = wrap(&format!("WARNING: {unknown}."), "", "")
+            + "Type unchecked to continue anyway, or press Enter to stop: ";
         match typed(&question, "unchecked", procedure.dry_run, procedure.output)? {
             Answer::Yes => run.accepted.unchecked = true,
             Answer::No(why) => return refuse(Refusal::UncheckedDeclined { unknown, why: why.to_string() }),
@@ -237,7 +249,7 @@ impl Judge<'_> {
         }
         self.executor.show(&format!("{}\n", missing.text()));
         let question =
-            format!("Type the number of missed keys ({missed}) to go on WITHOUT them, anything else to stop: ");
+            format!("Type the number of missing keys ({missed}) to continue WITHOUT them, or Enter to stop: ");
         match typed(&question, &missed.to_string(), false, procedure.output)? {
             Answer::Yes => Ok(()),
             Answer::No(why) => {
@@ -253,13 +265,14 @@ impl Judge<'_> {
             Ok(found) => found,
             // An emergency does not wait for it.
             Err(error) => {
-                self.executor.show(&format!("What others changed on this standby is NOT KNOWN: {error:#}\n\n"));
+                let notice = format!("NOT KNOWN: other clients may have changed this standby ({error:#}).");
+                self.executor.show(&format!("{}\n", wrap(&notice, "", "")));
                 return Found { damaged: vec![], is_complete: false };
             }
         };
         if !found.damaged.is_empty() {
             self.executor.show(&format!(
-                "{}`etcd-sync repair` puts them back, from this standby's own history.\n\n",
+                "{}Run `etcd-sync repair` to recover them from the standby's own history.\n\n",
                 text(&found.damaged, DAMAGED_SHOWN)
             ));
         }

@@ -73,14 +73,14 @@ async fn abandon(config: &Config, options: &JournalConfig) -> Result<Outcome> {
 /// Why nothing is given up.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
-    #[error("every run is finished: there is nothing to give up")]
+    #[error("every run is finished, so there is nothing to abandon")]
     AllFinished,
     #[error(
-        "every run is finished: there is nothing to give up; the mark of run {run} on the primary stays: that run handed over from \
-         it, or belongs to another cluster"
+        "every run is finished, so there is nothing to abandon. The primary keeps the demotion mark of run {run}, \
+         because that run switched over from it or belongs to another cluster"
     )]
     MarkStays { run: String },
-    #[error("the journal of link {link} has no run {run}: `etcd-sync journal` lists them")]
+    #[error("the journal of link {link} has no run {run}. `etcd-sync journal` lists all runs")]
     NoSuchRun { link: String, run: String },
 }
 
@@ -97,25 +97,26 @@ async fn give_up(pair: &Pair, options: &JournalConfig) -> Result<(Option<Run>, S
     journal.abandon().await?;
     let (run, record) = (journal.run().clone(), Record::read(&pair.standby, &pair.keys).await?);
     let promoted_by = record.promotion().ok().flatten().map(|promotion| promotion.run);
-    let mut said = format!("Run {} is given up.\n", run.id);
+    let mut said = format!("Run {} was abandoned.\n", run.id);
     let mut say = |text: &str| said += &wrap(text, "", "");
     if promoted_by.as_ref() == Some(&run.id) {
         let left = run.plan.iter().map(|planned| planned.step).filter(|step| !run.is_settled(*step));
         let left: Vec<&str> = left.map(Step::name).collect();
         say(&format!(
-            "It has promoted this cluster, and that stands. What it has not done is yours: {} (docs/runbook.md tells how, by hand or \
-             with `etcd-sync dns switch` and `etcd-sync restart-services`).",
+            "The run promoted this cluster, and it stays the primary. Do the remaining steps yourself: {}. Use \
+             `etcd-sync dns switch` and `etcd-sync restart-services`, or see docs/runbook.md.",
             left.join(", ")
         ));
     } else if run.last(Step::TakeRole).is_some() {
-        say("It may have made this cluster a standby: `etcd-sync rejoin` or `etcd-sync run` completes the copy.");
+        say("The run may have made this cluster a standby. Run `etcd-sync rejoin` or `etcd-sync run` to finish the \
+             copy.");
     } else if run.command == Command::Rejoin {
         say("Nothing was changed.");
     } else if Role::of_key(record.role.as_ref()) == Role::Primary {
         let by = promoted_by.map(|by| format!(" (by run {by})")).unwrap_or_default();
         say(&format!(
-            "It has promoted nothing, but this cluster is primary all the same{by}: the other one must stay as it is, its API servers \
-             stopped, until `etcd-sync rejoin` makes it the standby."
+            "This run promoted nothing, but this cluster is already the primary{by}. Do not use the other cluster. \
+             Keep its API servers stopped until `etcd-sync rejoin` makes it the standby."
         ));
     } else {
         say("Nothing was promoted. Start the primary's API servers, if they were stopped.");
@@ -145,16 +146,17 @@ async fn left_mark(pair: &Pair) -> Result<(Option<Run>, String)> {
 async fn cleared(pair: &Pair, run: &str) -> String {
     let why = match timeout(PRIMARY_PATIENCE, clear_demoted(pair, run)).await {
         Ok(Ok(Role::Demoted { token })) => {
-            return format!("The primary has the mark of another run, {token}: that one stays.");
+            return format!("The primary keeps the demotion mark of another run, {token}.");
         }
-        Ok(Ok(_)) => return "The primary is not marked as demoted any more.".to_owned(),
-        Ok(Err(error)) if error.is::<EarlierMark>() => return format!("The mark stays: {error}."),
+        Ok(Ok(_)) => return "The primary is no longer marked as demoted.".to_owned(),
+        Ok(Err(error)) if error.is::<EarlierMark>() => return format!("The demotion mark stays, because {error}."),
         Ok(Err(error)) => format!("{error:#}"),
-        Err(_) => "it does not answer".to_owned(),
+        Err(_) => "no response".to_owned(),
     };
     format!(
-        "The mark on the primary could not be cleared ({why}): it does no harm, but a later switchover away from it needs it cleared. \
-         Run `etcd-sync journal --abandon` again when the primary answers, or there: etcdctl del {}",
+        "The primary's demotion mark could not be cleared ({why}). It is harmless now, but it blocks the next \
+         switchover. When the primary is up, run `etcd-sync journal --abandon` again, or run this on the primary: \
+         etcdctl del {}",
         printable(&pair.keys.role)
     )
 }

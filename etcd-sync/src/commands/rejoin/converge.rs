@@ -88,12 +88,12 @@ impl Rejoin<'_> {
             let record = (|| Record::read(&self.pair.standby, &self.pair.keys))
                 .retry(retry::constant(LOOK))
                 .when(|error| error.is_transient() && Instant::now() < deadline && !synchronizer.task.is_finished())
-                .notify(|error, _| info!(%error, "the standby does not answer just now"))
+                .notify(|error, _| info!(%error, "the standby does not respond; retrying"))
                 .await;
             if synchronizer.task.is_finished() {
-                bail!("the synchronizer inside of this command has ended: run it again to go on");
+                bail!("the embedded synchronizer stopped. Run this command again to continue");
             }
-            let record = record.context("the standby cannot be read: run it again to go on")?;
+            let record = record.context("the standby cannot be read (run this command again to continue)")?;
             let others = record.candidates.iter().any(|candidate| candidate.holder != synchronizer.holder);
             if let Some(checkpoint) = record.checkpoint()?
                 && checkpoint.phase == Phase::Streaming
@@ -110,10 +110,13 @@ impl Rejoin<'_> {
             if let Some((why, since)) = &paused
                 && since.elapsed() > PAUSED
             {
-                bail!("the copy is paused; fix the reason, then run this command again to go on: {why}");
+                bail!("the copy is paused: {why}. Fix the cause, then run this command again");
             }
             if Instant::now() > deadline {
-                bail!("the copy took longer than --timeout {:?}: run it again to go on", self.options.timeout);
+                bail!(
+                    "the copy took longer than --timeout {:?}. Run this command again to continue",
+                    self.options.timeout
+                );
             }
             sleep(LOOK).await;
         }
@@ -122,7 +125,7 @@ impl Rejoin<'_> {
     /// Who else takes part in the election.
     pub async fn others(&self, synchronizer: &Synchronizer) -> Result<Vec<String>> {
         let record =
-            Record::read(&self.pair.standby, &self.pair.keys).await.context("it is not known who else synchronizes")?;
+            Record::read(&self.pair.standby, &self.pair.keys).await.context("cannot list the other synchronizers")?;
         let holders = record.candidates.into_iter().map(|candidate| candidate.holder);
         Ok(holders.filter(|holder| *holder != synchronizer.holder).collect())
     }
@@ -132,7 +135,7 @@ impl Rejoin<'_> {
         let mut tries = 0;
         loop {
             tries += 1;
-            let cannot = "could not tell whether everything is here";
+            let cannot = "cannot verify that the standby has all keys";
             let report =
                 compare(&self.pair, &self.config.scope, &self.encryption, true, None, self.options.timeout, cannot)
                     .await?;
@@ -144,7 +147,7 @@ impl Rejoin<'_> {
             if tries == PROOFS {
                 return Ok(Proof::Differs { revision, missed, mismatched });
             }
-            info!(missed, mismatched, "not everything is equal yet; looking again");
+            info!(missed, mismatched, "the clusters still differ; comparing again");
             sleep(BETWEEN_PROOFS).await;
         }
     }

@@ -60,14 +60,14 @@ impl Follower {
         let done = tokio::select! {
             done = work => done,
             ended = &mut self.task => {
-                let error = joined(ended).err().context("it was not asked to end")?;
-                return Err(error.context("what is written here meanwhile cannot be saved, so the copy was stopped"));
+                let error = joined(ended).err().context("the watch on the old primary ended early")?;
+                return Err(error.context("new writes to the old primary cannot be saved, so the copy was stopped"));
             }
         };
         self.until.send_replace(end().await?);
         match timeout(END_LIMIT, &mut self.task).await {
             Ok(ended) => Ok((done, joined(ended)?)),
-            Err(_) => bail!("what was written here meanwhile is not known: the old primary does not answer"),
+            Err(_) => bail!("the old primary does not respond, so writes to it during the rejoin may not be saved"),
         }
     }
 }
@@ -145,7 +145,7 @@ impl Work {
                     self.told = self.told.max(compact_revision);
                 }
                 Some(error) => {
-                    warn!(%error, "the old primary's history cannot be followed just now");
+                    warn!(%error, "cannot watch the old primary; retrying");
                     tokio::time::sleep(retry::jitter(PAUSE)).await;
                 }
             }
@@ -229,5 +229,5 @@ fn later(path: &Path, head: &Head) -> Result<(PathBuf, Saving)> {
             break;
         }
     }
-    made.with_context(|| format!("there are {FILES_MAX} files beside {} already", path.display()))
+    made.with_context(|| format!("{FILES_MAX} files named {}.later* already exist", path.display()))
 }

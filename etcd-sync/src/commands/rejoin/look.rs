@@ -65,7 +65,7 @@ impl Rejoin<'_> {
     /// Counts what would happen. Writes nothing.
     pub async fn look(&self, known: &Known, divergence: Divergence) -> Result<Plan> {
         let Some(promotion) = known.promotion.clone() else { bail!("the new primary has no record of its promotion") };
-        let judge = self.judge(divergence).await.context("both clusters cannot be compared")?;
+        let judge = self.judge(divergence).await.context("the clusters cannot be compared")?;
         let mut plan = Plan::new(&self.config.link, known.clusters.clone(), divergence, promotion);
         plan.looked_at = self.pair.standby.identity().await?.revision;
         plan.now_ms = now_ms();
@@ -77,7 +77,7 @@ impl Rejoin<'_> {
             }
             Ok(())
         });
-        walked.await.context("both clusters cannot be compared")?;
+        walked.await.context("the clusters cannot be compared")?;
         Ok(plan)
     }
 
@@ -118,11 +118,11 @@ impl Rejoin<'_> {
                 }
             }
             if own.len() > LOCAL_KEYS_MAX {
-                bail!("more than {LOCAL_KEYS_MAX} keys are this cluster's own by their content: narrow the scope");
+                bail!("more than {LOCAL_KEYS_MAX} keys on the old primary are filtered by content. Narrow the scope");
             }
             Ok(())
         });
-        walked.await.context("the keys cannot be saved: nothing was changed")?;
+        walked.await.context("the keys cannot be saved, so nothing was changed")?;
         let file = match keys {
             0 => None,
             _ => {

@@ -56,7 +56,7 @@ pub async fn run(config: Config, options: RejoinConfig) -> Result<Outcome> {
     let rejoin = Rejoin::new(&config, &options)?;
     let command = Command { config: &config, options: &options, rejoin: &rejoin, executor: rejoin.executor() };
     if let Err(error) = command.take_over().await {
-        return or_refused(error, |refusal| command.refuse(None, &format!("nothing was done: {refusal}")));
+        return or_refused(error, |refusal| command.refuse(None, &format!("nothing was changed: {refusal}")));
     }
     let known = match rejoin.know().await {
         Ok(known) => known,
@@ -67,7 +67,7 @@ pub async fn run(config: Config, options: RejoinConfig) -> Result<Outcome> {
         Stand::Begun(rejoining) => command.go_on(&known, rejoining).await,
         Stand::Apart(divergence) => command.begin(&known, *divergence).await,
     };
-    ended.or_else(|error| or_refused(error, |refusal| command.refuse(None, &format!("nothing was done: {refusal}"))))
+    ended.or_else(|error| or_refused(error, |refusal| command.refuse(None, &format!("nothing was changed: {refusal}"))))
 }
 
 /// Whether the configuration is still the one of before the switch: it names the promoted cluster as the standby of the other one. Then
@@ -107,18 +107,17 @@ impl Command<'_> {
     async fn take_over(&self) -> Result<()> {
         let RejoinConfig { already_switched, dry_run, output, .. } = self.options;
         let Some(switched) = self.rejoin.switched().await? else { return Ok(()) };
-        let question = format!("{switched}. Type switched if that is so, anything else to leave everything as it is: ");
+        let question = wrap(&format!("WARNING: {switched}."), "", "")
+            + "Type switched if users work on that cluster now, or press Enter to stop: ";
         if *dry_run {
-            return refuse(Refusal::NotSwitched { switched, why: "--dry-run changes nothing".to_owned() });
+            return refuse(Refusal::NotSwitched { switched, why: "A dry run does not promote it".to_owned() });
         }
         match typed(&question, "switched", *already_switched, *output)? {
             Answer::Yes => {}
             Answer::No(why) => {
                 let why = match why {
                     Unconfirmed::OtherAnswer { .. } => why.to_string(),
-                    _ => {
-                        "This is no terminal to ask on: if that is so, give --already-switched beside --yes".to_owned()
-                    }
+                    _ => "There is no terminal to confirm this on. Pass --already-switched with --yes".to_owned(),
                 };
                 return refuse(Refusal::NotSwitched { switched, why });
             }
@@ -134,13 +133,13 @@ impl Command<'_> {
         let (mut place, now) = self.place();
         if let Some(journal) = &open {
             place.path = beside_unfinished(journal.run(), place.path);
-            self.executor.show(&format!("{}\n", journal.run().text()));
+            self.executor.show(&format!("{}\n", journal.run().history_text()));
         }
         let mut begun = self.executor.begin(open, plan.steps(&place.name(&place.path)))?;
         // This cluster is no standby, whatever an earlier attempt has done: somebody changed its role back.
         begun.run.retake(Step::TakeRole);
         let limit = self.options.limit.unwrap_or(usize::MAX);
-        self.executor.show(&format!("{}\n{}\n", plan.text(limit), begun.run.plan_text()));
+        self.executor.show(&format!("{}\n{}", plan.text(limit), begun.run.plan_text()));
         if self.options.dry_run {
             self.tell(Some(&plan), Some(&begun.run), None, None, None);
             return Ok(Outcome::Success);
@@ -150,7 +149,7 @@ impl Command<'_> {
             _ => "save them and make the old primary the standby",
         };
         if let Answer::No(why) = confirm(plan.to_save(), action, self.options.yes, self.options.output)? {
-            return Ok(self.refuse(Some(&plan), &format!("nothing was done: {why}")));
+            return Ok(self.refuse(Some(&plan), &format!("nothing was changed: {why}")));
         }
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
         let from = From::Plan { plan: &plan, now };
@@ -161,13 +160,13 @@ impl Command<'_> {
     /// An earlier run has changed the role.
     async fn go_on(&self, known: &Known, rejoining: &Rejoining) -> Result<Outcome> {
         self.executor.show(&format!(
-            "An earlier run made this cluster the standby of cluster {}:\nwhat is left of it is done now.\n",
+            "An earlier run made this cluster the standby of cluster {}.\nContinuing with the remaining steps.\n",
             rejoining.primary
         ));
         let open = self.executor.open().await?;
         let plan = match &open {
             Some(journal) => {
-                self.executor.show(&format!("\n{}\n", journal.run().text()));
+                self.executor.show(&format!("\n{}\n", journal.run().history_text()));
                 journal.run().plan.clone()
             }
             None => remaining_steps(rejoining),
@@ -193,23 +192,16 @@ impl Command<'_> {
         self.tell(plan, run.as_ref(), None, error.as_ref(), Some(done));
         self.executor.show(&format!("\n{}", done.text()));
         if let Some(run) = &run {
-            self.executor.show_end(run);
+            self.executor.show_journal(run);
         }
+        self.executor.show(&format!("\n{}", done.status_text(run.as_ref(), error.is_some())));
         let outcome = if done.is_good() { Outcome::Success } else { Outcome::Differences };
         error.map_or(Ok(outcome), Err)
     }
 
     async fn nothing_to_do(&self, known: &Known, phase: &str) -> Result<Outcome> {
-        let why = format!("it is the standby of cluster {} already ({phase})", known.clusters[1]);
-        self.executor.show(&format!("Nothing to do:\n  {why}.\n"));
-        if is_left(&self.rejoin.pair().turned()).await {
-            self.executor.show(&wrap(
-                "NOBODY SYNCHRONIZES INTO IT: install the synchronizer there (docs/install.md). If users were switched to it by hand meanwhile, \
-                 give --already-switched --switched-back.",
-                "",
-                "",
-            ));
-        }
+        let why = format!("the old primary is already the standby of cluster {} ({phase})", known.clusters[1]);
+        let is_idle = is_left(&self.rejoin.pair().turned()).await;
         // Another command's run does not matter when there is nothing to do.
         let open = match self.executor.open().await {
             Ok(open) => open,
@@ -227,11 +219,24 @@ impl Command<'_> {
         let last = Journal::all(&self.rejoin.pair().standby, &self.rejoin.pair().keys).await?;
         let run = run.or_else(|| last.into_iter().rfind(|run| run.command == Of::Rejoin));
         let warns = run.as_ref().is_some_and(Run::warns);
+        let mut next = Vec::new();
         if warns {
-            self.executor.show(
-                "The last rejoin ended with a warning: see it with `etcd-sync journal`, and the keys with\n`etcd-sync check --deep`.\n",
+            next.push(
+                "The last rejoin ended with a warning. Read it with `etcd-sync journal`, and compare the keys with \
+                 `etcd-sync check --deep`.",
             );
         }
+        if is_idle {
+            next.push(
+                "Install the synchronizer on the standby (docs/install.md): none is running. If users were switched \
+                 to the standby by hand, run this command with --already-switched --switched-back instead.",
+            );
+        }
+        if next.is_empty() {
+            next.push("Check replication with `etcd-sync status`.");
+        }
+        let status = wrap(&format!("Nothing to do: {why}."), "", "");
+        self.executor.show(&(status + &wrap(&next.join(" "), "Next: ", "      ")));
         if self.options.output == TableOutput::Json {
             print_json(
                 &json!({ "plan": null, "run": run, "skipped": why, "refused": null, "error": null, "result": null }),
@@ -242,11 +247,12 @@ impl Command<'_> {
 
     /// Writes down that a run has ended which was interrupted before it could.
     async fn settle(&self, known: &Known, begun: Begun, why: &str) -> Result<Run> {
-        self.executor.show("\nAn earlier run was interrupted before it could write down that it had ended:\n");
+        self.executor.show("An earlier run was interrupted before it recorded its end. Recording it now.\n");
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
         let mut steps = RejoinSteps::new(self.rejoin, known, &stop, From::End(why), self.place().0);
         let Attempted { run, error } = self.executor.carry_out(begun, &mut steps).await?;
-        self.executor.show_end(&run);
+        self.executor.show_journal(&run);
+        self.executor.show("\n");
         error.map_or(Ok(run), Err)
     }
 

@@ -48,15 +48,15 @@ impl Rejoin<'_> {
             Ok(_) => {}
             Err(WriteError::NotApplied(error)) => return Err(error).context("the role could not be changed"),
             // Whether it was applied is read, never tried again blind.
-            Err(WriteError::Unknown(error)) => tracing::warn!(%error, "the outcome of the change of role is not known"),
+            Err(WriteError::Unknown(error)) => tracing::warn!(%error, "the role change may not have been applied"),
         }
         let (found, _) =
-            self.pair.standby.get(&self.pair.keys.rejoin).await.context("whether the role changed is not known")?;
+            self.pair.standby.get(&self.pair.keys.rejoin).await.context("the role change may not have been applied")?;
         match found.and_then(|kv| Rejoining::decode(&kv.value).ok()) {
             Some(found) if found == rejoining => Ok(rejoining),
             _ => bail!(
-                "the role of this cluster was changed by another client meanwhile, or the run was given up: nothing was done; look at `etcd-sync status`, \
-                 then run it again"
+                "the role was not changed, because another client changed it first or the run was abandoned. Check \
+                 `etcd-sync status`, then run this command again"
             ),
         }
     }
@@ -68,14 +68,14 @@ impl Rejoin<'_> {
         }
         let role = stored_roles(&self.pair.standby, 0).await?.cluster_role;
         if Role::of_key(role.as_ref()) != Role::of_key(known.role.as_ref()) {
-            bail!("the role of this cluster was changed by another client meanwhile");
+            bail!("another client changed this cluster's role");
         }
         Ok(role)
     }
 
     /// The ledger holds exactly the old primary's own keys afterwards. Nobody heeds it before the role changes.
     async fn prepare_ledger(&self, role: Option<&KeyValue>, own: &[Bytes]) -> Result<()> {
-        let failed = "the record of local keys cannot be made new";
+        let failed = "the record of local keys cannot be rebuilt";
         loop {
             let found = local_keys(&self.pair.standby, &self.pair.keys).await.context(failed)?;
             let wanted: std::collections::HashSet<&Bytes> = own.iter().collect();
@@ -94,7 +94,7 @@ impl Rejoin<'_> {
             while !rest.is_empty() {
                 match self.pair.standby.txn_batch(&mut rest, txn).await.1 {
                     Ok(reply) if !reply.succeeded => {
-                        bail!("the role of this cluster was changed by another client meanwhile")
+                        bail!("another client changed this cluster's role")
                     }
                     Ok(_) => {}
                     // Putting and deleting entries may be done twice; the loop looks again.
@@ -110,7 +110,11 @@ impl Rejoin<'_> {
         let done = Rejoining { done: true, ..rejoining.clone() };
         let put = Op::Put { key: self.pair.keys.rejoin.clone(), value: done.encode(), lease: 0 };
         let txn = Txn { compares: vec![is_standby(&self.pair.keys)], success: vec![put], failure: vec![] };
-        self.pair.standby.txn(txn).await.context("the end could not be written down: run it once more")?;
+        self.pair
+            .standby
+            .txn(txn)
+            .await
+            .context("the end of the rejoin could not be recorded (run this command again)")?;
         Ok(())
     }
 }

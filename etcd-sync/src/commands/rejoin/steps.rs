@@ -75,7 +75,7 @@ impl<'a> RejoinSteps<'a> {
     }
 
     async fn save(&mut self) -> Result<Ended> {
-        let From::Plan { plan, now } = &self.from else { bail!("this run saves nothing any more") };
+        let From::Plan { plan, now } = &self.from else { bail!("this run is already past the save step") };
         let saved = self.rejoin.save(self.known, plan.divergence, &self.place, now.clone(), plan.to_save()).await?;
         self.done.file = saved.file.clone();
         self.done.saved = saved.keys;
@@ -84,18 +84,18 @@ impl<'a> RejoinSteps<'a> {
     }
 
     async fn take_role(&mut self, run: &str) -> Result<Ended> {
-        let From::Plan { plan, .. } = &self.from else { bail!("this run has changed the role before") };
-        let saved = self.saved.take().context("the values are saved before")?;
+        let From::Plan { plan, .. } = &self.from else { bail!("this run has already changed the role") };
+        let saved = self.saved.take().context("the values were not saved yet")?;
         let rejoining = self.rejoin.take_role(self.known, &saved, plan.deletions(), run).await?;
         self.done.role_changed = true;
         (self.rejoining, self.follower) = (Some(rejoining), Some(saved.follower));
         let [old, new] = &self.known.clusters;
-        Ok(Ended::Done(format!("cluster {old} is the standby of cluster {new} now")))
+        Ok(Ended::Done(format!("cluster {old} is now the standby of cluster {new}")))
     }
 
     async fn converge(&mut self, journal: &mut Journal) -> Result<Ended> {
         let (rejoin, stop) = (self.rejoin, self.stop);
-        let rejoining = self.rejoining.as_ref().context("the role was changed before")?;
+        let rejoining = self.rejoining.as_ref().context("the role was not changed yet")?;
         let follower = match self.follower.take() {
             Some(follower) => follower,
             None => rejoin.follow(&self.place.path, &self.known.clusters[0], rejoining.from + 1),
@@ -111,8 +111,8 @@ impl<'a> RejoinSteps<'a> {
                 return Err(match others.is_empty() {
                     true => error,
                     false => error.context(format!(
-                        "{} of this link copies on and overwrites what cannot be saved: stop it now (kubectl scale deployment \
-                         etcd-sync --replicas=0 in the namespace of its installation, or its service)",
+                        "the synchronizer {} is still copying, and overwrites values that cannot be saved. Stop it \
+                         now (kubectl scale deployment etcd-sync --replicas=0 in its namespace, or stop its service)",
                         others.join(", ")
                     )),
                 });
@@ -135,7 +135,7 @@ impl<'a> RejoinSteps<'a> {
     }
 
     async fn prove(&mut self, journal: &mut Journal) -> Result<Ended> {
-        let rejoining = self.rejoining.as_ref().context("the role was changed before")?;
+        let rejoining = self.rejoining.as_ref().context("the role was not changed yet")?;
         let proof = self.rejoin.prove().await?;
         let words = proof.words();
         self.done.proof = Some(proof);
@@ -154,7 +154,7 @@ impl<'a> RejoinSteps<'a> {
                 self.take_role(&run).await
             }
             (Step::Prove, _) => self.prove(journal).await,
-            (other, _) => Ok(Ended::Failed(format!("{} is no step of this command", other.name()))),
+            (other, _) => Ok(Ended::Failed(format!("{} is not a step of this command", other.name()))),
         }
     }
 }
@@ -171,7 +171,7 @@ impl Steps for RejoinSteps<'_> {
             From::Role(rejoining) => settled_before(rejoining, step),
             From::End(_) if step == Step::Prove => {
                 let noted = journal.run().note(step).cloned().and_then(|note| serde_json::from_value(note).ok());
-                let unknown = "whether an earlier call compared is not known: `etcd-sync check --deep` compares";
+                let unknown = "no comparison is recorded; run `etcd-sync check --deep`";
                 Some(noted.unwrap_or_else(|| Ended::Warned(unknown.into())))
             }
             From::End(why) => Some(Ended::Skipped((*why).to_owned())),
@@ -201,7 +201,7 @@ impl Steps for RejoinSteps<'_> {
 async fn unless<T>(stop: &Shutdown, work: impl Future<Output = Result<T>>) -> Result<T> {
     let mut stop = stop.clone();
     tokio::select! {
-        () = stop.requested() => bail!("stopped in the middle: run it again to go on"),
+        () = stop.requested() => bail!("interrupted. Run this command again to continue"),
         done = work => done,
     }
 }

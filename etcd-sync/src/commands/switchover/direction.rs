@@ -21,16 +21,18 @@ use crate::output::refuse;
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error(
-        "the roles are the reverse of this configuration: --standby-endpoints is the primary now. To switch back, add --switch-back, or omit \
-         --yes to be asked"
+        "the roles are the reverse of this configuration: the cluster at --standby-endpoints is the primary now. To \
+         switch back, pass --switch-back, or omit --yes to confirm at the prompt"
     )]
     NeedsFlag,
     #[error(
-        "--switch-back is given, but the cluster of --primary-endpoints is not a standby of the other one: see `etcd-sync status`"
+        "--switch-back is set, but the cluster at --primary-endpoints is not a standby of the other cluster. See \
+         `etcd-sync status`"
     )]
     NotReversed,
     #[error(
-        "this cluster is the primary, and a switchover stops its API servers: run the command in the pod of the other cluster"
+        "this cluster is the primary, and a switchover stops its API servers. Run the command in the pod of the \
+         other cluster"
     )]
     InPod,
 }
@@ -59,7 +61,8 @@ pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(C
         match addresses_before(&pair).await {
             Some(addresses) => target.addresses = addresses,
             None => {
-                notice += " The domain is left to you, because the journal does not have its earlier addresses.";
+                notice +=
+                    " You must switch the domain yourself, because the journal does not have its earlier addresses.";
                 dns.target = None;
             }
         }

@@ -7,7 +7,9 @@ use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_planner::preflight::Check;
 use etcd_sync_planner::preflight::switch::Compared;
-use etcd_sync_planner::procedure::{Command, Intent, Outcome as Ended, Run, Step, WritersHow, decide, plan};
+use etcd_sync_planner::procedure::{
+    Command, Intent, Outcome as Ended, Run, Step, WritersHow, decide, plan, readiness_text,
+};
 
 use self::flags::SwitchoverConfig;
 use crate::executor::procedure::journal::Journal;
@@ -28,7 +30,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Outcom
     let equipment = Equipment::new(&config, procedure).await?;
     let context = equipment.context(&config, procedure);
     let executor = context.executor(Command::Switchover);
-    executor.show(&format!("SWITCHOVER of link {}: the standby becomes primary.\n\n", config.link));
+    executor.show(&format!("SWITCHOVER of link {}: the standby becomes the primary.\n", config.link));
     if let Some(notice) = notice {
         executor.show(&format!("{}\n", common_text::wrap(&notice, "", "")));
     }
@@ -44,7 +46,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Outcom
             return or_refused(error, |refusal| refused_as(procedure.output, &refusal.to_string()));
         }
         let found = looked.insert(look(&context, For::Switchover).await?);
-        executor.show(&format!("{}\n", found.brief(&procedure.accept)));
+        executor.show(&format!("{}\n", readiness_text(Command::Switchover, &found.findings, &procedure.accept)));
         if let Err(error) = accept(&context, &options, found, &mut begun.run) {
             return or_refused(error, |refusal| {
                 let refusal = refusal.to_string();

@@ -55,7 +55,7 @@ pub async fn run(config: Config, UndoConfig { confirm: options, dns }: UndoConfi
         ));
     };
     let (told, checkpoint) =
-        (record.promotion()?.context("it was read")?, record.checkpoint()?.context("it was read")?);
+        (record.promotion()?.context("the record is missing")?, record.checkpoint()?.context("the record is missing")?);
     old_primary(&pair, &told.primary).await?;
     let others = others(standby, keys).await.context("the links of this cluster cannot be read")?;
     if !others.is_empty() {
@@ -78,7 +78,7 @@ pub async fn run(config: Config, UndoConfig { confirm: options, dns }: UndoConfi
     if options.dry_run {
         return Ok(Outcome::Success);
     }
-    let question = "Type undo to go on, anything else to leave everything as it is: ";
+    let question = "Type undo to continue, or press Enter to stop: ";
     if let Answer::No(why) = typed(question, "undo", options.yes, options.output)? {
         return refuse(why);
     }
@@ -109,31 +109,32 @@ pub async fn run(config: Config, UndoConfig { confirm: options, dns }: UndoConfi
             txn.success.push(Op::Put { key: entry, value: run.encode(), lease: 0 });
         }
         let reply = standby.txn(txn).await;
-        let reply = reply.context("whether the role was changed is not known: look at `etcd-sync status`")?;
+        let reply = reply.context("the role change may not have been applied (check `etcd-sync status`)")?;
         if reply.succeeded { Ok((old_role, saved)) } else { refuse(Refusal::Changed) }
     };
     let undone = runner.during(undo).await;
     runner.done().await;
     let (old_role, saved) = undone?;
     let mut left = Vec::new();
-    let mut add = |urgent, what: &str| left.push(Left { what: what.to_owned(), urgent });
+
     if matches!(old_role, Role::Demoted { .. }) {
-        add(true, "start the API servers of the old primary, if they were stopped");
+        left.push(Left::now("Start the old primary's API servers if they were stopped."));
     }
     match point_back(&pair, dns, &told.run).await {
         Back::Points(addresses) if is_table => {
             print(&format!("\nThe domain points at the old primary again: {addresses}.\n"))
         }
         Back::Points(_) => {}
-        Back::Unknown(what) => add(true, &what),
+        Back::Unknown(what) => left.push(Left::now(what)),
     }
-    add(
-        false,
-        "restart clients that have reached this cluster meanwhile: they may wait for revisions that the old primary has not reached",
-    );
+    left.push(Left::later(
+        "Restart the clients that connected to this cluster after the promotion. They may wait for revisions that \
+         the old primary has not reached.",
+    ));
     match is_table {
         true => print(&format!(
-            "\nThis cluster is the standby again, and its synchronizer goes on by itself\n(`etcd-sync status`).\n{}",
+            "\nThis cluster is the standby again. Its synchronizer resumes automatically;\ncheck it with `etcd-sync \
+             status`.\n{}",
             Left::text(&left)
         )),
         false => print_json(&json!({ "undone": told.run, "saved": saved, "leftToYou": left })),
@@ -152,7 +153,7 @@ enum Back {
 /// Points the domain at where the run that is taken back found it.
 async fn point_back(pair: &Pair, mut config: DnsConfig, run: &str) -> Back {
     let Some(target) = &mut config.target else {
-        return Back::Unknown("see that the platform's domain points at the old primary".to_owned());
+        return Back::Unknown("Make sure that your domain points at the old primary.".to_owned());
     };
     let runs = Journal::all(&pair.standby, &pair.keys).await.unwrap_or_default();
     let run = runs.iter().find(|known| known.id == run);
@@ -160,14 +161,15 @@ async fn point_back(pair: &Pair, mut config: DnsConfig, run: &str) -> Back {
     let Some(was) = was.filter(|was| !was.is_empty()) else {
         let here = list(&target.addresses);
         return Back::Unknown(format!(
-            "see that {} does not lead to this cluster ({here}): `etcd-sync dns switch --dns-address` and the old primary's address",
+            "Make sure that {} does not point at this cluster ({here}). To change it, run `etcd-sync dns switch \
+             --dns-address ADDRESS` with the old primary's address.",
             target.name
         ));
     };
     let (name, addresses) = (target.name.clone(), list(&was));
     target.addresses = was;
     let switched = async {
-        let dns = Dns::new(&config)?.context("there is a domain")?;
+        let dns = Dns::new(&config)?.context("--domain is not set")?;
         dns.switch().await?;
         let answers = dns.verify(&|_| ()).await?;
         anyhow::ensure!(dns.points_at_target(&answers), "{}", dns.report(&answers).summary());
@@ -176,7 +178,8 @@ async fn point_back(pair: &Pair, mut config: DnsConfig, run: &str) -> Back {
     match switched.await {
         Ok(()) => Back::Points(addresses),
         Err(error) => Back::Unknown(format!(
-            "point {name} at the old primary: `etcd-sync dns switch --dns-address {addresses}` ({error:#})"
+            "Point {name} at the old primary with `etcd-sync dns switch --dns-address {addresses}`. The automatic \
+             change failed: {error:#}"
         )),
     }
 }
@@ -191,7 +194,7 @@ async fn old_primary(pair: &Pair, cluster: &str) -> Result<Role> {
     let (found, role) = match tokio::time::timeout(PRIMARY_PATIENCE, asked).await {
         Ok(Ok(found)) => found,
         Ok(Err(error)) => return refuse(Refusal::Silent(error.to_string())),
-        Err(_) => return refuse(Refusal::Silent(format!("no answer within {PRIMARY_PATIENCE:?}"))),
+        Err(_) => return refuse(Refusal::Silent(format!("no response within {PRIMARY_PATIENCE:?}"))),
     };
     if found == cluster && may_serve(&role) { Ok(role) } else { refuse(Refusal::OtherPrimary) }
 }

@@ -21,7 +21,7 @@ pub async fn workloads(kubeconfigs: &[PathBuf]) -> Workloads {
         match cluster {
             Ok(cluster) => clusters.push(cluster),
             Err(error) => {
-                warn!(%error, "workload cluster {name} is not asked");
+                warn!(%error, "workload cluster {name} is not checked");
                 seen.unusable += 1;
             }
         }

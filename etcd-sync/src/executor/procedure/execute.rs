@@ -135,7 +135,7 @@ impl Executor<'_> {
         match (attempted, closed) {
             (Ok(Attempted { run, error: None }), Err(error)) => Ok(Attempted { run, error: Some(error) }),
             (attempted, Err(error)) => {
-                warn!(error = format!("{error:#}"), "what this command started could not be ended");
+                warn!(error = format!("{error:#}"), "cleanup after the run failed");
                 attempted
             }
             (attempted, Ok(())) => attempted,
@@ -174,7 +174,11 @@ impl Executor<'_> {
                 Ok(()) => {}
                 // Why the step failed matters more than that it could not be written down.
                 Err(lost) if failed => {
-                    warn!(error = format!("{lost:#}"), "the end of step {} is not in the journal", step.name());
+                    warn!(
+                        error = format!("{lost:#}"),
+                        "the end of step {} could not be written to the journal",
+                        step.name()
+                    );
                     error.get_or_insert(lost);
                 }
                 Err(lost) => return Err(lost),
@@ -195,11 +199,16 @@ impl Executor<'_> {
     /// For people: how the run ended, where its copy is, and what is left to them.
     pub fn show_end(&self, run: &Run) {
         self.show(&format!("\n{}", run.end_text()));
+        self.show_journal(run);
+        self.show(&run.left_text());
+    }
+
+    /// Prints the path of the run's copy, if there is one.
+    pub fn show_journal(&self, run: &Run) {
         let copy = self.journal_folder.map(|folder| super::journal::copy_path(folder, run));
         if let Some(path) = copy.filter(|path| path.exists()) {
             self.show(&wrap(&path.display().to_string(), "Journal         ", "                "));
         }
-        self.show(&run.left_text());
     }
 
     /// Prints for people.
@@ -217,7 +226,7 @@ impl Executor<'_> {
 pub async fn go_on_or_begin(executor: &Executor<'_>, plan: Vec<Planned>) -> Result<Begun> {
     let begun = executor.begin(executor.open().await?, plan)?;
     if begun.journal.is_some() {
-        executor.show(&format!("{}\n", begun.run.text()));
+        executor.show(&format!("{}\n", begun.run.history_text()));
     }
     Ok(begun)
 }
@@ -243,7 +252,7 @@ pub async fn conduct(
         return Ok(output::Outcome::Success);
     }
     let word = run.command.name();
-    let question = format!("\nType {word} to go on, anything else to leave everything as it is: ");
+    let question = format!("\nType {word} to continue, or press Enter to stop: ");
     if let Answer::No(why) = typed(&question, word, procedure.yes, procedure.output)? {
         if json {
             print_json(&json!({ "refused": why.to_string(), "plan": run.plan }));

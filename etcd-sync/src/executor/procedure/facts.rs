@@ -118,9 +118,8 @@ pub async fn at_rest(pair: &Pair) -> Result<AtRest> {
 /// The record with its checkpoint.
 pub async fn recorded(pair: &Pair) -> Result<(Record, Checkpoint)> {
     let record = record(pair).await?;
-    let checkpoint = record
-        .checkpoint()?
-        .context("nothing was ever synchronized into this standby: check --standby-endpoints and --link")?;
+    let checkpoint =
+        record.checkpoint()?.context("this standby was never synchronized. Check --standby-endpoints and --link")?;
     Ok((record, checkpoint))
 }
 

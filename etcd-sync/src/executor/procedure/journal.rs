@@ -48,8 +48,8 @@ impl Journal {
         let entry = etcd.get(&keys.journal_entry(&id)).await.context("the journal cannot be read")?.0;
         let Some(entry) = entry else {
             bail!(
-                "the journal has no entry for the run {id} that is not finished: somebody deleted it; look at the state of both \
-                 clusters with `etcd-sync status`, then delete {} on the standby",
+                "the journal entry of the unfinished run {id} was deleted. Check both clusters with `etcd-sync \
+                 status`, then delete {} on the standby",
                 printable(&keys.open_run)
             );
         };
@@ -81,7 +81,7 @@ impl Journal {
             let read = |kv: &KeyValue| match records::run(&kv.value) {
                 Ok(run) => Some(run),
                 Err(error) => {
-                    warn!(entry = printable(&kv.key), %error, "an entry of the journal is skipped");
+                    warn!(entry = printable(&kv.key), %error, "skipping a journal entry that cannot be read");
                     None
                 }
             };
@@ -126,7 +126,7 @@ impl Journal {
     /// As [`Journal::change`].
     pub async fn ended(&mut self, outcome: Outcome) -> Result<StepRecord> {
         self.change(|run| run.end(outcome, now_ms())).await?;
-        self.run.steps.last().cloned().context("a step was begun before")
+        self.run.steps.last().cloned().context("no step was started")
     }
 
     /// Gives the run up.
@@ -159,7 +159,7 @@ impl Journal {
             .when(|failure| failure.error().is_transient())
             .await
             .map_err(|failure| failure.error().clone())
-            .context("the journal cannot be written: stopped; give the same command again to go on")?;
+            .context("stopped because the journal cannot be written (run the same command again to continue)")?;
         if reply.succeeded {
             self.mod_revision = reply.revision;
             return Ok(());
@@ -167,8 +167,8 @@ impl Journal {
         // An earlier attempt may have been applied after all.
         let Some(found) = reply.gets.into_iter().flatten().next().filter(|found| found.value == value) else {
             bail!(
-                "another command goes on with run {} of this link, or has begun another one: this command stops here; \
-                 see `etcd-sync journal`",
+                "stopped because another command continued run {} of this link, or started a new run. See `etcd-sync \
+                 journal`",
                 self.run.id
             );
         };
@@ -180,7 +180,7 @@ impl Journal {
     fn copy(&mut self) {
         let Some(folder) = &self.folder else { return };
         if let Err(error) = write_copy(folder, &self.run) {
-            warn!(folder = %folder.display(), %error, "no copy of the journal is written (--journal-folder)");
+            warn!(folder = %folder.display(), %error, "cannot write a copy of the journal (--journal-folder)");
             self.folder = None;
         }
     }

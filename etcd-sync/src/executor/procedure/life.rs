@@ -63,12 +63,13 @@ async fn api_server_life(servers: &ApiServers) -> Life {
     match ask("/readyz").await {
         Ok(Ok(_)) => serves(),
         Ok(Err(kube::Error::Api(status))) if matches!(status.code, 401 | 403) => {
-            Life::Unknown(format!("its API server {url} refuses the token: check --active-cluster-token-file"))
+            Life::Unknown(format!("its API server {url} rejects the token; check --primary-api-token-file"))
         }
         Ok(Err(kube::Error::Api(_))) => match ask(READ_WITH_QUORUM).await {
             Ok(Ok(_)) => serves(),
             Ok(Err(kube::Error::Api(status))) if matches!(status.code, 401 | 403) => Life::Unknown(format!(
-                "its API server {url} is not ready, and whether it serves all the same cannot be told: its token may not read namespaces"
+                "its API server {url} is not ready, and the token may not read namespaces to check whether it still \
+                 serves"
             )),
             _ => answers(),
         },

@@ -100,7 +100,7 @@ impl Equipment {
         let standby = usable(config.api_servers.standby_cluster().await, NO_CLUSTER);
         let dns = usable(Dns::new(&procedure.dns), NO_DOMAIN);
         let encryption = config.encryption().or_else(|error| {
-            warn!(%error, "encrypted values cannot be decrypted: what hangs on them is not known");
+            warn!(%error, "encrypted values cannot be decrypted, so their owners cannot be checked");
             Encryption::load(None)
         })?;
         let pair = config.pair()?;

@@ -61,7 +61,7 @@ pub async fn await_quiet(
         let from = match etcd.identity().await {
             Ok(identity) => identity.revision,
             Err(error) if error.is_transient() => {
-                unquiet.last = Some(format!("it cannot be read just now: {error}"));
+                unquiet.last = Some(format!("it cannot be read: {error}"));
                 tokio::time::sleep(retry::jitter(PAUSE)).await;
                 continue;
             }
@@ -97,7 +97,7 @@ pub async fn await_quiet(
         };
         if let Some(key) = written {
             let last = format!(
-                "{} was written {}",
+                "{} was written at {}",
                 printable(&key),
                 humantime::format_rfc3339_seconds(std::time::SystemTime::now())
             );
@@ -116,11 +116,12 @@ impl Unquiet {
         let needed = self.needed.as_secs();
         match &self.last {
             Some(last) => format!(
-                "the primary is still written to after {waited} ({last}): stop its API servers and other writers, or close its etcd's port 2379"
+                "the primary still receives writes after {waited} ({last}). Stop its API servers and other writers, \
+                 or close its etcd port 2379"
             ),
             None => format!(
-                "the primary was not silent for {needed} s yet after {waited}, nothing was seen to be written so far: give it more \
-                 --writers-timeout, {} s at least",
+                "no write was seen, but the primary must be idle for {needed} s and the wait ended after {waited}. \
+                 Set --writers-timeout to at least {} s",
                 needed + MARGIN
             ),
         }
@@ -154,10 +155,13 @@ mod tests {
             Unquiet { last: last.map(str::to_owned), needed: SILENCE }.text(Duration::from_secs(10))
         };
         let none = text(None);
-        assert!(none.contains("not silent for 15 s yet after 10.0 s, nothing was seen"), "{none}");
-        assert!(none.contains("--writers-timeout, 20 s at least") && !none.contains("still written"), "{none}");
         assert!(
-            text(Some("/a was written")).starts_with("the primary is still written to after 10.0 s (/a was written)")
+            none.contains("no write was seen, but the primary must be idle for 15 s and the wait ended after 10.0 s"),
+            "{none}"
+        );
+        assert!(none.contains("--writers-timeout to at least 20 s") && !none.contains("still receives"), "{none}");
+        assert!(
+            text(Some("/a was written")).starts_with("the primary still receives writes after 10.0 s (/a was written)")
         );
     }
 }

@@ -30,14 +30,13 @@ impl Runner {
     /// # Errors
     /// Another command goes on and on, or the cluster cannot be written.
     pub async fn take(etcd: &Etcd, keys: &StateKeys, who: &str) -> Result<Runner> {
-        let waiting =
-            || info!("another command carries out a run, or did until a moment ago: waiting for at most {WAIT:?}");
+        let waiting = || info!("another command is executing a run, or was a moment ago; waiting up to {WAIT:?}");
         let led = campaign(etcd, &keys.runner_prefix, "", who.as_bytes(), TTL, waiting, sleep(WAIT)).await;
         match led.context("the journal cannot be written")? {
             Some(leadership) => Ok(Runner(leadership)),
             None => {
                 let who = Runner::holder(etcd, keys).await?.unwrap_or_else(|| "another command".to_owned());
-                bail!("{who} carries a run of this link out at this moment: leave it to that command, or stop it first")
+                bail!("{who} is executing a run of this link. Wait for that command, or stop it first")
             }
         }
     }
@@ -60,8 +59,8 @@ impl Runner {
         tokio::select! {
             done = work => done,
             () = self.0.lost() => bail!(
-                "this command was stopped or did not reach the journal for {TTL:?}, so another one may have taken over the run: see \
-                 `etcd-sync journal`, and give the same command again to go on"
+                "this command was suspended or could not reach the journal for {TTL:?}, so another command may have \
+                 taken over the run. Check `etcd-sync journal`, then run the same command again to continue"
             ),
         }
     }
@@ -69,7 +68,7 @@ impl Runner {
     /// Makes way for the next one at once.
     pub async fn done(self) {
         if let Err(error) = self.0.resign().await {
-            warn!(%error, "the next command has to wait for {TTL:?}");
+            warn!(%error, "cannot release the run lock; the next command waits {TTL:?}");
         }
     }
 }

@@ -14,15 +14,16 @@ use crate::executor::procedure::Context;
 pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
     let Context { pair, scope, encryption, .. } = context;
     let done = Activation { etcd: &pair.standby, keys: &pair.keys, scope, encryption }.run().await?;
-    let left = waiting_elsewhere(pair).await.context("what waits on other links cannot be read")?;
+    let left = waiting_elsewhere(pair).await.context("the waiting objects of other links cannot be read")?;
     if !left.is_empty() {
         let links = left.join(", ");
         return Ok(Outcome::Warned(format!(
-            "{done}; other links have volumes or claims that wait, too ({links}): give `etcd-sync activate` with --link and the scope of each"
+            "{done}; other links also have waiting objects ({links}). For each link, run `etcd-sync activate` with \
+             its --link and scope"
         )));
     }
     Ok(match done.is_complete() {
-        _ if done.is_nothing() => Outcome::Skipped("nothing waits".into()),
+        _ if done.is_nothing() => Outcome::Skipped("no waiting objects".into()),
         true => Outcome::Done(done.to_string()),
         false => Outcome::Warned(done.to_string()),
     })

@@ -23,12 +23,12 @@ pub async fn compare(
     journal: &mut Journal,
 ) -> Result<Outcome> {
     let Context { pair, scope, encryption, procedure, .. } = context;
-    let cannot = "it is not known whether anything is missed";
+    let cannot = "cannot check whether keys are missing";
     let report = compare_pair(pair, scope, encryption, true, equal, procedure.timeout, cannot).await?;
     let proved = Proved { primary: report.at.primary_revision, standby: report.at.standby_revision };
     journal.note(serde_json::to_value(proved)?).await?;
     if let Some(what) = written_since(context, report.at.primary_revision).await? {
-        return Ok(Outcome::Failed(format!("the primary is written to again ({what}): stop its API servers")));
+        return Ok(Outcome::Failed(format!("the primary accepted another write ({what}). Stop its API servers")));
     }
     Ok(judge(&report, accepted))
 }
@@ -54,25 +54,24 @@ fn judge(report: &Report, accepted: Option<u64>) -> Outcome {
     }
     if report.missed.count > 0 {
         return Outcome::Failed(format!(
-            "{} keys are missed ({}): restart a pod of the synchronizer, it puts them back",
+            "{} keys are missing ({}). Restart a synchronizer pod to repair them",
             report.missed.count,
             named(&report.missed.first, report.missed.count)
         ));
     }
     if report.unproved > 0 {
-        return Outcome::Failed(format!("{} differences were not examined: give it more --timeout", report.unproved));
+        return Outcome::Failed(format!("{} differences were not examined. Increase --timeout", report.unproved));
     }
-    let equal = format!(
-        "{} keys are equal at the primary's revision {}, its last one in scope",
-        report.compared, at.primary_revision
-    );
+    let equal =
+        format!("{} keys are equal at the primary's last revision in scope ({})", report.compared, at.primary_revision);
     match report.mismatched.count {
         0 => Outcome::Done(format!("{equal}, values included")),
         differ if accepted == Some(differ) => {
-            Outcome::Warned(format!("{equal}, but for {differ} values that you have accepted"))
+            Outcome::Warned(format!("{equal}, except for {differ} values that you accepted"))
         }
         differ => Outcome::Failed(format!(
-            "{differ} values differ ({}): see `etcd-sync check --deep`; if they may, give --accept-mismatched {differ}",
+            "{differ} values differ ({}). See `etcd-sync check --deep`. To accept them, pass --accept-mismatched \
+             {differ}",
             named(&report.mismatched.first, differ)
         )),
     }

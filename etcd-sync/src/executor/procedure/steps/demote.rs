@@ -16,7 +16,8 @@ const TRIES: usize = 5;
 /// A mark that an earlier release put on the primary, with the command that removes it.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "an earlier release marked the primary as demoted, and this one does not change that mark: run `{0}` on the primary"
+    "an earlier release marked the primary as demoted, and this release cannot clear that mark. Run `{0}` on the \
+     primary"
 )]
 pub struct EarlierMark(String);
 
@@ -28,25 +29,25 @@ pub async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outc
     loop {
         match Role::of_key(found.as_ref()) {
             Role::Demoted { token: other } if other == token => {
-                return Ok(Outcome::Done(format!("the primary is marked as demoted, by this run {token}")));
+                return Ok(Outcome::Done(format!("the primary is marked as demoted")));
             }
             Role::Demoted { token: other } => {
                 return Ok(Outcome::Failed(format!(
-                    "run {other} has marked the primary as demoted: finish that run; if it was given up, `etcd-sync journal --abandon` clears \
-                     its mark"
+                    "run {other} marked the primary as demoted. Finish that run. If it was abandoned, `etcd-sync \
+                     journal --abandon` clears its mark"
                 )));
             }
             Role::Standby => {
                 return Ok(Outcome::Failed(
-                    "the primary is itself a standby of this link: check --primary-endpoints and --standby-endpoints"
+                    "the primary is itself a standby of this link. Check --primary-endpoints and --standby-endpoints"
                         .into(),
                 ));
             }
             Role::Other(other) => {
-                return Ok(Outcome::Failed(format!("the primary's role is \"{other}\", which is none")));
+                return Ok(Outcome::Failed(format!("the primary has the unknown role \"{other}\"")));
             }
             Role::None | Role::Primary if tries == TRIES => {
-                return Ok(Outcome::Failed("the primary's role keeps changing: another client writes it".into()));
+                return Ok(Outcome::Failed("another client keeps changing the primary's role".into()));
             }
             Role::None | Role::Primary => {}
         }
@@ -54,20 +55,21 @@ pub async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outc
         // The mark lies in the other cluster, so no transaction binds it to the run.
         let open = pair.standby.get(&pair.keys.open_run).await.context("the journal cannot be read")?.0;
         if open.is_none_or(|open| open.value != token) {
-            return Ok(Outcome::Failed("this run was given up meanwhile".into()));
+            return Ok(Outcome::Failed("this run was abandoned".into()));
         }
         match write(primary, role::mark_primary_demoted(keys, found.as_ref(), &token)).await? {
             Written::Sent => {}
             Written::Forbidden => {
                 return Ok(Outcome::Failed(format!(
-                    "the primary's user may not write its role: grant it readwrite {} (docs/security.md), or give --mark-primary-demoted=false",
+                    "the primary's user may not write the role key. Grant it readwrite {} (docs/security.md), or \
+                     pass --mark-primary-demoted=false",
                     printable(&keys.role)
                 )));
             }
             // A reason to switch over, and none to wait. etcd applies the write that fills it up, so look whether it is there.
             Written::Full if read(pair).await? == found => {
                 return Ok(Outcome::Warned(
-                    "the primary is not marked: its etcd is out of space (alarm NOSPACE) and takes no writes".into(),
+                    "the primary is not marked: its etcd is out of space (alarm NOSPACE) and accepts no writes".into(),
                 ));
             }
             Written::Full => {}
@@ -93,18 +95,18 @@ pub async fn clear_demoted(pair: &Pair, token: &str) -> Result<Role> {
                 match write(primary, role::clear_demoted(keys, found, promoted)).await? {
                     Written::Sent => {}
                     Written::Forbidden => anyhow::bail!(
-                        "the primary's user may not write its role: grant it readwrite {} (docs/security.md)",
+                        "the primary's user may not write the role key. Grant it readwrite {} (docs/security.md)",
                         printable(&keys.role)
                     ),
                     Written::Full => {
-                        anyhow::bail!("the primary's etcd is out of space (alarm NOSPACE): make room there first")
+                        anyhow::bail!("the primary's etcd is out of space (alarm NOSPACE). Free space there first")
                     }
                 }
             }
             (_, role) => return Ok(role),
         }
     }
-    anyhow::bail!("the primary's role keeps changing: another client writes it")
+    anyhow::bail!("another client keeps changing the primary's role")
 }
 
 /// The run whose mark the primary bears.

@@ -29,7 +29,7 @@ const STALE: Duration = Duration::from_secs(10);
 const COREDNS: Duration = Duration::from_secs(120);
 
 fn no_domain() -> Outcome {
-    Outcome::Skipped("no --domain is given".into())
+    Outcome::Skipped("--domain is not set".into())
 }
 
 /// Points the domain at the target, unless it does already.
@@ -44,18 +44,18 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
         journal.note(json!({ "was": now.addresses })).await?;
     }
     Ok(Outcome::Done(match dns.switch().await? {
-        Switched::Already => format!("{target} already"),
+        Switched::Already => format!("already set: {target}"),
         Switched::Updated { before, after } => {
             let list = etcd_sync_planner::dns::list;
-            format!("{} was {}, is {}", target.name, list(&before.addresses), list(&after.addresses))
+            format!("{} changed from {} to {}", target.name, list(&before.addresses), list(&after.addresses))
         }
-        Switched::Ran { command } => format!("{} ended well", redacted_command(&command)),
+        Switched::Ran { command } => format!("{} succeeded", redacted_command(&command)),
         Switched::Manual(text) => {
             match context.procedure.output {
                 TableOutput::Table => print(&text),
                 TableOutput::Json => eprint!("{text}"),
             }
-            "shown: the next step waits until it is made".to_owned()
+            "make the change shown above; the next step waits for it".to_owned()
         }
     }))
 }
@@ -81,9 +81,9 @@ pub async fn dns_verify(context: &Context<'_>) -> Result<Outcome> {
 pub async fn dns_inside(context: &Context<'_>) -> Result<Outcome> {
     let Some(dns) = context.dns else { return Ok(no_domain()) };
     let Some(cluster) = context.standby else {
-        return Ok(Outcome::Skipped("no API server of the standby is known".into()));
+        return Ok(Outcome::Skipped("--standby-api-server is not set".into()));
     };
-    let Some(pod) = context.lookup_pod() else { return Ok(Outcome::Skipped("no --lookup-pod is given".into())) };
+    let Some(pod) = context.lookup_pod() else { return Ok(Outcome::Skipped("--lookup-pod is not set".into())) };
     inside(dns, cluster, pod, true).await
 }
 
@@ -107,7 +107,7 @@ pub async fn inside(dns: &Dns, cluster: &Cluster, pod: &PodRef, restart: bool) -
             }
             Err(LookupError::NoPod { .. }) => {
                 return Ok(Outcome::Warned(format!(
-                    "there is no ready pod {pod} to look it up in: give another --lookup-pod, or run nslookup in any pod by hand"
+                    "no ready pod {pod} for the lookup. Pass another --lookup-pod, or run nslookup in any pod"
                 )));
             }
             // Waiting gives no rights.
@@ -116,8 +116,8 @@ pub async fn inside(dns: &Dns, cluster: &Cluster, pod: &PodRef, restart: bool) -
         };
         if began.elapsed() >= dns.patience() {
             return Ok(Outcome::Failed(format!(
-                "inside the cluster {} is still {said}, after restarting CoreDNS {restarts} times: look at where CoreDNS forwards to \
-                 (kubectl -n kube-system get configmap coredns)",
+                "inside the cluster, {} is still {said} after {restarts} restarts of CoreDNS. Check the upstream \
+                 servers of CoreDNS (kubectl -n kube-system get configmap coredns)",
                 target.name
             )));
         }

@@ -22,10 +22,10 @@ pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
     let mut led = Instant::now();
     loop {
         let record = context.record().await?;
-        let checkpoint = record.checkpoint()?.context("nothing was ever synchronized into this standby")?;
+        let checkpoint = record.checkpoint()?.context("this standby was never synchronized")?;
         if checkpoint.phase == Phase::Streaming && checkpoint.offset == 0 && checkpoint.revision >= head {
             let took = span(began.elapsed());
-            return Ok(Outcome::Done(format!("the standby has the primary's revision {head}, after {took}")));
+            return Ok(Outcome::Done(format!("caught up to revision {head} in {took}")));
         }
         if let Some(condition) = &record.condition {
             return Ok(Outcome::Failed(format!("replication is paused: {}", condition.paused)));
@@ -33,7 +33,7 @@ pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
         match record.candidates.is_empty() {
             false => led = Instant::now(),
             true if led.elapsed() > NOBODY_LEADS_MAX => {
-                return Ok(Outcome::Failed("no synchronizer is running: start `etcd-sync run`".into()));
+                return Ok(Outcome::Failed("no synchronizer is running. Start `etcd-sync run`".into()));
             }
             true => {}
         }
@@ -42,8 +42,8 @@ pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
         pair.checkpoint_moves(record.revision + 1, deadline.min(Instant::now() + SLICE)).await?;
         if Instant::now() >= deadline {
             return Ok(Outcome::Failed(format!(
-                "the standby is at revision {revision} of {head} ({phase}) after {}: look at `etcd-sync status` and the \
-                 synchronizer's log, or give it more --drain-timeout",
+                "the standby is at revision {revision} of {head} ({phase}) after {}. Check `etcd-sync status` and \
+                 the synchronizer's log, or increase --drain-timeout",
                 span(limit)
             )));
         }

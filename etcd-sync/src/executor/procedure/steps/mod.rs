@@ -68,6 +68,6 @@ pub async fn tail(context: &Context<'_>, step: Step, journal: &mut Journal) -> R
         Step::DnsSwitch => dns_switch(context, journal).await,
         Step::DnsVerify => dns_verify(context).await,
         Step::DnsInside => dns_inside(context).await,
-        other => Ok(Outcome::Failed(format!("{} is no step of this command", other.name()))),
+        other => Ok(Outcome::Failed(format!("{} is not a step of this command", other.name()))),
     }
 }

@@ -19,11 +19,11 @@ pub async fn client_port(context: &Context<'_>) -> Outcome {
     let open: Vec<String> =
         tried.await.into_iter().filter(|(open, _)| *open).map(|(_, at)| at.authority().to_owned()).collect();
     if open.is_empty() {
-        return Outcome::Done("the old primary's etcd cannot be reached from here".into());
+        return Outcome::Done("the old primary's etcd is unreachable".into());
     }
     Outcome::Warned(format!(
-        "port {CLIENT_PORT} of the old primary is still open at {}, which may be its load balancer alone; the promoted cluster is safe: no \
-         synchronizer can write to it",
+        "the old primary's port {CLIENT_PORT} is still open at {} (possibly only its load balancer). No synchronizer \
+         can write to the new primary",
         open.join(", ")
     ))
 }

@@ -34,7 +34,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// Promotes a standby that has everything, if nothing in scope was written to the primary since that was proved.
 pub async fn promote_drained(context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
-    let Proved { primary: proved, standby } = compared(journal).context("what was compared is not in the journal")?;
+    let Proved { primary: proved, standby } =
+        compared(journal).context("the journal has no result of the comparison")?;
     let outcome =
         promotion(context.pair, How::Switchover, &journal.run().id, async |_: &Record, checkpoint: &Checkpoint| {
             decide::is_drained(checkpoint, proved).or_else(refuse)?;
@@ -56,11 +57,11 @@ async fn with_last_writes(context: &Context<'_>, proved: Revision, what: String)
     match written_since(context, proved).await {
         Ok(None) => Outcome::Done(what),
         Ok(Some(lost)) => Outcome::Warned(format!(
-            "{what}; but the old primary took writes in the last moment ({lost}): they are lost here, and `etcd-sync rejoin` \
-             finds and saves them"
+            "{what}. The old primary accepted writes after the comparison ({lost}). They are missing here; \
+             `etcd-sync rejoin` finds and saves them"
         )),
         Err(error) => Outcome::Warned(format!(
-            "{what}; but whether the old primary took writes in the last moment is not known ({error:#})"
+            "{what}. The old primary could not be checked for writes after the comparison ({error:#})"
         )),
     }
 }
@@ -137,7 +138,7 @@ pub async fn promotion(
     mut may: impl AsyncFnMut(&Record, &Checkpoint) -> Result<()>,
 ) -> Result<Outcome> {
     let Pair { standby, keys, .. } = pair;
-    let mut trouble = "the standby's record keeps changing, so the promotion could not be bound to it".to_owned();
+    let mut trouble = "its checkpoint keeps changing".to_owned();
     for _ in 0..TRIES {
         let record = record(pair).await?;
         match Role::of_key(record.role.as_ref()) {
@@ -148,7 +149,7 @@ pub async fn promotion(
                 return Ok(Outcome::Failed(format!("the role of this cluster is {found}, not \"standby\"")));
             }
         }
-        let checkpoint = record.checkpoint()?.context("nothing was ever synchronized into this standby")?;
+        let checkpoint = record.checkpoint()?.context("this standby was never synchronized")?;
         may(&record, &checkpoint).await?;
         let Checkpoint { primary, revision, offset, phase, .. } = checkpoint;
         let promotion = Promotion {
@@ -164,7 +165,7 @@ pub async fn promotion(
         // Not earlier: a replica of an earlier release must be able to drain the primary.
         migrate(standby).await?;
         let leaders = leaders(standby).await?;
-        let found = record.checkpoint.as_ref().context("the checkpoint was read before")?;
+        let found = record.checkpoint.as_ref().context("the standby has no checkpoint")?;
         let txn = |leaders: &[Bytes]| {
             let mut txn = promote(keys, found, leaders, &promotion);
             txn.success.extend(promotion_ops(keys, &promotion));
@@ -177,21 +178,21 @@ pub async fn promotion(
             Ok(_) => {}
             // What became of it is read.
             Err(WriteError::Unknown(error) | WriteError::NotApplied(error)) if error.is_transient() => {
-                warn!(%error, "the promotion may not have been applied: looking");
+                warn!(%error, "the promotion may not have been applied; checking");
                 trouble = error.to_string();
                 tokio::time::sleep(retry::jitter(PAUSE)).await;
             }
             Err(failure) => return Err(failure.error().clone()).context("the standby cannot be promoted"),
         }
     }
-    Ok(Outcome::Failed(format!("the standby was not promoted: {trouble}; give the same command again")))
+    Ok(Outcome::Failed(format!("the standby was not promoted: {trouble}. Run the same command again")))
 }
 
 /// It is primary: by this run, or not.
 fn promoted(record: &Record, run: &str) -> Result<Outcome> {
     let Some(found) = &record.promotion else {
         return Ok(Outcome::Failed(
-            "the role of the standby is primary, but no promotion is on record: find out who wrote the role".into(),
+            "the standby has the role primary, but no promotion record. Find out who wrote the role".into(),
         ));
     };
     let promotion = Promotion::decode(&found.value)?;
@@ -201,21 +202,20 @@ fn promoted(record: &Record, run: &str) -> Result<Outcome> {
             let phase = record.checkpoint()?.map_or(Phase::Streaming, |checkpoint| checkpoint.phase);
             done((phase, promotion.revision, promotion.offset), Promotion::promoted_at(found))
         }
-        false => Outcome::Failed(format!("the standby is primary already, promoted by run {}", promotion.run)),
+        false => Outcome::Failed(format!("the standby was already promoted by run {}", promotion.run)),
     })
 }
 
 fn done((phase, revision, offset): (Phase, Revision, u64), here: Revision) -> Outcome {
     let stands = match (phase, offset) {
-        (Phase::Streaming, 0) => format!("it is consistent with revision {revision} of the old primary"),
+        (Phase::Streaming, 0) => format!("consistent with revision {revision} of the old primary"),
         (Phase::Streaming, _) => {
             let first = count(offset, "change");
-            format!("of revision {revision} of the old primary it has the first {first}, of earlier ones everything")
+            format!(
+                "with everything before revision {revision} of the old primary and the first {first} of that revision"
+            )
         }
-        _ => format!(
-            "a {} was under way: it is not consistent with any single revision of the old primary",
-            phase.name()
-        ),
+        _ => format!("during a {}, so not consistent with any single revision of the old primary", phase.name()),
     };
-    Outcome::Done(format!("this cluster is primary since its revision {here}; {stands}"))
+    Outcome::Done(format!("promoted at its revision {here}, {stands}"))
 }

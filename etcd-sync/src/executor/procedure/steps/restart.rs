@@ -17,7 +17,7 @@ use crate::executor::shell;
 pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut Journal) -> Result<Outcome> {
     let config = &context.procedure.restart;
     let Some(standby) = context.standby else {
-        return Ok(Outcome::Skipped("no API server of the standby is known".into()));
+        return Ok(Outcome::Skipped("--standby-api-server is not set".into()));
     };
     let first = [ELASTICSEARCH.to_owned()];
     let labels = match step {
@@ -26,7 +26,7 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
         _ => context.restart_labels(),
     };
     if labels.is_empty() && (step == Step::RestartFirst || config.workload_kubeconfigs.is_empty()) {
-        return Ok(Outcome::Skipped("nothing is to be restarted".into()));
+        return Ok(Outcome::Skipped("nothing to restart".into()));
     }
     let mut search = Search::new(config.namespace.as_deref());
     search.add(standby, labels);
@@ -43,7 +43,7 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
         journal.note(serde_json::to_value(&noted)?).await?;
     }
     if noted.plan.finds_nothing() {
-        return Ok(Outcome::Skipped(format!("nothing of {} is installed", labels.join("; "))));
+        return Ok(Outcome::Skipped(format!("no pods match {}", labels.join("; "))));
     }
     let unprepared = before_elasticsearch(context, &mut noted, journal).await?;
     let plan = noted.plan;
@@ -61,7 +61,10 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
     wrong.extend(report.failed().iter().map(|cluster| format!("{cluster}: not all pods could be deleted")));
     let restarted = match wrong.is_empty() {
         true => format!("{} restarted and ready", count(plan.count(), "pod")),
-        false => format!("not all is restarted: {}; see `etcd-sync restart-services`", wrong.join("; ")),
+        false => format!(
+            "some pods were not restarted or are not ready: {}. See `etcd-sync restart-services`",
+            wrong.join("; ")
+        ),
     };
     Ok(match unprepared {
         Some(why) => Outcome::Warned(format!("{why}; {restarted}")),
@@ -85,5 +88,5 @@ async fn before_elasticsearch(
     let ended = shell::run(command, name, &[], &variables, context.procedure.restart.timeout).await;
     noted.prepared = Some(ended.is_ok());
     journal.note(serde_json::to_value(&noted)?).await?;
-    Ok(ended.err().map(|why| format!("{} {why}: run it again once Elasticsearch is ready", redacted_command(command))))
+    Ok(ended.err().map(|why| format!("{} {why}. Run it again when Elasticsearch is ready", redacted_command(command))))
 }

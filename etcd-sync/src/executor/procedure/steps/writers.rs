@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use common_text::wrap;
 use etcd_sync_facts::links::switched_ranges;
-use etcd_sync_planner::procedure::{Outcome, STOP_API_SERVER};
+use etcd_sync_planner::procedure::{Outcome, STOP_API_SERVER, command_text};
 use etcd_sync_planner::redact::redacted_command;
 use tracing::info;
 
@@ -29,16 +29,17 @@ pub async fn stop_writers(
             let variables = [("ETCD_SYNC_RUN", journal.run().id.clone())];
             if let Err(why) = shell::run(command, "stop-writers-command", &[], &variables, limit).await {
                 let command = redacted_command(command);
-                return Ok(Outcome::Failed(format!("{command} {why}: fix it, or stop the API servers by hand")));
+                return Ok(Outcome::Failed(format!("{command} {why}. Fix it, or stop the API servers by hand")));
             }
         }
         None => {
-            let text = "Stop everything that writes to the primary's etcd now. On each of its control-plane nodes:";
-            let rest = "or close its etcd's port 2379 to all but this command and the synchronizer. An API server may take half a minute to end.";
-            let indented = |text| wrap(text, "      ", "      ");
+            let text = "Stop all writes to the primary's etcd now. On each of its control plane nodes, run:";
+            let rest = "An API server may take 30 seconds to stop. Alternatively, block the primary's port 2379 for \
+                 everything except this command and the synchronizer.";
+            let indented = |text| wrap(text, "     ", "     ");
             let text = match journal.run().without_kubernetes {
-                true => indented("Stop every application that writes below the synchronized prefixes now."),
-                false => format!("{}        {STOP_API_SERVER}\n{}", indented(text), indented(rest)),
+                true => indented("Stop every application that writes under the synchronized prefixes now."),
+                false => indented(text) + &command_text(STOP_API_SERVER, "       ") + &indented(rest),
             };
             match context.procedure.output {
                 TableOutput::Table => print(&text),
@@ -46,7 +47,7 @@ pub async fn stop_writers(
             }
             if !context.procedure.yes
                 && let Answer::No(why) =
-                    typed("Type stopped when they are: ", "stopped", false, context.procedure.output)?
+                    typed("Type stopped when you have done that: ", "stopped", false, context.procedure.output)?
             {
                 return Ok(Outcome::Failed(why.to_string()));
             }
@@ -55,18 +56,13 @@ pub async fn stop_writers(
     let ranges = switched_ranges(&context.pair.standby, &context.pair.keys, context.scope).await?;
     let api = context.api_servers.primary.as_ref();
     let prefixes: Vec<&str> = context.scope.kubernetes_prefixes().collect();
-    info!(
-        "waiting until nothing is written to the primary any more: that takes up to {} s of silence",
-        SILENCE.as_secs()
-    );
+    info!("waiting until the primary has had no writes for up to {} s", SILENCE.as_secs());
     let quiet = await_quiet(&context.pair.primary, &ranges, api, &prefixes, command.is_some(), limit, |last| {
-        info!("the primary is still written to, so the wait begins again: {last}")
+        info!("the primary still receives writes, so the wait starts again: {last}")
     })
     .await?;
     Ok(match quiet {
-        Quiet::At(revision) => {
-            Outcome::Done(format!("nothing is written to the primary any more; its last revision is {revision}"))
-        }
+        Quiet::At(revision) => Outcome::Done(format!("writes stopped at revision {revision}")),
         Quiet::Not(unquiet) => Outcome::Failed(unquiet.text(limit)),
     })
 }

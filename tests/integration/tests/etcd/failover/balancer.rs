@@ -56,7 +56,7 @@ impl Balanced {
 async fn a_balancer_that_accepts_for_dead_members_is_silence() -> Result<()> {
     let pair = Balanced::start(ClusterOptions { tls: true, ..ClusterOptions::default() }).await?;
     let output = pair.failover(&["--yes"]).await?;
-    ensure!(output.code == Some(1) && output.stderr.contains("its etcd takes reads and writes"), "{output:?}");
+    ensure!(output.code == Some(1) && output.stderr.contains("its etcd accepts reads and writes"), "{output:?}");
     pair.link.primary.kill_all()?;
     let output = pair.failover(&["--yes", "--silent-for=4s"]).await?;
     ensure!(output.is_complete() && pair.role().await? == "primary", "{output:?}");
@@ -84,18 +84,18 @@ async fn a_lost_quorum_needs_a_word_and_leaves_the_guard() -> Result<()> {
         pair.link.primary.kill_member(member)?;
     }
     let output = pair.failover(&["--yes"]).await?;
-    ensure!(output.code == Some(1) && output.stderr.contains("nothing there serves"), "{output:?}");
+    ensure!(output.code == Some(1) && output.stderr.contains("no etcd member has a quorum"), "{output:?}");
     ensure!(output.stderr.contains("\"it serves nothing\"") && pair.role().await? == "standby", "{output:?}");
 
     // It comes back while the operator reads: what he said was of another primary.
     let mut terminal = Terminal::start(&pair.args(&[]))?;
-    terminal.wait_for("Type it serves nothing", PATIENCE).await?;
+    terminal.wait_for("type \"it serves nothing\"", PATIENCE).await?;
     terminal.type_line("it serves nothing")?;
-    terminal.wait_for("Type failover to go on", PATIENCE).await?;
+    terminal.wait_for("Type failover to continue", PATIENCE).await?;
     pair.link.primary.restart_all().await?;
     terminal.type_line("failover")?;
     let (status, said) = terminal.wait(PATIENCE).await?;
-    ensure!(status.code() == Some(1) && said.contains("shows life again"), "{said}");
+    ensure!(status.code() == Some(1) && said.contains("responds again"), "{said}");
     ensure!(pair.role().await? == "standby", "{said}");
 
     for member in 0..2 {
@@ -117,7 +117,7 @@ async fn an_election_is_no_end() -> Result<()> {
     let leader = members.map(leads).position(|leads| leads).context("there is a leader")?;
     pair.link.primary.kill_member(leader)?;
     let output = pair.failover(&["--yes", "--silent-for=30s", SERVES_NOTHING]).await?;
-    ensure!(output.code == Some(1) && output.stderr.contains("its etcd takes reads and writes"), "{output:?}");
+    ensure!(output.code == Some(1) && output.stderr.contains("its etcd accepts reads and writes"), "{output:?}");
     ensure!(pair.role().await? == "standby", "{output:?}");
     Ok(())
 }

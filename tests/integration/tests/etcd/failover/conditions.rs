@@ -16,7 +16,7 @@ const VOLUMES: &[u8] = b"/registry/persistentvolumes/";
 
 /// A kubeconfig whose server has no scheme. Nothing listens there.
 const WITHOUT_SCHEME: &str = "{apiVersion: v1, kind: Config, current-context: a, clusters: [{name: a, cluster: {server: '127.0.0.1:1'}}], \
-                              contexts: [{name: a, context: {cluster: a, user: a}}], users: [{name: a, user: {token: t}}]}";
+     contexts: [{name: a, context: {cluster: a, user: a}}], users: [{name: a, user: {token: t}}]}";
 
 /// A standby that has caught up, with some volumes waiting. No synchronizer runs.
 async fn synchronized(standby: ClusterOptions, volumes: usize) -> Result<Link> {
@@ -105,7 +105,7 @@ async fn a_quota_that_is_only_assumed_is_a_warning() -> Result<()> {
         load(&link.standby.client(), junk.collect(), 1).await?;
     }
     let preflight = link.run("preflight", &[]).await?;
-    ensure!(preflight.says("only assumed"), "{preflight:?}");
+    ensure!(preflight.says("etcd's default is assumed"), "{preflight:?}");
     fail_over(&link, &[]).await?;
     ensure!(role(&link.standby, &link).await? == "primary");
     Ok(())

@@ -94,9 +94,9 @@ async fn a_first_copy_that_is_not_complete_is_never_promoted() -> Result<()> {
     let all = ["--yes", "--accept-unchecked", "--accept=synchronizer"];
     for flags in [&["--yes"][..], &all[..2], &all] {
         let output = run(&link, "failover", folder.path(), flags).await?;
-        ensure!(output.code == Some(1) && output.stderr.contains("the first sync was never complete"), "{output:?}");
-        ensure!(output.stderr.contains("bring the primary back, or restore a backup"), "{output:?}");
-        ensure!(output.stdout.contains("it is not known what: the first sync was never complete"), "{output:?}");
+        ensure!(output.code == Some(1) && output.stderr.contains("the first sync never finished"), "{output:?}");
+        ensure!(output.stderr.contains("Recover the primary, or restore a backup"), "{output:?}");
+        ensure!(output.stdout.contains("The first sync never finished, so the standby is not"), "{output:?}");
         ensure!(!output.stdout.contains("everything up to"), "{output:?}");
         assert_fits(&output.stdout)?;
     }
@@ -136,13 +136,11 @@ async fn a_resync_under_way_is_told_and_has_to_be_accepted() -> Result<()> {
     let before = link.synchronized_state().await?;
 
     let output = run(&link, "failover", folder.path(), &["--yes"]).await?;
-    ensure!(output.code == Some(1) && output.stderr.contains("give --accept-unchecked"), "{output:?}");
+    ensure!(output.code == Some(1) && output.stderr.contains("pass --accept-unchecked"), "{output:?}");
     let said = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
-        format!(
-            "everything up to revision {diverged} of the primary, and a part of what came later: a resync was under way"
-        ),
-        format!("what the primary acknowledged after revision {diverged}, but for what was copied"),
+        format!("everything up to revision {diverged}, and some later writes. A resync was in progress"),
+        format!("Writes after revision {diverged} may be lost, unless they were already copied"),
     ] {
         ensure!(said.contains(&part), "no {part:?} in {}", output.stdout);
     }
@@ -157,14 +155,12 @@ async fn a_resync_under_way_is_told_and_has_to_be_accepted() -> Result<()> {
     assert_fits(&output.stdout)?;
     let said = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
-        "a resync was under way: it is not consistent with any single revision of the old primary".to_owned(),
-        format!(
-            "what the old primary acknowledged after its revision {diverged} and a copy under way had not brought is lost"
-        ),
+        "during a resync, so not consistent with any single revision of the old primary".to_owned(),
+        format!("Recovery point Writes after revision {diverged} may be lost, unless they were already copied"),
     ] {
         ensure!(said.contains(&part), "no {part:?} in {}", output.stdout);
     }
-    ensure!(!said.contains("it is consistent with revision"), "{}", output.stdout);
+    ensure!(!said.contains("consistent with revision"), "{}", output.stdout);
     let runs = journal(&link).await?;
     let loss: Loss = runs[0].loss.clone().context("the loss is told")?;
     ensure!(loss.phase == Phase::Resync && !runs[0].nothing_lost(), "{:?}", runs[0]);

@@ -49,7 +49,7 @@ async fn what_was_deleted_here_is_missed_and_can_be_put_back() -> Result<()> {
     link.standby.delete("/registry/configmaps/apps/mine").await?;
     link.standby.put(edited, object("Widget", "u-2", "").replace("\"size\":1", "\"size\":2")).await?;
     let refused = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missed: 2"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missing: 2"), "{refused:?}");
     for told in [
         format!("{namespace}: marked for deletion"),
         format!("{owner}: deleted"),
@@ -64,7 +64,7 @@ async fn what_was_deleted_here_is_missed_and_can_be_put_back() -> Result<()> {
     ensure!(role(&link.standby, &link).await? == "standby");
 
     let repaired = repair(&["--yes"]).await?;
-    ensure!(repaired.is_complete() && repaired.stdout.contains("All of them are back"), "{repaired:?}");
+    ensure!(repaired.is_complete() && repaired.stdout.contains("All keys were repaired"), "{repaired:?}");
     for (key, value) in &objects {
         ensure!(link.standby.get(key).await?.is_some_and(|kv| kv.value == value.as_bytes()), "{key} is not back");
     }
@@ -84,17 +84,17 @@ async fn what_is_deleted_while_the_operator_reads_is_not_promoted() -> Result<()
     link.primary.kill_all()?;
     let args = command(&link, "failover", folder.path(), &["--accept-unchecked"]);
     let mut terminal = Terminal::start(&args)?;
-    terminal.wait_for("Type failover to go on", PATIENCE).await?;
+    terminal.wait_for("Type failover to continue", PATIENCE).await?;
     let key = config_keys(1).remove(0);
     link.standby.delete(&key).await?;
     terminal.type_line("failover")?;
     let (status, said) = terminal.wait(PATIENCE).await?;
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(status.code() == Some(1) && said.contains("others deleted 1 key on this standby since"), "{said}");
+    ensure!(status.code() == Some(1) && said.contains("another client deleted 1 key on this standby after"), "{said}");
     ensure!(role(&link.standby, &link).await? == "standby", "{said}");
     // The same command knows of it now.
     let refused = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missed: 1"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missing: 1"), "{refused:?}");
     Ok(())
 }
 

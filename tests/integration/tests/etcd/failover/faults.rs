@@ -80,7 +80,7 @@ async fn a_switchover_whose_standby_is_full_stops_and_goes_on() -> Result<()> {
     fill(&link.standby).await?;
     std::fs::write(&go, "")?;
     let output = switchover.await??;
-    ensure!(output.code == Some(2) && output.stderr.contains("give the same command again to go on"), "{output:?}");
+    ensure!(output.code == Some(2) && output.stderr.contains("run the same command again to continue"), "{output:?}");
     ensure_says_full(&output)?;
     ensure!(role(&link.standby, &link).await? == "standby", "{output:?}");
     // Once more, with the alarm still on: it is seen before anything is done.
@@ -97,7 +97,7 @@ async fn a_switchover_whose_standby_is_full_stops_and_goes_on() -> Result<()> {
     let runs = journal(&link).await?;
     ensure!(runs.len() == 1 && runs[0].state == State::Completed && runs[0].nothing_lost(), "{runs:?}");
     let shown = run(&link, "journal", folder.path(), &[&runs[0].id]).await?;
-    ensure!(shown.stdout.contains("interrupted") && shown.stdout.contains("went on"), "{shown:?}");
+    ensure!(shown.stdout.contains("interrupted") && shown.stdout.contains("resumed"), "{shown:?}");
     drop(daemon);
     Ok(())
 }
@@ -177,7 +177,7 @@ async fn a_standby_without_a_quorum_stops_a_run_and_it_goes_on() -> Result<()> {
         let said = format!("{}{}", output.stdout, output.stderr);
         output.code == Some(2) && said.contains("no quorum") && said.contains("bring back a majority of its members")
     };
-    ensure!(alone(&output) && output.stderr.contains("give the same command again to go on"), "{output:?}");
+    ensure!(alone(&output) && output.stderr.contains("run the same command again to continue"), "{output:?}");
     for name in ["switchover", "failover"] {
         let again = command(&link, name, folder.path(), &["--yes"]);
         let output = run_command_with(&again, &[], STUBBORN).await?;
@@ -203,7 +203,7 @@ async fn a_journal_folder_that_cannot_be_written_stops_no_run() -> Result<()> {
     std::fs::write(&file, "")?;
     // In the middle of the run the folder becomes a file.
     let stop = format!("--stop-writers-command=rm -r '{0}' && touch '{0}'", copies.display());
-    let warned = |output: &Output| output.stderr.matches("no copy of the journal is written").count();
+    let warned = |output: &Output| output.stderr.matches("cannot write a copy of the journal").count();
     let output = run(&link, "switchover", &copies, &["--yes", &stop]).await?;
     ensure!(output.is_complete() && warned(&output) == 1 && copies.is_file(), "{output:?}");
     ensure!(output.stderr.contains("--journal-folder") && !output.stdout.contains("Journal "), "{output:?}");
@@ -226,7 +226,7 @@ async fn a_failover_needs_no_journal_folder() -> Result<()> {
     // Nobody can make a folder there, not even root.
     let output = run(&link, "failover", Path::new("/proc/etcd-sync"), &["--yes", "--accept-unchecked"]).await?;
     ensure!(output.is_complete(), "{output:?}");
-    ensure!(output.stderr.matches("no copy of the journal is written").count() == 1, "{output:?}");
+    ensure!(output.stderr.matches("cannot write a copy of the journal").count() == 1, "{output:?}");
     ensure!(journal(&link).await?[0].state == State::Completed && role(&link.standby, &link).await? == "primary");
     Ok(())
 }

@@ -75,16 +75,17 @@ async fn other_flags_for_what_is_left_are_told_and_journaled() -> Result<()> {
     ensure!(role(&link.standby, &link).await? == "primary");
     let output = dns.failover(&link, &dns.flags("10.0.0.2", true, true)).await?;
     ensure!(output.is_complete(), "{output:?}");
-    for part in
-        ["dns-switch is not what it was any more (point global.example.test at 10.0.0.9,", "dns-verify is not what"]
-    {
+    for part in [
+        "dns-switch has changed and runs again (before: point global.example.test at 10.0.0.9,",
+        "dns-verify has changed",
+    ] {
         ensure!(words(&output).contains(part), "no {part:?} in {}", output.stdout);
     }
     ensure!(dns.points_at().await == [Ipv4Addr::new(10, 0, 0, 2)]);
     let runs = journal(&link).await?;
     ensure!(runs.len() == 1 && runs[0].state == State::Completed && runs[0].replanned.len() == 2, "{runs:?}");
     let shown = run(&link, "journal", Path::new("/nowhere"), &[&runs[0].id]).await?;
-    ensure!(words(&shown).contains("(point global.example.test at 10.0.0.9,"), "{shown:?}");
+    ensure!(words(&shown).contains("(before: point global.example.test at 10.0.0.9,"), "{shown:?}");
     assert_fits(&shown.stdout)
 }
 
@@ -100,11 +101,7 @@ async fn a_domain_that_was_switched_is_switched_again_to_another_address() -> Re
     let output = dns.failover(&link, &dns.flags("10.0.0.2", true, true)).await?;
     ensure!(output.is_complete(), "{output:?}");
     let said = words(&output);
-    ensure!(
-        said.contains("dns-switch is not what it was any more") && said.contains("is taken again"),
-        "{}",
-        output.stdout
-    );
+    ensure!(said.contains("dns-switch has changed") && said.contains("runs again"), "{}", output.stdout);
     ensure!(dns.points_at().await == [Ipv4Addr::new(10, 0, 0, 2)], "the old address stayed");
     let runs = journal(&link).await?;
     ensure!(runs.len() == 1 && runs[0].state == State::Completed, "{runs:?}");
@@ -134,6 +131,6 @@ async fn files_that_cannot_be_read_hold_no_promotion_up() -> Result<()> {
     for file in ["/nowhere/key", "/nowhere/kubeconfig"] {
         ensure!(said.contains(file), "{file}: {output:?}");
     }
-    ensure!(left.contains("point your domain"), "{left}");
+    ensure!(left.contains("Point your domain"), "{left}");
     Ok(())
 }

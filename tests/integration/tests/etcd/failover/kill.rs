@@ -75,7 +75,10 @@ async fn a_promotion_that_was_not_written_down_is_recognized() -> Result<()> {
     ensure!(output.is_complete(), "{output:?}");
     // Somebody was acknowledged on the old primary: nobody may say that nothing was lost.
     let words = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(words.contains("took writes in the last moment") && !words.contains("nothing was lost"), "{output:?}");
+    ensure!(
+        words.contains("accepted writes after the comparison") && !words.contains("nothing was lost"),
+        "{output:?}"
+    );
     let runs = journal(&link).await?;
     ensure!(runs.len() == 1 && runs[0].state == State::Completed, "{runs:?}");
     Ok(())
@@ -133,7 +136,7 @@ async fn killed_at_every_step(what: What, link: &Link) -> Result<bool> {
     }
     // The last kill may have come too late: then the run is complete, and another one is refused.
     let output = run(link, what.name(), folder.path(), &flags).await?;
-    ensure!(output.is_complete() || output.stderr.contains("primary already"), "{output:?}");
+    ensure!(output.is_complete() || output.stderr.contains("already the primary"), "{output:?}");
     let runs = journal(link).await?;
     ensure!(runs.len() == 1 && runs[0].state == State::Completed, "{output:?}\n{runs:?}");
     let attempts = runs[0].attempts.len();
@@ -163,7 +166,7 @@ async fn killed_at_every_step(what: What, link: &Link) -> Result<bool> {
     let told = told(&runs[0]);
     ensure!(told.contains(&"promote: done".to_owned()), "{told:?}");
     let shown = run(link, "journal", folder.path(), &[&runs[0].id]).await?.stdout;
-    ensure!(shown.matches("went on").count() == attempts - 1, "the journal does not tell of every call:\n{shown}");
+    ensure!(shown.matches("resumed").count() == attempts - 1, "the journal does not tell of every call:\n{shown}");
     ensure!(shown.contains("interrupted"), "{shown}");
     assert_fits(&shown)?;
     Ok(hit.contains(&Step::Promote) && spared.len() <= 1)

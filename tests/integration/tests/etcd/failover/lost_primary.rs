@@ -27,13 +27,15 @@ async fn a_failover_says_what_is_lost_and_promotes() -> Result<()> {
     }
     link.primary.kill_all()?;
     let output = run(&link, "switchover", folder.path(), &["--yes"]).await?;
-    let instead = "if the primary is gone: `etcd-sync failover`";
+    let instead = "If the primary is down, run `etcd-sync failover`";
     ensure!(output.code == Some(1) && output.stderr.trim_end().ends_with(instead), "{output:?}");
     let output = run(&link, "failover", folder.path(), &["--yes"]).await?;
     ensure!(output.code == Some(1) && output.stderr.contains("--accept-unchecked"), "nobody has compared: {output:?}");
     let output = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
     ensure!(output.is_complete(), "{output:?}");
     assert_fits(&output.stdout)?;
+    let is_loss = |line: &str| line.starts_with("Writes after ") && line.ends_with(" UTC may be lost. None are known.");
+    ensure!(output.stdout.lines().any(is_loss), "{}", output.stdout);
     let runs = journal(&link).await?;
     let loss: Loss = runs[0].loss.clone().context("the loss is told")?;
     ensure!((loss.applied_revision, loss.offset) == (seen, 0), "{loss:?}, and the primary was at {seen}");
@@ -47,7 +49,7 @@ async fn a_failover_says_what_is_lost_and_promotes() -> Result<()> {
     let mut args = vec!["journal".to_owned(), runs[0].id.clone()];
     args.extend(link.standby.flags(Side::Standby));
     let shown = run_command_with(&args, &[], PATIENCE).await?;
-    ensure!(shown.is_complete() && shown.stdout.contains("Lost at most"), "{shown:?}");
+    ensure!(shown.is_complete() && shown.stdout.contains("may be lost. None are known."), "{shown:?}");
     assert_fits(&shown.stdout)
 }
 
@@ -86,18 +88,18 @@ async fn missed_keys_stop_a_failover_and_what_they_take_with_them_is_named() -> 
     let monitor = format!("--monitor=http://127.0.0.1:{}", monitor.port());
 
     let output = run(&link, "failover", folder.path(), &["--yes", &monitor]).await?;
-    ensure!(output.code == Some(1) && output.stderr.contains("keys missed: 1"), "{output:?}");
+    ensure!(output.code == Some(1) && output.stderr.contains("keys missing: 1"), "{output:?}");
     assert_fits(&output.stdout)?;
     // Written when the synchronizer was gone: only the monitor knows of it.
     let said = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(said.contains("3 revisions known"), "{said}");
+    ensure!(said.contains("The primary was 3 revisions ahead"), "{said}");
     for part in
         ["MISSED on this standby", machine, "DESTROYED", dependent, "DESTROYS VIRTUAL MACHINES", "--accept-missing 1"]
     {
         ensure!(output.stdout.contains(part), "no {part:?} in {}", output.stdout);
     }
     let output = run(&link, "failover", folder.path(), &["--yes", &monitor, "--accept=check"]).await?;
-    let told = "--accept does not cover missed keys: give --accept-missing 1";
+    let told = "--accept does not cover missing keys; pass --accept-missing 1";
     ensure!(output.code == Some(1) && output.stderr.contains(told), "{output:?}");
     let output =
         run(&link, "failover", folder.path(), &["--yes", &monitor, "--accept-missing=2", "-o", "json"]).await?;
@@ -154,7 +156,7 @@ async fn a_primary_that_the_synchronizer_still_receives_from_is_not_gone() -> Re
     args.extend(["--yes".to_owned(), "--accept-unchecked".to_owned()]);
     args.push(format!("--journal-folder={}", folder.path().display()));
     let output = run_command_with(&args, &[], PATIENCE).await?;
-    ensure!(output.code == Some(1) && output.stderr.contains("still receives from the primary"), "{output:?}");
+    ensure!(output.code == Some(1) && output.stderr.contains("the synchronizer still receives from it"), "{output:?}");
     ensure!(role(&link.standby, &link).await? == "standby" && journal(&link).await?.is_empty());
     Ok(())
 }

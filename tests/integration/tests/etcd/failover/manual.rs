@@ -32,7 +32,7 @@ async fn a_promotion_by_hand_is_respected_and_the_old_primary_rejoins() -> Resul
     ensure!(said.contains("FAILURE") && said.trim_end().ends_with("primary"), "{said}");
 
     let given_up = run(&link, "journal", folder.path(), &["--abandon"]).await?;
-    ensure!(given_up.is_complete() && given_up.stdout.contains("primary all the same"), "{given_up:?}");
+    ensure!(given_up.is_complete() && given_up.stdout.contains("is already the primary"), "{given_up:?}");
     ensure!(!given_up.stdout.contains("Start the primary's API servers"), "{given_up:?}");
     ensure!(role(&link.primary, &link).await?.starts_with("demoted:"), "the old primary's mark is gone");
 
@@ -51,7 +51,7 @@ async fn a_promotion_that_nobody_recorded_is_copied_by_nobody() -> Result<()> {
     link.primary.put("/registry/configmaps/team-a/later", "only here").await?;
     let link = turned(link);
     let daemon = link.daemon(&[])?;
-    daemon.wait_line("its /etcd-sync/promotion is missing", PATIENCE).await?;
+    daemon.wait_line("its key /etcd-sync/promotion, which names the old primary, is missing", PATIENCE).await?;
     ensure!(link.standby.get("/registry/configmaps/team-a/later").await?.is_some());
     ensure!(link.standby.get(&link.keys.role).await?.is_none(), "it became a standby");
     Ok(())
@@ -72,12 +72,12 @@ async fn a_mark_that_was_left_on_the_primary_is_taken_away_later() -> Result<()>
     assert_fits(&given_up.stdout)?;
 
     let refused = run(&link, "switchover", folder.path(), &["--yes"]).await?;
-    ensure!(refused.code == Some(1) && refused.stdout.contains("clears its mark"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.says("clear its mark"), "{refused:?}");
     ensure!(!refused.stderr.contains("--accept role"), "{refused:?}");
     let taken = run(&link, "journal", folder.path(), &["--abandon"]).await?;
-    ensure!(taken.is_complete() && taken.stdout.contains("not marked as demoted any more"), "{taken:?}");
+    ensure!(taken.is_complete() && taken.stdout.contains("no longer marked as demoted"), "{taken:?}");
     let again = run(&link, "journal", folder.path(), &["--abandon"]).await?;
-    ensure!(again.code == Some(1) && again.stderr.contains("nothing to give up"), "{again:?}");
+    ensure!(again.code == Some(1) && again.stderr.contains("nothing to abandon"), "{again:?}");
     let done = run(&link, "switchover", folder.path(), &["--yes", "--stop-writers-command=true"]).await?;
     ensure!(done.is_complete(), "{done:?}");
     let runs = journal(&link).await?;

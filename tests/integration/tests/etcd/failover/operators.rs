@@ -38,11 +38,11 @@ async fn a_second_operator_is_told_who_is_at_it_and_does_nothing() -> Result<()>
     let (second, abandon) =
         tokio::try_join!(run_command_with(&second, &bob, PATIENCE), run_command_with(&abandon, &bob, PATIENCE))?;
     for output in [second, abandon] {
-        ensure!(output.code == Some(2) && output.stderr.contains("ada@bastion carries a run"), "{output:?}");
+        ensure!(output.code == Some(2) && output.stderr.contains("ada@bastion is executing a run"), "{output:?}");
     }
     // Nor is he told to give up what somebody is at.
     let other = run_command_with(&command(&link, "failover", folder.path(), &["--yes"]), &bob, PATIENCE).await?;
-    ensure!(other.code == Some(1) && other.stderr.contains("ada@bastion carries run"), "{other:?}");
+    ensure!(other.code == Some(1) && other.stderr.contains("ada@bastion is executing run"), "{other:?}");
     ensure!(!other.stderr.contains("--abandon"), "{other:?}");
     std::fs::write(folder.path().join("go"), "")?;
     let first = first.await??;
@@ -107,8 +107,8 @@ async fn a_second_operator_begins_nothing_when_the_first_has_promoted_meanwhile(
     let done = ended.iter().filter(|output| output.is_complete()).count();
     // On a slow machine the second one gives up waiting before the first is through.
     let refused = ended.iter().any(|output| match output.code {
-        Some(1) => output.stderr.contains("nothing was changed: this cluster is primary already"),
-        Some(2) => output.stderr.contains("carries a run of this link out"),
+        Some(1) => output.stderr.contains("nothing was changed: this cluster is already the primary"),
+        Some(2) => output.stderr.contains("is executing a run of this link"),
         _ => false,
     });
     ensure!(done == 1 && refused, "{ended:?}");

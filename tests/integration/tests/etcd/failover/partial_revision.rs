@@ -82,19 +82,18 @@ async fn a_failover_inside_a_revision_tells_which_part_is_lost_and_rejoin_finds_
     assert_fits(&output.stdout)?;
     let said = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
+        format!("everything before revision {revision}, and only the first {applied} changes of that revision"),
+        format!("The rest of revision {revision} and later writes may be lost."),
         format!(
-            "everything before revision {revision} of the primary, and of that revision itself only the first {applied} changes"
+            "with everything before revision {revision} of the old primary and the first {applied} changes of that \
+             revision"
         ),
-        format!("the rest of revision {revision}, and what the primary acknowledged after it"),
-        format!(
-            "of revision {revision} of the old primary it has the first {applied} changes, of earlier ones everything"
-        ),
-        format!("after its revision {revision}, and of that revision all but the first {applied} changes is lost here"),
+        format!("Recovery point The rest of revision {revision} and later writes may be lost."),
     ] {
         ensure!(said.contains(&part), "no {part:?} in {}", output.stdout);
     }
     for lie in
-        [format!("everything up to revision {revision}"), "othing was lost".to_owned(), "none is known".to_owned()]
+        [format!("everything up to revision {revision}"), "othing was lost".to_owned(), "None are known".to_owned()]
     {
         ensure!(!said.contains(&lie), "{lie:?} is said in {}", output.stdout);
     }

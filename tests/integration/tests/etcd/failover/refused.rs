@@ -10,7 +10,7 @@ use etcd_sync_store::Side;
 
 use super::*;
 
-const WHETHER: &str = "it is not known whether the primary is alive";
+const WHETHER: &str = "the primary may still be up";
 
 /// Two equal clusters, and no synchronizer that receives from the primary.
 async fn alone(primary: ClusterOptions) -> Result<Link> {
@@ -70,13 +70,13 @@ async fn a_password_that_is_refused_is_no_silence() -> Result<()> {
     // It was silent when it was looked at, and comes back while the operator reads.
     link.primary.kill_all()?;
     let mut terminal = Terminal::start(&args(&link, &wrong, folder.path(), &[]))?;
-    terminal.wait_for("Type failover to go on", PATIENCE).await?;
+    terminal.wait_for("Type failover to continue", PATIENCE).await?;
     link.primary.restart_all().await?;
     terminal.type_line("failover")?;
     let (status, said) = terminal.wait(PATIENCE).await?;
     ensure!(status.code() == Some(1) && role(&link.standby, &link).await? == "standby", "{said}");
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(said.contains("shows life again: it is not known") && said.contains("--abandon"), "{said}");
+    ensure!(said.contains("responds again; the primary may still be up") && said.contains("--abandon"), "{said}");
     // And the run that is open now is judged again.
     let output = failover(&link, &wrong, folder.path(), &[]).await?;
     ensure!(output.code == Some(1) && output.stderr.contains("nothing more was changed"), "{output:?}");
@@ -100,7 +100,7 @@ async fn a_certificate_that_is_refused_is_no_silence() -> Result<()> {
         flags
     };
     for (flags, said) in [
-        (with(&ours.ca, Some((&others.client_cert, &others.client_key))), "etcd does not trust our client certificate"),
+        (with(&ours.ca, Some((&others.client_cert, &others.client_key))), "etcd does not trust the client certificate"),
         (with(&ours.ca, Some((&ours.expired_cert, &ours.expired_key))), "TLS with the primary etcd"),
         (with(&ours.ca, None), "etcd asks for a client certificate"),
         (with(&others.ca, Some((&ours.client_cert, &ours.client_key))), "not signed by the CA in --primary-cacert"),
@@ -116,7 +116,7 @@ async fn a_certificate_that_is_refused_is_no_silence() -> Result<()> {
     for check in ["check", "lag", "role"] {
         let finding = looked["findings"].as_array().into_iter().flatten().find(|finding| finding["check"] == check);
         let evidence = finding.map(|finding| finding["evidence"].to_string()).unwrap_or_default();
-        ensure!(evidence.contains("our client certificate ended on"), "{check}: {looked:#}");
+        ensure!(evidence.contains("the client certificate expired on"), "{check}: {looked:#}");
     }
     Ok(())
 }
@@ -135,7 +135,7 @@ async fn a_primary_of_which_one_member_hangs_is_not_gone() -> Result<()> {
         })
         .await?;
         let output = failover(&link, &link.primary.flags(Side::Primary), folder.path(), &[]).await?;
-        ensure_refused(&link, &output, &["the primary answers", "lose its writes"]).await?;
+        ensure_refused(&link, &output, &["the primary is up", "lose its writes"]).await?;
         link.primary.resume_member(hangs)?;
     }
     Ok(())

@@ -23,7 +23,7 @@ async fn what_a_standby_has_saved_is_put_back_on_the_primary() -> Result<()> {
     link.standby.put(CHANGED, "new").await?;
 
     let output = link.run("restore", &["--saved", "--yes"]).await?;
-    ensure!(output.code == Some(1) && output.stdout.contains("1  no longer saved"), "{output:?}");
+    ensure!(output.code == Some(1) && output.stdout.contains("1  removed from the saved values"), "{output:?}");
     let value = async |key: &str| anyhow::Ok(link.standby.get(key).await?.map(|kv| kv.value));
     ensure!(value(LOST).await?.is_some_and(|value| value == "old"), "it is not back");
     ensure!(value(CHANGED).await?.is_some_and(|value| value == "new"), "a newer value was replaced");

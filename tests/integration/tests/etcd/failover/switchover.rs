@@ -59,12 +59,12 @@ async fn a_switchover_under_load_loses_nothing_and_ends_the_synchronizer() -> Re
     let (as_before, exchanged) =
         (link.flags(&[]), [link.standby.flags(Side::Primary), link.primary.flags(Side::Standby)].concat());
     for (flags, said) in [
-        (&as_before, "PAUSED: the role here is primary (promoted by run"),
-        (&exchanged, "PAUSED: the role here is demoted"),
+        (&as_before, "PAUSED: this cluster has the role primary (promoted by run"),
+        (&exchanged, "PAUSED: this cluster was demoted"),
     ] {
         let plan = ask("plan", flags).await?;
         ensure!(plan.code == Some(1) && plan.stdout.starts_with(said), "{plan:?}");
-        ensure!(plan.stdout.contains("  unchanged\n") && plan.stdout.contains("Replication is paused: "), "{plan:?}");
+        ensure!(plan.stdout.contains("  unchanged\n") && plan.stdout.contains("Replication is paused. "), "{plan:?}");
     }
     let status = ask("status", &as_before).await?;
     ensure!(status.code == Some(1) && status.stdout.contains("ended: promoted 2"), "{status:?}");
@@ -98,7 +98,7 @@ async fn a_primary_that_is_still_written_to_is_not_left_and_the_run_can_be_given
         Writer::start(link.primary.client(), WriterOptions { per_second: 20.0, ..WriterOptions::new(config_keys(40)) });
     let flags = ["--yes", "--writers-timeout=4s", "--stop-writers-command=true"];
     let output = run(&link, "switchover", folder.path(), &flags).await?;
-    ensure!(output.code == Some(1) && output.stdout.contains("still written to"), "{output:?}");
+    ensure!(output.code == Some(1) && output.says("still receives writes"), "{output:?}");
     assert_fits(&output.stdout)?;
     ensure!(role(&link.standby, &link).await? == "standby");
 

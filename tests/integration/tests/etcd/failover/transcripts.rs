@@ -73,7 +73,7 @@ impl Fixture {
             .replace(&bare(&self.link.standby), "10.1.0.1:2379")
             .replace(&self.bind.address(), "10.0.0.53:53")
             .replace(&format!("127.0.0.1 {}", self.bind.port()), "10.0.0.53 53")
-            .replace("for 1s whether", "for 30s whether")
+            .replace("for 1s that", "for 30s that")
             .replace(&self.folder.path().display().to_string(), "~/.local/state/etcd-sync")
     }
 
@@ -98,7 +98,10 @@ async fn the_runbook_quotes_the_domain_and_a_rejoin() -> Result<()> {
     fixture.link.primary.put(&config_keys(1)[0], "changed, and never arrives").await?;
     fixture.link.primary.kill_all()?;
     let asked = fixture.run("failover", &["--dry-run", "--accept-unchecked"]).await?;
+
     transcript::assert_one_screen(&asked.stdout)?;
+    let warning = asked.stdout.lines().skip_while(|line| !line.starts_with("warn  machines "));
+    ensure!(warning.take(2).filter(|line| !line.starts_with(' ')).count() == 2, "not one line: {}", asked.stdout);
     let failover = fixture.run("failover", &["--yes", "--accept-unchecked"]).await?;
     ensure!(failover.is_complete(), "{failover:?}");
     fixture.link.primary.restart_all().await?;

@@ -32,13 +32,13 @@ async fn the_old_link_goes_on_and_nothing_is_lost() -> Result<()> {
     link.standby.put(EDITED, widget("edited", 7, "argocd")).await?;
     link.standby.delete(GONE).await?;
     let refused = link.run("undo", &["--yes"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("does not serve"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("is not available"), "{refused:?}");
 
     link.primary.restart_all().await?;
     link.primary.put(&config_keys(1)[0], "the old primary goes on").await?;
     let asked = link.run("undo", &["--dry-run"]).await?;
-    for part in ["by people and others: 2", "by argocd", "stays as this cluster's own", "coming back: 1 key"] {
-        ensure!(asked.stdout.contains(part), "no {part:?} in {}", asked.stdout);
+    for part in ["except by Kubernetes controllers: 2", "by argocd", "stays as a local", "to be copied again: 1 key"] {
+        ensure!(asked.says(part), "no {part:?} in {}", asked.stdout);
     }
     assert_fits(&asked.stdout)?;
     ensure!(role(&link.standby, &link).await? == "primary", "only shown");

@@ -41,7 +41,7 @@ async fn a_new_monitor_and_a_failover_know_the_verdict_of_one_that_was_killed() 
     ensure!(status == 503 && text.starts_with("CANNOT TELL: "), "{status}: {text}");
     for part in [
         "the last contact with the primary): nothing was missed, 40 keys",
-        "is gone: etcd-sync failover\n",
+        "is down, run: etcd-sync failover\n",
         "/check?last=1",
     ] {
         ensure!(text.contains(part), "no {part:?} in {text}");
@@ -78,7 +78,7 @@ async fn without_a_monitor_the_record_decides() -> Result<()> {
     let status = link.run("status", &["-o", "json"]).await?;
     ensure!(json(&status)?["lastVerdict"]["missed"]["count"] == json!(1), "{status:?}");
     let refused = run(&link, "failover", folder.path(), &["--yes"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missed: 1"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("keys missing: 1"), "{refused:?}");
 
     // Another life of this cluster, as a switch there and back leaves it.
     link.standby.put(&link.keys.role, ROLE_STANDBY).await?;
@@ -109,7 +109,7 @@ async fn a_good_verdict_on_record_is_enough() -> Result<()> {
     let deleted = link.standby.delete(&config_keys(1).remove(0)).await?;
     link.standby.compact(deleted).await?;
     let refused = run(&link, "failover", folder.path(), &["--yes"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("nobody knows what others deleted"), "{refused:?}");
+    ensure!(refused.code == Some(1) && refused.stderr.contains("whether other clients deleted keys"), "{refused:?}");
     let repair = link.run("repair", &["--yes"]).await?;
     ensure!(repair.code == Some(1) && repair.stdout.contains("NOT KNOWN"), "{repair:?}");
     Ok(())

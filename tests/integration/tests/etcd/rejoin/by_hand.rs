@@ -28,10 +28,10 @@ async fn a_switch_by_hand_ends_in_a_working_pair() -> Result<()> {
     ensure!(role().await?.is_some_and(|role| role.value == ROLE_STANDBY), "it was promoted without a word");
 
     let done = rejoin(&link, &["--yes", "--already-switched", &backup]).await?;
-    ensure!(done.code == Some(0) && done.stdout.contains("this cluster is primary since"), "{done:?}");
+    ensure!(done.code == Some(0) && done.says("promoted at its revision"), "{done:?}");
     let saved = std::fs::read_to_string(folder.path().join("saved.jsonl"))?;
     ensure!(saved.contains(&key("late")) && saved.contains(volume), "what only the old primary had is not saved");
-    ensure!(done.stdout.contains("waited here for its place"), "{done:?}");
+    ensure!(done.stdout.contains("waiting object, never activated"), "{done:?}");
     // The installation that waited goes on by itself.
     await_ready(&daemon, 200, "", PATIENCE).await?;
     link.await_equal(PATIENCE).await

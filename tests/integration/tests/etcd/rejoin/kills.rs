@@ -91,7 +91,7 @@ async fn the_journal_tells_what_was_done_whatever_it_missed() -> Result<()> {
     assert_eq!((whole.state, &*whole.attempts[0].by), (State::Completed, "ada@bastion"));
     let words = |step| whole.outcome(step).map(|outcome| outcome.what().to_owned()).unwrap_or_default();
     ensure!(
-        words(Step::FindDivergence).contains("6 written only here, 1 deleted only here, 1 only here for"),
+        words(Step::FindDivergence).contains("on the old primary only: 6 written, 1 deleted, 1 older"),
         "{whole:?}"
     );
     assert_eq!(words(Step::Save), format!("8 values saved in {}", file.display()));
@@ -136,7 +136,7 @@ async fn the_journal_tells_what_was_done_whatever_it_missed() -> Result<()> {
     let mut abandon = vec!["journal".to_owned()];
     abandon.extend(link.flags(&["--abandon"]));
     let given_up = run_command(&abandon).await?;
-    ensure!(given_up.code == Some(0) && given_up.stdout.contains("completes the copy"), "{given_up:?}");
+    ensure!(given_up.code == Some(0) && given_up.says("to finish the copy"), "{given_up:?}");
     let output = rejoin(&link, &["--yes", "-o", "json"]).await?;
     ensure!(output.code == Some(0) && state(&output)? == "completed", "{output:?}");
     let runs = journal(&link).await?;

@@ -227,7 +227,9 @@ async fn exactly_what_only_the_old_primary_has_is_told_and_saved() -> Result<()>
 
     let output = rejoin(&link, &[&backup, "--yes"]).await?;
     assert_eq!(output.code, Some(0), "{}{}", output.stdout, output.stderr);
-    ensure!(output.stdout.contains("Complete: all"), "{}", output.stdout);
+    let end = output.stdout.rsplit("\n\n").next().unwrap_or_default();
+    ensure!(end.starts_with("The rejoin is complete") && end.contains("\nNext: "), "{}", output.stdout);
+    ensure!(output.stdout.to_lowercase().matches("complete").count() == 1, "{}", output.stdout);
     let difference = link.difference().await?;
     ensure!(difference.is_empty(), "not equal:\n{difference}");
     let before: Held = before.into_values().map(|kv| (kv.key, kv.value)).collect();
@@ -250,6 +252,20 @@ async fn exactly_what_only_the_old_primary_has_is_told_and_saved() -> Result<()>
     daemon.wait_line("Start Sync update", PATIENCE).await?;
     link.primary.put(key("after"), "x").await?;
     link.await_equal(PATIENCE).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_embedded_synchronizer_logs_only_warnings_unless_a_level_is_set() -> Result<()> {
+    for (level, is_logged) in [(None, false), (Some("--log-level=info"), true)] {
+        let link = diverged(5).await?;
+        // No folder can be created there, which causes a warning.
+        let flags: Vec<&str> = ["--yes", "--journal-folder=/proc/etcd-sync"].into_iter().chain(level).collect();
+        let output = rejoin(&link, &flags).await?;
+        ensure!(output.code == Some(0) && output.stderr.contains("cannot write a copy of the journal"), "{output:?}");
+        ensure!(output.stderr.contains(" INFO ") == is_logged, "{}", output.stderr);
+        ensure!(output.stderr.contains("Acquired leader lease") == is_logged, "{}", output.stderr);
+    }
+    Ok(())
 }
 
 /// More deletions than were confirmed: the guard of every resync holds for them.
@@ -277,7 +293,7 @@ async fn what_was_not_confirmed_is_guarded() -> Result<()> {
             // 100 more are always allowed.
             link.await_equal(PATIENCE).await?;
         } else {
-            daemon.wait_line("would delete 400 and overwrite with older data 0 of 1000", PATIENCE).await?;
+            daemon.wait_line("would delete 400 and overwrite 0 with older data, out of 1000", PATIENCE).await?;
             ensure!(everything(&link).await? == before, "something was deleted");
         }
         daemon.terminate(PATIENCE).await?;
@@ -383,8 +399,8 @@ async fn the_wrong_clusters_are_refused() -> Result<()> {
     let mut other = vec!["rejoin".to_owned(), "--dry-run".to_owned()];
     other.extend(link.primary.flags(Side::Primary));
     other.extend(unrelated.flags(Side::Standby));
-    refused(run_command(&other).await?, "it never was its primary")?;
-    refused(rejoin(&link, &["--dry-run", "--exclude-namespace=apps"]).await?, "the scope is not the one")?;
+    refused(run_command(&other).await?, "is not the old primary")?;
+    refused(rejoin(&link, &["--dry-run", "--exclude-namespace=apps"]).await?, "the scope differs")?;
     ensure!(everything(&link).await? == before, "a refusal changed something");
 
     // The daemon that was there first does the work; the command watches.

@@ -1,0 +1,104 @@
+//! The preflight result that a failover or a switchover shows before it asks for confirmation.
+
+use common_text::{WIDTH, wrap};
+
+use super::Command;
+use crate::preflight::{Check, Finding, Level};
+
+/// The indentation of a finding's text.
+const INDENT: &str = "                     ";
+
+/// The most bytes that are dropped to end a warning at a clause.
+const CLAUSE_DISTANCE: usize = 16;
+
+/// The verdict, then the comparison and each failure in full, then each warning in one line.
+///
+/// A failure of a check in `accepted` counts as a warning. Findings that only say that the primary is down are omitted.
+pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String]) -> String {
+    let level = |finding: &Finding| match finding.level {
+        Level::Fail if accepted.iter().any(|name| name == finding.check.name()) => Level::Warn,
+        level => level,
+    };
+    let (mut failed, mut unchecked) = (Vec::new(), false);
+    let (mut in_full, mut warnings) = (String::new(), String::new());
+    for finding in findings.iter().filter(|finding| !finding.is_silence) {
+        let (level, name) = (level(finding), finding.check.name());
+        let head = format!("{}  {name:13}  ", if level == Level::Fail { "FAIL" } else { level.name() });
+        if level == Level::Fail && !failed.contains(&name) {
+            failed.push(name);
+        }
+        unchecked |= finding.check == Check::Comparison && level > Level::Pass;
+        if level == Level::Fail || finding.check == Check::Comparison {
+            in_full += &wrap(&finding.evidence, &head, INDENT);
+            in_full.extend(finding.fix.iter().map(|fix| wrap(&format!("-> {fix}"), INDENT, INDENT)));
+        } else if level == Level::Warn {
+            warnings += &one_line(&finding.evidence, &head);
+        }
+    }
+    let verdict = match (failed.is_empty(), unchecked) {
+        (false, _) => format!("NOT READY. FAILED: {}.", failed.join(", ")),
+        (true, true) => "READY, BUT UNCHECKED.".to_owned(),
+        (true, false) => "READY.".to_owned(),
+    };
+    let purpose = if command == Command::Failover { " --for failover" } else { "" };
+    wrap(&format!("{verdict} Full report: `etcd-sync preflight{purpose}`"), "", "") + &in_full + &warnings
+}
+
+/// Cuts a text so that it fits behind `head`: at the end of a clause if one is near, or else at the end of a word.
+fn one_line(text: &str, head: &str) -> String {
+    let line = format!("{head}{}", text.split_whitespace().collect::<Vec<_>>().join(" "));
+    if line.chars().count() <= WIDTH {
+        return line + "\n";
+    }
+    let start: String = line.chars().take(WIDTH - 1).collect();
+    let clause = [": ", "; ", ". ", ", "].into_iter().filter_map(|mark| start.rfind(mark)).max();
+    let word = start.rfind(' ').filter(|end| *end > head.len());
+    match clause.filter(|end| start.len() - end <= CLAUSE_DISTANCE).or(word) {
+        Some(end) => format!("{} …\n", &start[..end]),
+        None => format!("{start}…\n"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn finding(check: Check, level: Level, evidence: &str) -> Finding {
+        Finding::new(check, level, evidence, (level > Level::Pass).then(|| "fix it".to_owned()))
+    }
+
+    #[test]
+    fn each_warning_is_shown_in_one_line() {
+        let long = "the Machines of the standby cannot be checked, because the address of its API server is not set";
+        let findings = [
+            finding(Check::Comparison, Level::Pass, "no key is missing"),
+            Finding { is_silence: true, ..finding(Check::Lag, Level::Warn, "the primary is down") },
+            finding(Check::Role, Level::Pass, "standby"),
+            finding(Check::Revisions, Level::Warn, "the standby's revision is lower"),
+            finding(Check::Machines, Level::Warn, long),
+            finding(Check::Outside, Level::Warn, &"é".repeat(100)),
+        ];
+        let expected = [
+            "READY. Full report: `etcd-sync preflight --for failover`",
+            "pass  check          no key is missing",
+            "warn  revisions      the standby's revision is lower",
+            "warn  machines       the Machines of the standby cannot be checked …",
+            &format!("warn  outside        {}…", "é".repeat(58)),
+        ];
+        let text = readiness_text(Command::Failover, &findings, &[]);
+        assert_eq!(text.lines().collect::<Vec<_>>(), expected);
+        assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
+    }
+
+    #[test]
+    fn a_failure_is_shown_in_full_unless_it_is_accepted() {
+        let text = |check: Check, accepted: &[String]| {
+            readiness_text(Command::Switchover, &[finding(check, Level::Fail, "broken")], accepted)
+        };
+        let failed = "NOT READY. FAILED: lag. Full report: `etcd-sync preflight`\nFAIL  lag            broken\n";
+        assert_eq!(text(Check::Lag, &[]), format!("{failed}{INDENT}-> fix it\n"));
+        let accepted = "READY. Full report: `etcd-sync preflight`\nwarn  lag            broken\n";
+        assert_eq!(text(Check::Lag, &["lag".into()]), accepted);
+        assert!(text(Check::Comparison, &["check".into()]).starts_with("READY, BUT UNCHECKED."));
+    }
+}
