@@ -61,8 +61,8 @@ impl Missing {
             let what = "These include Machine objects. A failover DESTROYS VIRTUAL MACHINES.";
             text += &wrap(what, "WARNING: ", "         ");
         }
-        let first = "Run `etcd-sync repair` first: it recovers missing keys from the standby's own history. Keys that it \
-             does not list exist only on the primary. If you cannot recover them and accept the loss, run:";
+        let first = "Run `etcd-sync repair` first: it recovers missing keys from the standby's own history. Keys that \
+                     it does not list exist only on the primary. If you cannot recover them and accept the loss, run:";
         text += &wrap(first, "", "");
         text + &format!("  etcd-sync failover … --accept-missing {}\n", self.missed)
     }

@@ -64,8 +64,8 @@ pub enum WritersHow {
 
 /// Stored phrases, and the phrases that are shown in their place.
 ///
-/// A resumed run compares its stored plan with the new one word by word. If the stored wording changed, a run of an earlier
-/// release would be refused, or would repeat finished steps. So only the displayed wording may change.
+/// A resumed run compares its stored plan with the new one word by word. If the stored wording changed, a run of an
+/// earlier release would be refused, or would repeat finished steps. So only the displayed wording may change.
 const SHOWN_AS: [(&str, &str); 12] = [
     ("put in place what waits: volumes, unbound claims", "activate waiting objects (volumes, unbound claims)"),
     ("see whether the old primary's etcd can be reached", "check whether the old primary's etcd is reachable"),
