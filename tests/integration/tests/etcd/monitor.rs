@@ -469,7 +469,7 @@ async fn what_cannot_be_compared_is_not() -> Result<()> {
     let monitor = link.monitor(&["--exclude-namespace=apps"])?;
     let (status, report) = check_of(&monitor).await?;
     assert_eq!(status, 503);
-    assert!(report.contains("another scope"), "{report}");
+    assert!(report.contains("different scopes"), "{report}");
 
     // The same cluster id and a later revision, but not the same history.
     let folder = tempfile::tempdir()?;
