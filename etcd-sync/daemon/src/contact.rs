@@ -33,6 +33,11 @@ impl Contact {
         }
     }
 
+    /// Whether the new contact reports a stall, which is recorded during a copy too.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.new.as_ref().is_some_and(|contact| contact.stalled)
+    }
+
     /// The transaction that records it by itself, if that is due.
     pub(super) fn due(&mut self, fence: &Fence) -> Option<Txn> {
         let is_quiet = self.written.map(|(_, revision)| revision) == Some(self.new.as_ref()?.revision);

@@ -204,7 +204,7 @@ impl Driver<'_> {
                             answers.spawn(async move { Answer::Outside(upgraded.await.map(Outcome::Ended)) });
                         }
                     }
-                    if session.checkpoint().phase == Phase::Streaming
+                    if (session.checkpoint().phase == Phase::Streaming || watches.contact.is_stalled())
                         && let Some(txn) = watches.contact.due(self.condition.fence)
                     {
                         let standby = self.standby.clone();
@@ -296,6 +296,11 @@ impl Driver<'_> {
         answers: &mut JoinSet<Answer>,
         watches: &mut Watches,
     ) -> Result<(), Outcome> {
+        if session.checkpoint().phase != Phase::Streaming
+            && matches!(answer, Answer::Read(_, Ok(_)) | Answer::Commit(_, Ok(_)))
+        {
+            self.health.note_copy_request();
+        }
         let input = match answer {
             Answer::Prepared(paused, answer) => {
                 for (resource, pause) in paused.map_err(Outcome::Failed)?.0 {

@@ -9,6 +9,8 @@ use etcd_sync_core::link::state::{Phase, STALLED_MS};
 use etcd_sync_session::{Session, Stats};
 use etcd_sync_store::link::lag::Lag;
 
+use super::stall::LastProgress;
+
 /// Shared by everything in the process.
 #[derive(Debug)]
 pub struct Health {
@@ -28,8 +30,7 @@ struct State {
     serving: bool,
     phase: Option<Phase>,
     checkpoint: Revision,
-    /// When the checkpoint last moved, counted from the start of the process.
-    moved_at: Duration,
+    last_progress: LastProgress,
     lag: Lag,
     compacted: Revision,
     headroom_known: bool,
@@ -94,6 +95,7 @@ impl Health {
     pub fn set_role(&self, role: Role) {
         let mut state = self.lock();
         state.role = role;
+        state.last_progress.reset(self.began.elapsed());
         if role != Role::Leader {
             state.phase = None;
             state.paused = None;
@@ -109,6 +111,9 @@ impl Health {
     /// Replication is paused (`Some`) or goes on.
     pub fn set_paused(&self, reason: Option<(&'static str, String)>) {
         let mut state = self.lock();
+        if state.paused.is_some() {
+            state.last_progress.reset(self.began.elapsed());
+        }
         (state.paused, state.serving) = (reason, false);
     }
 
@@ -128,6 +133,7 @@ impl Health {
     pub fn begin_session(&self) {
         let mut state = self.lock();
         state.serving = false;
+        state.last_progress.on_session();
         let current = std::mem::take(&mut state.current);
         add(&mut state.past, &current);
     }
@@ -137,18 +143,28 @@ impl Health {
         let mut state = self.lock();
         let (checkpoint, stats) = (session.checkpoint(), session.stats());
         state.phase = Some(checkpoint.phase);
-        if std::mem::replace(&mut state.checkpoint, checkpoint.revision) != checkpoint.revision {
-            state.moved_at = self.began.elapsed();
-        }
-        state.lag.applied(match checkpoint.phase {
+        state.checkpoint = checkpoint.revision;
+        let applied = match checkpoint.phase {
             Phase::Streaming if session.is_idle() => stats.received_revision.max(checkpoint.revision),
             Phase::Streaming => checkpoint.revision,
             Phase::FirstSync | Phase::Resync => 0,
-        });
+        };
+        state.lag.applied(applied);
+        let now = self.began.elapsed();
+        match checkpoint.phase {
+            Phase::Streaming if state.lag.revisions() == Some(0) => state.last_progress.reset(now),
+            Phase::Streaming => state.last_progress.on_stream(now, applied),
+            Phase::FirstSync | Phase::Resync => state.last_progress.on_copy(now, stats.copied.0),
+        }
         state.current.clone_from(stats);
         if state.paused_kinds != session.skew().paused {
             state.paused_kinds = session.skew().paused.clone();
         }
+    }
+
+    /// A copy has finished a read or a commit.
+    pub fn note_copy_request(&self) {
+        self.lock().last_progress.on_copy_request(self.began.elapsed());
     }
 
     /// The primary has this revision now.
@@ -158,8 +174,7 @@ impl Health {
 
     /// Whether a backlog has made no progress for [`STALLED_MS`].
     pub fn is_stalled(&self) -> bool {
-        let (state, now, limit) = (self.lock(), self.began.elapsed(), Duration::from_millis(STALLED_MS));
-        now.saturating_sub(state.moved_at) > limit && state.lag.time(now).is_some_and(|lag| lag > limit)
+        self.lock().last_progress.age(self.began.elapsed()) > Duration::from_millis(STALLED_MS)
     }
 
     /// The primary's compact revision, as far as it is known.

@@ -24,6 +24,7 @@ mod retry;
 mod role;
 mod room;
 mod session;
+mod stall;
 mod time;
 mod upgrade;
 mod versions;

@@ -8,10 +8,12 @@ use bytes::Bytes;
 use common_etcd::{Etcd, WatchMessage};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::http;
 use etcd_sync_harness::link::{Link, config_keys};
+use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_session::BACKLOG_LEAST;
 use etcd_sync_store::Side;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -183,4 +185,22 @@ async fn status_fails_while_a_backlog_makes_no_progress() -> Result<()> {
     await_until("status fails", PATIENCE, || status_is(1, "STALLED")).await?;
     daemon.resume()?;
     await_until("status passes", PATIENCE, || status_is(0, "")).await
+}
+
+#[tokio::test]
+async fn status_fails_while_a_copy_makes_no_progress() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    link.primary.put(&config_keys(1)[0], "small").await?;
+    link.primary.put("/registry/configmaps/team-z/large", vec![b'x'; 1_400_000]).await?;
+    // The large value needs more than two minutes, and small requests on other connections get through.
+    let network = NetworkProfile { round_trip: Duration::ZERO, bytes_per_second: 10_000 };
+    let proxy = Toxiproxy::before(&link.primary, network).await?;
+    let daemon = Daemon::start(&link.flags_over(&[(Side::Primary, &proxy)], &["--primary-compression=none"]), &[])?;
+    let is_stalled = || async {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        let output = link.run("status", &[]).await?;
+        let is_reported = output.code == Some(1) && output.says("STALLED") && output.says("first-sync");
+        Ok((!is_reported).then(|| format!("{output:?}\n{}", daemon.tail())))
+    };
+    await_until("status fails", PATIENCE, is_stalled).await
 }

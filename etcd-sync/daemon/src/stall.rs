@@ -1,0 +1,111 @@
+//! Detects when replication stops making progress, in the stream or in a copy.
+
+use std::time::Duration;
+
+use etcd_sync_core::etcd::kv::Revision;
+
+/// A copy may start again this often without getting further, and its repeated work still counts as progress.
+const RESTARTS_MAX: u32 = 2;
+
+/// The time of the last progress. All times are counted from the start of the process.
+#[derive(Debug, Default)]
+pub(super) struct LastProgress {
+    at: Duration,
+    /// The highest revision that the stream has applied.
+    revision: Revision,
+    /// Keys done by the current attempt to copy, and by the attempt that got furthest.
+    done: u64,
+    furthest: u64,
+    /// Attempts begun since one got further than all before it.
+    restarts: u32,
+}
+
+impl LastProgress {
+    /// The time since the last progress.
+    pub(super) fn age(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.at)
+    }
+
+    /// Starts counting anew, because nothing could be applied until now: no backlog, a pause, or another leader.
+    pub(super) fn reset(&mut self, now: Duration) {
+        *self = LastProgress { at: now, ..LastProgress::default() };
+    }
+
+    /// Records the revision that a stream has applied.
+    pub(super) fn on_stream(&mut self, now: Duration, revision: Revision) {
+        if revision > self.revision {
+            *self = LastProgress { at: now, revision, ..LastProgress::default() };
+        }
+    }
+
+    /// Records how many keys the current attempt to copy has done.
+    pub(super) fn on_copy(&mut self, now: Duration, done: u64) {
+        if std::mem::replace(&mut self.done, done) > done {
+            self.restarts += 1;
+        }
+        if done > self.furthest {
+            (self.at, self.furthest, self.restarts) = (now, done, 0);
+        }
+    }
+
+    /// Records a new session, which starts an unfinished copy again.
+    pub(super) fn on_session(&mut self) {
+        self.done = 0;
+        self.restarts += 1;
+    }
+
+    /// Records a finished read or commit of a copy. Some of its stages count no keys, and a new attempt repeats earlier work.
+    pub(super) fn on_copy_request(&mut self, now: Duration) {
+        if self.restarts <= RESTARTS_MAX {
+            self.at = now;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn second(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn a_stream_makes_progress_when_its_checkpoint_moves() {
+        let mut last = LastProgress::default();
+        last.on_stream(second(1), 7);
+        last.on_stream(second(40), 7);
+        assert_eq!(last.age(second(41)), second(40));
+        last.on_stream(second(41), 8);
+        assert_eq!(last.age(second(41)), second(0));
+    }
+
+    #[test]
+    fn a_copy_that_repeats_its_work_once_makes_progress() {
+        let mut last = LastProgress::default();
+        last.on_copy(second(100), 900);
+        last.on_session();
+        last.on_copy(second(150), 400);
+        last.on_copy_request(second(150));
+        assert_eq!(last.age(second(151)), second(1));
+    }
+
+    #[test]
+    fn a_copy_that_keeps_restarting_makes_no_progress_until_it_gets_further() {
+        for is_new_session in [false, true] {
+            let mut last = LastProgress::default();
+            for attempt in 0..10 {
+                if is_new_session {
+                    last.on_session();
+                }
+                for done in [0, 500] {
+                    last.on_copy(second(10 * attempt), done);
+                    last.on_copy_request(second(10 * attempt));
+                }
+            }
+            assert_eq!(last.age(second(100)), second(80));
+            last.on_copy(second(100), 501);
+            assert_eq!(last.age(second(100)), second(0));
+        }
+    }
+}
