@@ -76,7 +76,7 @@ impl Etcd {
     /// # Errors
     /// As [`Etcd::watch`].
     pub async fn watch_ranges(&self, ranges: &[KeyRange], start_revision: Revision) -> Result<Watch, WatchError> {
-        self.open_ranges(ranges, start_revision, true).await
+        self.open_ranges(ranges, start_revision, false).await
     }
 
     /// Like [`Etcd::watch_ranges`], with the previous value of each change.

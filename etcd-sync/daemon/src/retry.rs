@@ -69,7 +69,7 @@ pub(super) async fn open(
     let open = || async {
         match side {
             Side::Primary => etcd.watch(range.clone(), from).await,
-            Side::Standby => etcd.watch_ranges(&scope.standby_ranges(), from).await,
+            Side::Standby => etcd.watch_ranges_with_previous(&scope.standby_ranges(), from).await,
         }
     };
     open.retry(retry::constant(OPEN_PAUSE))
