@@ -43,7 +43,7 @@ impl fmt::Display for YamlError {
 /// See [`YamlError`].
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<Option<T>, YamlError> {
     let documents: Vec<Option<T>> =
-        serde_saphyr::from_multiple(text).map_err(|error| convert(error.without_snippet()))?;
+        serde_saphyr::from_multiple(text).map_err(|error| convert(error.without_snippet(), text))?;
     let mut documents = documents.into_iter().flatten();
     match (documents.next(), documents.next()) {
         (only, None) => Ok(only),
@@ -51,12 +51,35 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<Option<T>, YamlError> {
     }
 }
 
-fn convert(error: &Error) -> YamlError {
+fn convert(error: &Error, text: &str) -> YamlError {
     let mut problem = error.render_with_formatter(&UserMessageFormatter);
     match error {
         Error::Budget { .. } => return YamlError::TooComplex,
         Error::DuplicateMappingKey { .. } => problem += ": keep one of the two",
+        Error::NullIntoString { .. } => problem += ": write a value after the key, or remove the line",
         _ => {}
     }
+    // Text that was copied from a web page has them, and an editor shows them as spaces.
+    if let Some(index) = text.lines().position(|line| line.contains('\u{a0}')) {
+        problem += &format!("; line {} has a non-breaking space: replace it with a normal one", index + 1);
+    }
     YamlError::Invalid { place: error.location().map_or((0, 0), |at| (at.line(), at.column())), problem }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn mistakes_that_are_hard_to_see_are_explained() {
+        for (text, hint) in [
+            ("a: b\nc:\u{a0}d\ne: f\n", "line 2 has a non-breaking space"),
+            ("a: b\nc:\n", "write a value after the key"),
+        ] {
+            let problem = parse::<BTreeMap<String, String>>(text).unwrap_err().to_string();
+            assert!(problem.contains(hint), "{problem}");
+        }
+    }
 }
