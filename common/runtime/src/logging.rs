@@ -24,8 +24,10 @@ pub struct LogArgs {
     pub log_format: LogFormat,
 
     /// Minimum log level
-    #[arg(long, global = true, value_name = "LEVEL", default_value = "info", help_heading = "Logging")]
-    pub log_level: LogLevel,
+    ///
+    /// The default is info, unless a command says otherwise.
+    #[arg(long, global = true, value_name = "LEVEL", help_heading = "Logging")]
+    pub log_level: Option<LogLevel>,
 }
 
 /// Form of the log lines.
@@ -67,7 +69,8 @@ pub struct LogConfig {
 
 impl From<LogArgs> for LogConfig {
     fn from(args: LogArgs) -> Self {
-        LogConfig { format: args.log_format, level: args.log_level, detail: false, debug_only: &[] }
+        let level = args.log_level.unwrap_or(LogLevel::Info);
+        LogConfig { format: args.log_format, level, detail: false, debug_only: &[] }
     }
 }
 

@@ -150,7 +150,8 @@ pub enum CommandArgs {
     /// Make the old primary the new standby.
     ///
     /// The old primary is --standby-endpoints, and the promoted cluster is --primary-endpoints. The command shows and
-    /// saves the data that only the old primary has, changes its role, and copies the differences.
+    /// saves the data that only the old primary has, changes its role, and copies the differences. Its default
+    /// --log-level is warn.
     Rejoin(RejoinArgs),
     /// Restart pods that hold stale state after a switch.
     ///

@@ -1,6 +1,7 @@
 //! A validated command line.
 
 use common_runtime::config::{ConfigError, Environment};
+use common_runtime::logging::LogLevel;
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
 use etcd_sync_daemon::flags::RunConfig;
 
@@ -164,7 +165,12 @@ impl Invocation {
         // A single command reports a failed endpoint in its own output.
         let debug_only: &[&str] =
             if matches!(command, CommandConfig::Run(_)) { &[] } else { &[common_etcd::ENDPOINTS] };
+        // The progress lines of the synchronizer inside `rejoin` would clutter its report.
+        let is_quiet = matches!(command, CommandConfig::Rejoin(_)) && cli.global.log.log_level.is_none();
         let mut config = Config::new(cli.global, needs, environment)?;
+        if is_quiet {
+            config.log.level = LogLevel::Warn;
+        }
         config.log.debug_only = debug_only;
         Ok(Invocation { config, command })
     }
