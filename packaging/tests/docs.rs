@@ -212,7 +212,10 @@ fn links_in_sources_and_charts_have_targets() -> Result<()> {
 
 /// The flags of a command, by its words.
 fn flags(command: &Command, name: &str, all: &mut BTreeMap<String, BTreeSet<String>>) {
-    let own = command.get_arguments().filter_map(|arg| arg.get_long()).map(str::to_owned);
+    let own = command
+        .get_arguments()
+        .flat_map(|arg| arg.get_long_and_visible_aliases().unwrap_or_default())
+        .map(str::to_owned);
     let mut own: BTreeSet<String> = own.collect();
     own.extend(["help".to_owned(), "version".to_owned()]);
     for inner in command.get_subcommands() {

@@ -45,18 +45,7 @@ In sizes, `8G`, `8Gi`, `8GB` and `8GiB` all mean the same power of 1024.
 
 On a terminal, status words such as pass, warn and FAIL are coloured. Set `NO_COLOR=1` or `TERM=dumb` to turn this off.
 
-Text files may use UTF-8 or UTF-16, with any line endings and with or without a byte order mark. Input above these
-limits is refused:
-
-| Input | Limit |
-|---|---|
-| `--config`, `--rules-file`, `--profiles-file`, `--encryption-config` | 1 MiB |
-| Certificates, keys and kubeconfigs | 16 MiB |
-| Tokens, passwords and TSIG keys | 64 KiB |
-| YAML | 64 levels, 250,000 values |
-| Rules; values of one flag in a file or variable | 1,000 |
-| Resources, keys and kinds in profiles | 2,000 |
-| A file of saved keys | 256 GiB, 16 MiB a line |
+[Limits](limits.md#input-limits) has the accepted encodings and sizes of files.
 ";
 
 #[test]

@@ -100,9 +100,7 @@ pub fn remedy(access: &Access, error: &anyhow::Error) -> String {
             "the CA certificates of --standby-kubeconfig",
         ),
         Access::Server(server) => match server.flag {
-            Some("active-cluster-vip") => {
-                ("--active-cluster-vip", "--active-cluster-token-file", "--active-cluster-cacert")
-            }
+            Some("active-cluster-vip") => ("--primary-api-server", "--primary-api-token-file", "--primary-api-cacert"),
             Some(_) => ("--standby-api-server", "--standby-api-token-file", "--standby-api-cacert"),
             None => ("the pod's network", "the service account's token", "the service account's ca.crt"),
         },

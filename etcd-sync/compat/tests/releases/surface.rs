@@ -29,6 +29,9 @@ const ROUTES: [&str; 10] = [
 /// Fields that every build omits or not, depending on what was in flight.
 const OPTIONAL_FIELDS: [&str; 2] = [".checkpoint.own", ".followedSinceMs"];
 
+/// Commands that the help does not list.
+const INTERNAL_COMMANDS: [&str; 4] = ["before-uninstall", "bootstrap", "console", "sign"];
+
 /// One line for each name.
 #[derive(Debug, Default)]
 pub struct Surface(BTreeSet<String>);
@@ -91,16 +94,18 @@ impl Surface {
 
     /// Reads the help of a command and its subcommands. Flags of the program itself are listed once.
     async fn add_command(&mut self, program: &Path, name: &str) -> Result<()> {
-        self.0.insert(format!("command {name}"));
         let args: Vec<String> = name.split(' ').skip(1).chain(["--help"]).map(str::to_owned).collect();
         let help = run_program(program, &args, &[], PATIENCE).await?.stdout;
+        if !help.is_empty() {
+            self.0.insert(format!("command {name}"));
+        }
         let root = name.split(' ').next().unwrap_or(name);
         let (mut in_commands, mut flag) = (false, None);
-        for line in help.lines() {
+        for line in help.lines().take_while(|line| *line != "Examples:") {
             let (text, indent) = (line.trim_start(), line.len() - line.trim_start().len());
             let mut words = text.split([' ', ',', '[', ':']);
             if indent == 0 {
-                in_commands = line == "Commands:";
+                in_commands = line.ends_with(':') && line.to_lowercase().contains("commands");
             } else if in_commands && indent == 2 && !text.starts_with("help ") {
                 Box::pin(self.add_command(program, &format!("{name} {}", words.next().unwrap_or_default()))).await?;
             } else if indent <= 6 && text.starts_with('-') {
@@ -112,6 +117,11 @@ impl Surface {
                 (flag, text.strip_prefix("- ").and_then(|rest| rest.split(':').next()))
             {
                 self.0.insert(format!("value {name} {flag} {value}"));
+            }
+        }
+        if name == "etcd-sync" {
+            for command in INTERNAL_COMMANDS {
+                Box::pin(self.add_command(program, &format!("{name} {command}"))).await?;
             }
         }
         if name == root {

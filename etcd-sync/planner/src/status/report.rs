@@ -219,7 +219,7 @@ impl Status {
         }
         for (name, contested, what) in [
             ("To repair", false, "deleted or changed on the standby, not repaired yet"),
-            ("Contested", true, "changed repeatedly on the standby, so repairs have stopped"),
+            ("Contested", true, "changed repeatedly on the standby, so repairs are delayed"),
         ] {
             rows.extend(self.harmed(contested).map(|keys| (name, format!("{what}: {keys}"))));
         }

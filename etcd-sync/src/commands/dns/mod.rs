@@ -114,7 +114,7 @@ async fn switch(dns: &Dns, output: TableOutput, dry_run: bool, yes: bool) -> Res
     };
     // What people have to do stands above already.
     if table && !matches!(switched, Switched::Manual(_)) {
-        print(&format!("{}\n", switched.text(dns.target())));
+        print(&format!("{}\n", wrap(switched.text(dns.target()).trim_end(), "", "")));
     }
     let (answers, stale) = wait(dns).await;
     let report = dns.report(&answers);

@@ -35,7 +35,7 @@ pub fn of_files(config: &Config, clusters: &Clusters, now_ms: u64) -> Vec<Certif
 
 fn of_server(server: &ApiServer, now_ms: u64) -> Vec<CertificateFact> {
     let flag = match server.flag {
-        Some("active-cluster-vip") => "--active-cluster-cacert",
+        Some("active-cluster-vip") => "--primary-api-cacert",
         Some(_) => "--standby-api-cacert",
         None => "the service account's",
     };

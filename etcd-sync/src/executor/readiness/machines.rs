@@ -28,10 +28,9 @@ pub async fn machines(clusters: &Clusters, config: &Config, pair: &Pair) -> Side
     let ApiServers { primary: first, standby: second, standby_kubeconfig } = &config.api_servers;
     // A kubeconfig brings its own credentials.
     let second = second.as_ref().filter(|_| standby_kubeconfig.is_none());
-    for (fact, server, flag) in [
-        (&mut primary, first.as_ref(), "--active-cluster-token-file"),
-        (&mut standby, second, "--standby-api-token-file"),
-    ] {
+    for (fact, server, flag) in
+        [(&mut primary, first.as_ref(), "--primary-api-token-file"), (&mut standby, second, "--standby-api-token-file")]
+    {
         if let MachinesFact::Failed { without_token, .. } = fact {
             *without_token = server.filter(|server| server.token_file.is_none()).map(|_| flag);
         }

@@ -56,7 +56,7 @@ type Clusters = Sides<Reached>;
 type Reached = Result<Option<Cluster>, ClusterError>;
 
 /// What tells where an API server is.
-const PRIMARY_FLAG: &str = "--active-cluster-vip";
+const PRIMARY_FLAG: &str = "--primary-api-server";
 const STANDBY_FLAG: &str = "--standby-kubeconfig, or --standby-api-server";
 
 /// What was found.

@@ -100,7 +100,7 @@ async fn all_others_change_it(sites: &Sites, helm: &Helm) -> Result<()> {
     ensure!(told.contains("Secret cpaas-system/etcd-sync-standby-etcd: unchanged"), "{told}");
     let told = unwrapped(&told);
     ensure!(
-        told.contains(NOT_TOLD) && told.contains("check --active-cluster-token-file: the API server rejects"),
+        told.contains(NOT_TOLD) && told.contains("check --primary-api-token-file: the API server rejects"),
         "{told}"
     );
     ensure!(!told.contains("not-a-token"), "it shows the token: {told}");
@@ -137,7 +137,7 @@ async fn without_a_token_it_says_so(sites: &Sites, helm: &Helm) -> Result<()> {
     });
     let told = install(sites, helm, &values.to_string()).await?.bootstrapped().await?;
     let told = unwrapped(&told);
-    ensure!(told.contains(NOT_TOLD) && told.contains("-> check --active-cluster-cacert"), "{told}");
+    ensure!(told.contains(NOT_TOLD) && told.contains("-> check --primary-api-cacert"), "{told}");
     Ok(())
 }
 

@@ -282,7 +282,7 @@ fn primary_role(facts: &Facts, standby: &StandbyFact, primary: &PrimaryFact) -> 
         findings.push(Finding::fail(
             check,
             format!("the primary was marked as demoted by another run ({token})"),
-            "find that run with `etcd-sync journal` and continue it. If it was given up, clear its mark with \
+            "find that run with `etcd-sync journal` and continue it. If it was abandoned, clear its mark with \
              `etcd-sync journal --abandon`",
         ));
     }

@@ -391,11 +391,11 @@ fn the_standby_must_serve() {
     let untold = |kubernetes| {
         with(|facts| {
             facts.kubernetes = Sides { primary: kubernetes, standby: kubernetes };
-            facts.api_servers.primary = ApiServerFact::NotAsked("--active-cluster-vip");
+            facts.api_servers.primary = ApiServerFact::NotAsked("--primary-api-server");
             facts.api_servers.standby = ApiServerFact::NotAsked("--standby-api-server");
         })
     };
-    assert_found(&untold(true), check, Level::Warn, &["--active-cluster-vip", "--standby-api-server"]);
+    assert_found(&untold(true), check, Level::Warn, &["--primary-api-server", "--standby-api-server"]);
     assert_found(&untold(false), check, Level::Pass, &["neither etcd holds Kubernetes"]);
 }
 
@@ -485,15 +485,10 @@ fn every_machine_must_run() {
     );
     let failed = |without_token| primary(MachinesFact::Failed { why: "403".into(), without_token });
     assert_found(&failed(None), check, Level::Warn, &["cannot be read (403)", "the configured token"]);
-    let flag = "--active-cluster-token-file";
-    assert_found(
-        &failed(Some(flag)),
-        check,
-        Level::Warn,
-        &["cannot be read (403)", "Set --active-cluster-token-file:"],
-    );
-    let untold = |stored| primary(MachinesFact::NotAsked { flag: "--active-cluster-vip", stored });
-    assert_found(&untold(Some(2)), check, Level::Warn, &["the primary's 2 Machines", "--active-cluster-vip"]);
+    let flag = "--primary-api-token-file";
+    assert_found(&failed(Some(flag)), check, Level::Warn, &["cannot be read (403)", "Set --primary-api-token-file:"]);
+    let untold = |stored| primary(MachinesFact::NotAsked { flag: "--primary-api-server", stored });
+    assert_found(&untold(Some(2)), check, Level::Warn, &["the primary's 2 Machines", "--primary-api-server"]);
     assert_found(&untold(None), check, Level::Warn, &["Machines (if any) cannot be checked"]);
     assert_found(&untold(Some(0)), check, Level::Pass, &["there are no Machines"]);
 }

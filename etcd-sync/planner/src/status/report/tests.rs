@@ -49,7 +49,7 @@ Checkpoint       primary revision 153
 Last written     1.5 s ago
 Primary cluster  c1
 Primary now      revision 160, 7 ahead of the checkpoint
-Revisions        standby 40, primary 160: clients that resume a watch after a switch get neither changes nor an error, and must be restarted then
+Revisions        clients with watches must be restarted after a switch. A resumed watch would get neither changes nor an error (standby revision 40, primary 160)
 ";
     assert_eq!(status.table(), expected);
     let two = Status { others: vec!["prod (/other/)".into()], ..status.clone() }.table();
@@ -149,7 +149,7 @@ fn what_others_did_on_the_standby_is_named() {
     let status = Status { damage: keys, ..streaming() };
     let table = status.table();
     assert!(table.contains("/registry/configmaps/a/2 (deleted), and 2 others\n"), "{table}");
-    assert!(table.contains("repairs have stopped: /registry/deployments/a/web (edited, by relabeler)\n"), "{table}");
+    assert!(table.contains("repairs are delayed: /registry/deployments/a/web (edited, by relabeler)\n"), "{table}");
     assert_eq!(status.json()["damage"]["/registry/configmaps/a/0"]["touch"], "deleted");
 }
 
