@@ -9,14 +9,14 @@ use etcd_sync_compare::check::SourceRole;
 use etcd_sync_compat::output::StandbyFields;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, cluster_id_text};
 use etcd_sync_planner::procedure::Loss;
 use etcd_sync_store::link::followed::is_followed;
 use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::lag::Lag;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::{link_names, role};
+use etcd_sync_store::link::role::{former_primary, role};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::board::Board;
@@ -81,15 +81,9 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<Board>) -> R
     }
 }
 
-/// Reads whether a switchover to another standby demoted the source. A switchover to this standby is in its journal.
-async fn source_role(Pair { primary, standby, .. }: &Pair) -> Result<SourceRole, Error> {
-    let Role::Demoted { token } = role(primary).await? else { return Ok(SourceRole::NotDemoted) };
-    for name in link_names(standby, 0).await? {
-        if standby.get(&StateKeys::new(&name).journal_entry(&token)).await?.0.is_some() {
-            return Ok(SourceRole::NotDemoted);
-        }
-    }
-    Ok(SourceRole::Demoted)
+/// Reads whether the source is no longer the primary.
+async fn source_role(pair: &Pair) -> Result<SourceRole, Error> {
+    Ok(former_primary(pair).await?.map_or(SourceRole::NotDemoted, |_| SourceRole::Demoted))
 }
 
 /// Input and result of the search for the compact revision of the primary.

@@ -29,7 +29,7 @@ use super::condition::ConditionKey;
 use super::contact::Contact;
 use super::health::Health;
 use super::notes::NoteLimit;
-use super::probes::{check_primary_role, prepare, upgraded};
+use super::probes::{check_primary_role, is_wide_over_kubernetes, prepare, upgraded};
 use super::retry::{Asked, Commits, open, read};
 use super::room::Room;
 use super::time::clocks;
@@ -193,7 +193,12 @@ impl Driver<'_> {
                     if now >= ring_due {
                         ring_due = now + RING_INTERVAL;
                         let (pair, health) = (self.skew.pair.clone(), Arc::clone(self.health));
+                        let scope = Arc::clone(&self.skew.scope);
                         answers.spawn(async move {
+                            if let Ok(true) = Box::pin(is_wide_over_kubernetes(&pair, &scope)).await {
+                                let again = Ended::Again { force_copy: false, why: "an etcd now holds Kubernetes data" };
+                                return Answer::Outside(Some(Outcome::Ended(again)));
+                            }
                             Answer::Outside(Box::pin(check_primary_role(&pair, &health)).await.map(Outcome::Ended))
                         });
                         if session.checkpoint().phase == Phase::Streaming {

@@ -6,9 +6,11 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::{Paused, Skew};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_facts::apiserver::built_in;
 use etcd_sync_facts::links::{demoted_source, standby_links};
 use etcd_sync_session::{Ended, Refusal};
+use etcd_sync_store::link::holds_usual_kubernetes;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::role::role;
 use etcd_sync_store::link::skew::SkewReader;
@@ -30,6 +32,12 @@ pub(super) async fn upgraded(reader: SkewReader, servers: ApiServers, known: Ske
     let now = reader.renewed(&known, built_in(&servers).await).await.ok()?;
     let again = Ended::Again { force_copy: false, why: "the paused kinds or the standby's API versions have changed" };
     (now != known).then_some(again)
+}
+
+/// Whether an API server has begun to use either etcd, although the scope would treat its data as plain keys.
+pub(super) async fn is_wide_over_kubernetes(pair: &Pair, scope: &Scope) -> Result<bool, Error> {
+    Ok(scope.is_wide()
+        && (holds_usual_kubernetes(&pair.primary).await? || holds_usual_kubernetes(&pair.standby).await?))
 }
 
 /// Checks that the primary has become neither demoted nor a standby. In the usual case this takes one read.

@@ -18,6 +18,7 @@ use tokio::task::JoinSet;
 
 use super::condition::ConditionKey;
 use super::drive::{Driver, Outcome};
+use super::probes::is_wide_over_kubernetes;
 use super::read_back::Reader;
 use super::time::clocks;
 use super::upgrade::upgrade_record;
@@ -135,8 +136,10 @@ impl Daemon {
             Ok(session) => session,
             Err(refusal) => return Err(Outcome::Ended(Ended::Refused(refusal))),
         };
-        // A session that resumes was checked before the copy.
-        if session.checkpoint().phase != Phase::Streaming {
+        // A session that resumes was checked before the copy, unless an API server has come since.
+        if session.checkpoint().phase != Phase::Streaming
+            || is_wide_over_kubernetes(&self.pair(), &self.scope).await.map_err(Outcome::Failed)?
+        {
             tokio::select! {
                 () = stop.requested() => return Err(Outcome::Stopped),
                 () = leadership.lost() => return Err(Outcome::LeadershipLost),

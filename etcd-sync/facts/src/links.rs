@@ -7,12 +7,12 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, from_printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::bootstrap::is_receiving;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::{link_names, role};
+use etcd_sync_store::link::role::{former_primary, link_names, role};
 
 /// A link of which a cluster has a record.
 #[derive(Clone, Debug)]
@@ -26,9 +26,14 @@ pub struct Link {
 }
 
 impl Link {
+    /// Its prefixes, if it has recorded them.
+    pub fn prefix_list(&self) -> Option<Vec<String>> {
+        Some(ScopeRecord::decode(&self.scope.as_ref()?.value).ok()?.prefixes)
+    }
+
     /// Its prefixes, for people.
     pub fn prefixes(&self) -> Option<String> {
-        Some(ScopeRecord::decode(&self.scope.as_ref()?.value).ok()?.prefixes.join(", "))
+        Some(self.prefix_list()?.join(", "))
     }
 
     /// Its name, and its prefixes.
@@ -80,6 +85,33 @@ pub async fn receiving(standby: &Etcd, keys: &StateKeys) -> Result<Vec<(String, 
     Ok(links)
 }
 
+/// The records of the other links that synchronize from the same primary as this one, by name.
+///
+/// # Errors
+/// Why the standby cannot be read.
+pub async fn from_same_primary(standby: &Etcd, keys: &StateKeys) -> Result<Vec<(String, Record)>, Error> {
+    let primary = |record: &Record| record.checkpoint().ok().flatten().map(|checkpoint| checkpoint.primary);
+    let mut links = Vec::new();
+    let others = others(standby, keys).await?;
+    if others.is_empty() {
+        return Ok(links);
+    }
+    let ours = primary(&Record::read(standby, keys).await?);
+    for other in others {
+        let record = Record::read(standby, &StateKeys::new(&other.name)).await?;
+        if primary(&record).is_none_or(|theirs| Some(theirs) == ours) {
+            links.push((other.name, record));
+        }
+    }
+    Ok(links)
+}
+
+/// Whether a link has a leader, is not paused, and has finished its copy.
+pub fn is_streaming(record: &Record) -> bool {
+    let phase = record.checkpoint().ok().flatten().map(|checkpoint| checkpoint.phase);
+    !record.candidates.is_empty() && record.condition.is_none() && phase == Some(Phase::Streaming)
+}
+
 /// The links of which this cluster itself is the standby: nothing may be synchronized from it.
 ///
 /// # Errors
@@ -92,20 +124,19 @@ pub async fn standby_links(etcd: &Etcd) -> Result<Vec<String>, Error> {
     Ok(if names.is_empty() { vec!["none on record".to_owned()] } else { names })
 }
 
-/// Why the primary is no longer one, if a switchover to another standby has demoted it.
+/// Why the primary is no longer one, if a switch to another standby has demoted it or made it a standby.
 ///
 /// # Errors
 /// Why a cluster cannot be read.
-pub async fn demoted_source(Pair { primary, standby, .. }: &Pair) -> Result<Option<String>, Error> {
-    let Role::Demoted { token } = role(primary).await? else { return Ok(None) };
-    for name in link_names(standby, 0).await? {
-        if standby.get(&StateKeys::new(&name).journal_entry(&token)).await?.0.is_some() {
-            return Ok(None);
-        }
-    }
+pub async fn demoted_source(pair: &Pair) -> Result<Option<String>, Error> {
+    let cause = match former_primary(pair).await? {
+        None => return Ok(None),
+        Some(Role::Demoted { token }) => format!("a switchover has demoted it (run {token})"),
+        Some(_) => "it has become a standby".to_owned(),
+    };
     Ok(Some(format!(
-        "the source of this link is no longer the primary: a switchover has demoted it (run {token}). Set \
-         --primary-endpoints to the new primary, unless you are switching to this cluster manually"
+        "the source of this link is no longer the primary: {cause}. Set --primary-endpoints to the new primary, unless \
+         you are switching to this cluster manually"
     )))
 }
 
@@ -137,8 +168,8 @@ pub async fn other_ranges(standby: &Etcd, keys: &StateKeys) -> Result<Vec<KeyRan
             .filter(|prefix| !prefix.is_empty())
             .map_or(KeyRange::all(), |prefix| KeyRange::prefix(&prefix))
     };
-    let ranges = |link: Link| match link.scope.and_then(|kv| ScopeRecord::decode(&kv.value).ok()) {
-        Some(record) => record.prefixes.iter().map(range).collect(),
+    let ranges = |link: Link| match link.prefix_list() {
+        Some(prefixes) => prefixes.iter().map(range).collect(),
         None => vec![KeyRange::all()],
     };
     Ok(others(standby, keys).await?.into_iter().flat_map(ranges).collect())

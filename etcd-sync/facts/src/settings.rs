@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
-use etcd_sync_store::link::{holds_kubernetes, other_prefixes};
+use etcd_sync_store::link::{holds_usual_kubernetes, other_prefixes};
 
 /// The settings, other than rules, that have no effect. Each is a sentence.
 pub(crate) async fn idle(primary: &Etcd, scope: &Scope) -> Result<Vec<String>, Error> {
@@ -44,7 +44,7 @@ pub(crate) async fn wide_over_kubernetes(sides: Sides<&Etcd>, scope: &Scope) -> 
     let mut found = Vec::new();
     for side in Side::BOTH.into_iter().filter(|_| scope.is_wide()) {
         let etcd = sides.get(side);
-        if holds_kubernetes(etcd, b"/registry/").await? || !other_prefixes(etcd, &[]).await?.is_empty() {
+        if holds_usual_kubernetes(etcd).await? || !other_prefixes(etcd, &[]).await?.is_empty() {
             found.push(side);
         }
     }

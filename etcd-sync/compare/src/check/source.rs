@@ -27,8 +27,8 @@ impl SourceRole {
         match self {
             SourceRole::NotDemoted => None,
             SourceRole::Demoted => Some(
-                "the source of this link is no longer the primary, because a switchover demoted it. Set \
-                 --primary-endpoints to the new primary, unless you are switching to this cluster manually."
+                "the source of this link is no longer the primary, because it was demoted. Set --primary-endpoints \
+                 to the new primary, unless you are switching to this cluster manually."
                     .to_owned(),
             ),
             SourceRole::Unknown(why) => {

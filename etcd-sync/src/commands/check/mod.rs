@@ -10,9 +10,8 @@ use etcd_sync_compat::output::CheckFields;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_facts::comparison::compare;
-use etcd_sync_facts::links::demoted_source;
 use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::role::role;
+use etcd_sync_store::link::role::{former_primary, role};
 
 use self::flags::{CheckConfig, CheckOutput};
 use crate::output::{Outcome, print};
@@ -24,7 +23,7 @@ const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn run(config: Config, check: CheckConfig) -> Result<Outcome> {
     let pair = config.pair()?;
     let encryption = config.encryption()?;
-    let cannot = "could not tell whether anything is missed";
+    let cannot = "cannot compare the clusters";
     let report = compare(&pair, &config.scope, &encryption, check.deep, None, check.timeout, cannot).await?;
     let source = source_role(&pair).await;
     let limit = check.limit.unwrap_or(usize::MAX);
@@ -47,7 +46,7 @@ async fn source_role(pair: &Pair) -> Option<SourceRole> {
         if role(&pair.standby).await? != Role::Standby {
             return Ok(None);
         }
-        demoted_source(pair).await.map(|why| Some(why.map_or(SourceRole::NotDemoted, |_| SourceRole::Demoted)))
+        former_primary(pair).await.map(|role| Some(role.map_or(SourceRole::NotDemoted, |_| SourceRole::Demoted)))
     };
     match tokio::time::timeout(ROLE_TIMEOUT, read).await {
         Ok(Ok(source)) => source,

@@ -23,6 +23,6 @@ mod sample;
 pub mod skew;
 pub mod waiting;
 
-pub use prefixes::{holds_kubernetes, other_prefixes};
+pub use prefixes::{COMPACTOR, holds_kubernetes, holds_usual_kubernetes, other_prefixes};
 pub use rules::idle_rules;
 pub use sample::{ENCRYPTED, Wanted, resource, sample};

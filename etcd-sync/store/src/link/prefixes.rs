@@ -8,6 +8,12 @@ use etcd_sync_core::scope::STATE_ROOT;
 /// Every API server makes it, and needs it.
 const MARK: &[u8] = b"namespaces/kube-system";
 
+/// The key of an API server's compactor, which is outside its prefix.
+pub const COMPACTOR: &[u8] = b"compact_rev_key";
+
+/// The default `--etcd-prefix`, OpenShift's, and none.
+const USUAL_PREFIXES: [&str; 3] = ["/registry/", "/kubernetes.io/", "/"];
+
 /// Folders searched before the search is given up.
 const FOLDERS_MAX: usize = 64;
 
@@ -20,6 +26,22 @@ const DEPTH_MAX: usize = 2;
 /// Why the cluster cannot be read.
 pub async fn holds_kubernetes(etcd: &Etcd, prefix: &[u8]) -> Result<bool, Error> {
     Ok(etcd.get(&[prefix, MARK].concat()).await?.0.is_some())
+}
+
+/// Whether an API server stores below one of the usual prefixes, or compacts this etcd. It reads only single keys.
+///
+/// # Errors
+/// Why the cluster cannot be read. A key that the user may not read counts as absent.
+pub async fn holds_usual_kubernetes(etcd: &Etcd) -> Result<bool, Error> {
+    let marks = USUAL_PREFIXES.map(|prefix| [prefix.as_bytes(), MARK].concat());
+    for key in marks.iter().map(Vec::as_slice).chain([COMPACTOR]) {
+        match etcd.get(key).await {
+            Ok((Some(_), _)) => return Ok(true),
+            Ok((None, _)) | Err(Error::PermissionDenied { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(false)
 }
 
 /// Searches the etcd for prefixes that an API server stores below, other than the `known` ones.

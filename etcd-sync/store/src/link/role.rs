@@ -9,6 +9,8 @@ use etcd_sync_core::link::state::{PROMOTION, ROLE, StateKeys};
 use etcd_sync_core::scope::STATE_ROOT;
 use tracing::warn;
 
+use super::pair::Pair;
+
 /// Attempts of a migration that races with other writers or gets no answer.
 const ATTEMPTS: usize = 5;
 
@@ -34,6 +36,22 @@ pub enum RoleError {
 /// The cluster cannot be read.
 pub async fn role(etcd: &Etcd) -> Result<Role, Error> {
     Ok(Role::of_key(stored_roles(etcd, 0).await?.role()))
+}
+
+/// The role of the link's source, if that is no longer the primary: it was demoted in favour of another standby, or is a standby itself.
+/// A switchover to this standby is in its journal, and does not count.
+///
+/// # Errors
+/// Why a cluster cannot be read.
+pub async fn former_primary(Pair { primary, standby, .. }: &Pair) -> Result<Option<Role>, Error> {
+    let role = role(primary).await?;
+    let Role::Demoted { token } = &role else { return Ok((role == Role::Standby).then_some(role)) };
+    for name in link_names(standby, 0).await? {
+        if standby.get(&StateKeys::new(&name).journal_entry(token)).await?.0.is_some() {
+            return Ok(None);
+        }
+    }
+    Ok(Some(role))
 }
 
 /// Reads all keys that may hold the role, at a revision (0: the newest).

@@ -79,12 +79,9 @@ async fn preflight_compares_users_and_roles() -> Result<()> {
     let _daemon = link.daemon(&SHOP)?;
     link.await_caught_up(PATIENCE).await?;
     let steps = [
-        ("user add shop:secret", "these users exist only on the primary: shop"),
-        ("user grant-role shop shop", "these users lack a role on the standby: shop"),
-        (
-            "role grant-permission shop readwrite --prefix=true /shop/",
-            "these roles lack a permission on the standby: shop",
-        ),
+        ("user add shop:secret", "a user exists only on the primary: shop"),
+        ("user grant-role shop shop", "a user lacks a role on the standby: shop"),
+        ("role grant-permission shop readwrite --prefix=true /shop/", "a role lacks a permission on the standby: shop"),
     ];
     for cluster in [&link.primary, &link.standby] {
         cluster.etcdctl(&["role", "add", "shop"]).await?;
@@ -194,4 +191,14 @@ async fn the_commands_of_the_guide_work() -> Result<()> {
     let said = tokio::select! { ended = run("run") => anyhow::bail!("the synchronizer has ended: {ended:?}"), said = rest => said? };
     ensure!(said.contains("nothing was lost"), "{said}");
     await_value(&link.standby, b"/shop/price", Some("1")).await
+}
+
+#[tokio::test]
+async fn the_whole_key_space_is_paused_when_an_api_server_appears() -> Result<()> {
+    let link = link(ClusterOptions::default()).await?;
+    let daemon = link.daemon(&["--all-keys"])?;
+    await_value(&link.standby, b"/shop/price", Some("1")).await?;
+    daemon.wait_line("Start Sync update", PATIENCE).await?;
+    link.standby.put("compact_rev_key", "7").await?;
+    await_ready(&daemon, 503, "the standby's etcd holds Kubernetes data", PATIENCE).await
 }
