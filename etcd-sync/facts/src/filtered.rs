@@ -6,19 +6,25 @@ use std::collections::BTreeMap;
 
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, prefix_end, printable, successor};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::{Decision, Reason, STATE_ROOT, Scope};
 use etcd_sync_planner::preflight::switch::{Cause, FilteredFact};
+use etcd_sync_store::link::COMPACTOR;
 
 use self::by_content::Candidates;
 
 /// Keys read at once.
 const PAGE: i64 = 10_000;
 
-/// Keys that an API server writes outside its prefix, and that Kubernetes creates in the namespace `default`.
-const COMPACTOR: &[u8] = b"compact_rev_key";
+/// Keys that Kubernetes creates in the namespace `default`.
 const DEFAULT_OBJECTS: [&[u8]; 2] = [b"namespaces/default", b"serviceaccounts/default/default"];
+
+/// Namespaces whose contents belong to one cluster.
+const KUBERNETES_NAMESPACES: [&str; 3] = ["kube-system", "kube-public", "kube-node-lease"];
+
+/// Directories outside the prefixes that are counted one by one. The keys after them are counted together.
+const DIRECTORIES_MAX: usize = 10;
 
 /// Reads all keys in scope, and the values of the objects that a `label=` or `owner=` rule can match. `elsewhere` are
 /// the ranges of other links.
@@ -67,17 +73,34 @@ fn cause(scope: &Scope, kv: &KeyValue) -> Option<Cause> {
         Reason::ExcludedNamespace(name) if scope.added_exclusions().any(|added| added == name) && !is_system() => {
             Some(Cause::Chosen(format!("--exclude-namespace {name}")))
         }
+        Reason::ExcludedNamespace(name) if !KUBERNETES_NAMESPACES.contains(&name) && !is_system() => {
+            Some(Cause::PlatformNamespace(name.to_owned()))
+        }
         Reason::Rule(_) | Reason::ExcludedKey => Some(Cause::Chosen("your rules".to_owned())),
         _ => None,
     }
 }
 
+/// Counts the keys in `ranges` by top-level directory, so that a review of one directory does not hide a new one.
 async fn outside(primary: &Etcd, ranges: Vec<KeyRange>) -> Result<BTreeMap<Cause, u64>, Error> {
-    let (mut first, mut count) = (None, 0);
-    for range in ranges {
-        let page = primary.read(ReadRange { range, limit: 1, keys_only: true, revision: 0 }).await?;
-        first = first.or(page.kvs.first().map(|kv| printable(&kv.key)));
-        count += page.count.unsigned_abs();
+    let mut counts = BTreeMap::new();
+    for mut rest in ranges {
+        loop {
+            let page = primary.read(ReadRange { range: rest.clone(), limit: 1, keys_only: true, revision: 0 }).await?;
+            let Some(first) = page.kvs.first() else { break };
+            let cause = Cause::Outside { first: printable(&first.key) };
+            let end = match first.key.iter().skip(1).position(|&byte| byte == b'/') {
+                Some(slash) => prefix_end(&first.key[..slash + 2]),
+                None => successor(&first.key),
+            };
+            if counts.len() >= DIRECTORIES_MAX || !rest.contains(&end) {
+                counts.insert(cause, page.count.unsigned_abs());
+                break;
+            }
+            let directory = KeyRange { start: first.key.clone(), end: end.clone() };
+            counts.insert(cause, primary.count(&directory).await?.0.unsigned_abs());
+            rest = rest.from(end);
+        }
     }
-    Ok(first.map(|first| (Cause::Outside { first }, count)).into_iter().collect())
+    Ok(counts)
 }

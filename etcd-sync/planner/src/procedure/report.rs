@@ -106,9 +106,14 @@ impl Run {
     pub fn recovery_point(&self) -> String {
         let Some(loss) = &self.loss else {
             return match (self.outcome(Step::Compare), self.outcome(Step::Promote)) {
-                (Some(compared), Some(_)) if self.nothing_lost() => format!("nothing was lost: {}", compared.what()),
                 (Some(compared), Some(_)) if self.has_every_key() => {
-                    format!("{}; {}", compared.what(), self.filtered.join("; "))
+                    let claim = match (self.nothing_lost(), self.excluded.is_empty()) {
+                        (true, true) => "nothing was lost: ",
+                        (true, false) => "nothing in scope was lost: ",
+                        (false, _) => "",
+                    };
+                    let exceptions = self.filtered.iter().chain(&self.excluded);
+                    exceptions.fold(format!("{claim}{}", compared.what()), |text, next| format!("{text}; {next}"))
                 }
                 (_, Some(Outcome::Warned(what))) => format!("writes may be lost: {what}"),
                 (Some(Outcome::Warned(what)), _) => format!("not verified: {what}"),

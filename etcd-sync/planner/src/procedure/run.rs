@@ -39,6 +39,9 @@ pub struct Run {
     /// The preflight's warnings about user data that is not synchronized.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub filtered: Vec<String>,
+    /// Other data that is not synchronized or not compared: excluded on purpose, or reviewed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded: Vec<String>,
     /// Who ran it, and when; more than one when it was interrupted.
     pub attempts: Vec<Attempt>,
     /// The steps, in the order in which they were begun; more than one entry for a step that was begun again.
@@ -219,6 +222,7 @@ impl Run {
             without_platform: false,
             without_kubernetes: false,
             filtered: Vec::new(),
+            excluded: Vec::new(),
             attempts,
             steps,
             state,

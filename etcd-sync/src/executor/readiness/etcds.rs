@@ -11,7 +11,9 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_facts::filtered::filtered;
-use etcd_sync_facts::links::{other_ranges, receiving, standby_links, switched_ranges};
+use etcd_sync_facts::links::{
+    from_same_primary, is_streaming, other_ranges, receiving, standby_links, switched_ranges,
+};
 use etcd_sync_facts::preflight;
 use etcd_sync_planner::preflight::switch::{
     Comparison, FilteredFact, For, HistoryFact, LagFact, OutsideFact, PrimaryFact, Sides, StandbyFact,
@@ -161,7 +163,11 @@ impl Etcds {
         self.standby.as_ref().map_err(|_| "the standby does not answer")?;
         let count = async {
             let elsewhere = other_ranges(&pair.standby, &pair.keys).await?;
-            filtered(&pair.primary, &context.config.scope, context.encryption, &elsewhere).await
+            let mut fact = filtered(&pair.primary, &context.config.scope, context.encryption, &elsewhere).await?;
+            for (name, record) in from_same_primary(&pair.standby, &pair.keys).await? {
+                fact.other_links.insert(name, is_streaming(&record));
+            }
+            Ok::<_, Error>(fact)
         };
         within(context.readiness.timeout, count).await
     }

@@ -20,7 +20,7 @@ use common_runtime::clock::now_ms;
 use common_text::causes;
 use etcd_sync_compare::check::Report;
 use etcd_sync_config::Config;
-use etcd_sync_planner::preflight::switch::{self, Compared, Comparison, Facts, Last, Sides};
+use etcd_sync_planner::preflight::switch::{self, Compared, Comparison, Facts, FilteredFact, Last, Sides};
 use etcd_sync_planner::preflight::{Check, Finding, Level, apply_reviews, text, worst};
 use etcd_sync_planner::procedure::Run;
 use serde_json::{Value, json};
@@ -150,10 +150,14 @@ impl Readiness {
     pub fn note_in(&self, run: &mut Run) {
         run.accepted.stale_clients = self.facts.stale_clients();
         run.without_kubernetes = self.facts.is_plain;
+        // A review cannot stand for a count that has failed.
         let is_left = |finding: &&Finding| {
-            finding.check == Check::Filtered && finding.level == Level::Warn && !finding.is_silence
+            let is_open = finding.level == Level::Warn || self.facts.filtered.is_err();
+            finding.check == Check::Filtered && is_open && !finding.is_silence
         };
         run.filtered = self.findings.iter().filter(is_left).map(|finding| finding.evidence.clone()).collect();
+        run.excluded = self.facts.filtered.iter().flat_map(FilteredFact::exceptions).collect();
+        run.excluded.retain(|exception| !run.filtered.contains(exception));
     }
 
     /// For people.

@@ -81,7 +81,7 @@ async fn the_promotion_of_one_link_ends_all_and_each_rejoins() -> Result<()> {
     let rejoined = command(&link, "rejoin", folder.path(), &[]).await?;
     ensure!(rejoined.is_complete(), "{rejoined:?}");
     let second = link.daemon(&SECOND)?;
-    second.wait_line("run `etcd-sync rejoin`", PATIENCE).await?;
+    second.wait_line("Run `etcd-sync rejoin`", PATIENCE).await?;
     ensure!(link.standby.get(KEY).await?.is_some_and(|kv| kv.value == "only here"), "it was overwritten");
     second.terminate(PATIENCE).await?;
     let file = format!("--backup={}", folder.path().join("saved").display());
@@ -184,4 +184,28 @@ async fn the_record_of_a_link_is_removed_by_a_command() -> Result<()> {
     ensure!(link.standby.get(&link.keys.role).await?.is_none());
     let _daemon = link.daemon(&[])?;
     link.await_equal(PATIENCE).await
+}
+
+#[tokio::test]
+async fn a_switchover_waits_for_the_other_link_and_names_it() -> Result<()> {
+    let (link, [_first, second]) = two().await?;
+    second.terminate(PATIENCE).await?;
+    let preflight = link.run("preflight", &[]).await?;
+    ensure!(preflight.code == Some(1) && preflight.says("the link second is not streaming"), "{preflight:?}");
+
+    let second = link.daemon(&[SECOND[0], SECOND[1], "--leader-ttl=60s"])?;
+    second.wait_line("Start Sync update", PATIENCE).await?;
+    second.pause()?;
+    link.primary.put(KEY, "last").await?;
+    let folder = tempfile::tempdir()?;
+    let flags = ["--stop-writers-command=true", "--drain-timeout=5s"];
+    let stopped = command(&link, "switchover", folder.path(), &flags).await?;
+    ensure!(stopped.code == Some(1) && stopped.says("the link second has not reached revision"), "{stopped:?}");
+
+    second.resume()?;
+    let switched = command(&link, "switchover", folder.path(), &flags[..1]).await?;
+    ensure!(switched.is_complete() && switched.says("not compared: the keys of the link second"), "{switched:?}");
+    ensure!(!switched.says("nothing was lost"), "{switched:?}");
+    ensure!(link.standby.get(KEY).await?.is_some_and(|kv| kv.value == "last"));
+    Ok(())
 }

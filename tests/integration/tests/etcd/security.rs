@@ -81,7 +81,10 @@ async fn the_rights_of_the_page_are_enough_and_no_more() -> Result<()> {
     let journal = format!("--journal-folder={}", folder.path().display());
     let args = std::iter::once("switchover".to_owned()).chain(flags.clone()).chain(more).chain([journal]);
     let output = run_command_with(&args.collect::<Vec<_>>(), &[], PATIENCE).await?;
-    ensure!(output.is_complete() && output.stdout.contains("nothing was lost"), "{output:?}");
+    ensure!(
+        output.is_complete() && output.says("nothing in scope was lost") && output.says("were not counted"),
+        "{output:?}"
+    );
     // Not one key of the primary can be changed with them, but for the role.
     let primary = link.primary.client_as(Some(("grants-primary-user", PASSWORD)));
     for (key, denied) in [(lost, true), ("/etcd-sync/default/checkpoint", true), ("/etcd-sync/role", false)] {

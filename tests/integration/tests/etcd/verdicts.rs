@@ -164,7 +164,38 @@ async fn a_second_standby_says_that_its_source_was_demoted() -> Result<()> {
     let text = "no longer the primary";
     await_ready(&follower, 503, text, PATIENCE).await?;
     follower.wait_line(text, PATIENCE).await?;
-    let status = run_command(&[vec!["status".to_owned()], flags].concat()).await?;
-    ensure!(status.code == Some(1) && status.says(text), "{status:?}");
+    let status = [vec!["status".to_owned()], flags].concat();
+    let output = run_command(&status).await?;
+    ensure!(output.code == Some(1) && output.says(text), "{output:?}");
+
+    follower.terminate(PATIENCE).await?;
+    link.primary.put(&link.keys.role, "standby").await?;
+    let output = run_command(&status).await?;
+    ensure!(output.says("no longer the primary: it has become a standby"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_review_hides_no_new_directory_and_the_switch_still_names_what_is_excluded() -> Result<()> {
+    let (link, folder) = (link().await?, tempfile::tempdir()?);
+    for key in ["/other/a", "/other/b", "/registry/secrets/cert-manager/ca"] {
+        link.primary.put(key, "x").await?;
+    }
+    let _daemon = link.daemon(&[])?;
+    link.await_caught_up(PATIENCE).await?;
+    let reviewed = "--reviewed=filtered:/other/";
+    let output = link.run("preflight", &[reviewed]).await?;
+    ensure!(output.code == Some(0), "{output:?}");
+    link.primary.put("/own/a", "x").await?;
+    let output = link.run("preflight", &[reviewed]).await?;
+    ensure!(output.code == Some(1) && output.says("1 key outside the prefixes, such as /own/a"), "{output:?}");
+
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let output =
+        link.run("switchover", &["--reviewed=filtered", "--yes", "--stop-writers-command=true", &journal]).await?;
+    for text in ["nothing in scope was lost", "1 key in the namespace cert-manager", "2 keys outside the prefixes"] {
+        ensure!(output.says(text), "{text}: {output:?}");
+    }
+    ensure!(!output.says("nothing was lost"), "{output:?}");
     Ok(())
 }

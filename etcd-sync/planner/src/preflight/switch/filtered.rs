@@ -13,6 +13,15 @@ pub struct FilteredFact {
     pub counts: BTreeMap<Cause, u64>,
     /// The user may not read outside the prefixes, so those keys are not counted.
     pub is_outside_denied: bool,
+    /// The other links from the same primary, each with whether it is streaming. A promotion ends them too.
+    pub other_links: BTreeMap<String, bool>,
+}
+
+impl FilteredFact {
+    /// The data that a switchover does not compare, one phrase for each cause.
+    pub fn exceptions(&self) -> Vec<String> {
+        exceptions(self).into_iter().map(|finding| finding.evidence).collect()
+    }
 }
 
 /// Why keys are not synchronized.
@@ -22,7 +31,9 @@ pub enum Cause {
     Lease,
     /// They are in the namespace `default`.
     DefaultNamespace,
-    /// They are below none of the prefixes.
+    /// They are in another namespace that is excluded by default, and is not one of Kubernetes' own.
+    PlatformNamespace(String),
+    /// They are below none of the prefixes. Each top-level directory is a cause of its own.
     Outside {
         /// The first of them.
         first: String,
@@ -38,6 +49,14 @@ pub enum Cause {
 }
 
 pub(super) fn judge(fact: &FilteredFact) -> Vec<Finding> {
+    let findings = exceptions(fact);
+    if findings.is_empty() {
+        return vec![Finding::pass(Check::Filtered, "no user data is filtered by its key, its lease or your rules")];
+    }
+    findings
+}
+
+fn exceptions(fact: &FilteredFact) -> Vec<Finding> {
     let check = Check::Filtered;
     let finding = |(cause, &keys): (&Cause, &u64)| {
         let keys = count(keys, "key");
@@ -51,6 +70,10 @@ pub(super) fn judge(fact: &FilteredFact) -> Vec<Finding> {
                 check,
                 format!("not synchronized: {keys} in the namespace default"),
                 "to include them, use --include-namespace default",
+            ),
+            Cause::PlatformNamespace(name) => Finding::pass(
+                check,
+                format!("not synchronized: {keys} in the namespace {name} (see --include-namespace)"),
             ),
             Cause::Outside { first } => Finding::warn(
                 check,
@@ -69,8 +92,13 @@ pub(super) fn judge(fact: &FilteredFact) -> Vec<Finding> {
     if fact.is_outside_denied {
         findings.push(Finding::pass(check, "keys outside the prefixes were not counted: this user may not read them"));
     }
-    if findings.is_empty() {
-        findings.push(Finding::pass(check, "no user data is filtered by its key, its lease or your rules"));
-    }
+    findings.extend(fact.other_links.iter().map(|(link, streams)| match streams {
+        true => Finding::pass(check, format!("not compared: the keys of the link {link}, which is streaming")),
+        false => Finding::warn(
+            check,
+            format!("the link {link} is not streaming, so its keys may be out of date"),
+            "a promotion ends all links. Let its synchronizer catch up, or remove it with `etcd-sync unlink`",
+        ),
+    }));
     findings
 }

@@ -1,11 +1,10 @@
 //! Whether applications can log in to the standby's etcd as they do on the primary. Users and roles are not keys, so they are not synchronized.
 
-use common_text::first;
 use etcd_sync_core::etcd::accounts::Accounts;
 
 use crate::preflight::{Check, Finding};
 
-/// Users or roles named in one finding.
+/// Users or roles with a finding of their own, for each kind of difference.
 const NAMED_MAX: usize = 10;
 
 /// The roles of docs/security.md, which differ between the sides on purpose.
@@ -34,19 +33,19 @@ pub(super) fn judge(primary: &Accounts, standby: &Accounts) -> Vec<Finding> {
         !is_own(name) && !grants.is_subset(standby.roles.get(*name).unwrap_or(&Default::default()))
     });
     let lists: [(Vec<&String>, &str, &str); 3] = [
-        (absent.map(|(name, _)| name).collect(), "these users exist only on the primary", "user add"),
-        (other.map(|(name, _)| name).collect(), "these users lack a role on the standby", "user grant-role"),
-        (
-            roles.map(|(name, _)| name).collect(),
-            "these roles lack a permission on the standby",
-            "role grant-permission",
-        ),
+        (absent.map(|(name, _)| name).collect(), "user exists only on the primary", "user add"),
+        (other.map(|(name, _)| name).collect(), "user lacks a role on the standby", "user grant-role"),
+        (roles.map(|(name, _)| name).collect(), "role lacks a permission on the standby", "role grant-permission"),
     ];
-    let warn = |(names, what, command): (Vec<&String>, &str, &str)| {
-        let evidence = format!("{what}: {}", first(&names, names.len() as u64, NAMED_MAX));
-        Finding::warn(check, evidence, format!("run etcdctl {command} on the standby"))
-    };
-    let findings: Vec<Finding> = lists.into_iter().filter(|(names, ..)| !names.is_empty()).map(warn).collect();
+    // One finding for each name, so that a review of one does not hide the next.
+    let mut findings = Vec::new();
+    for (names, what, command) in lists {
+        let named = names.iter().take(NAMED_MAX).map(|name| name.to_string());
+        let rest = (names.len() > NAMED_MAX).then(|| format!("{} more", names.len() - NAMED_MAX));
+        findings.extend(named.chain(rest).map(|name| {
+            Finding::warn(check, format!("a {what}: {name}"), format!("run etcdctl {command} on the standby"))
+        }));
+    }
     if findings.is_empty() {
         return vec![Finding::pass(
             check,

@@ -1,11 +1,16 @@
 //! The standby has everything.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use common_text::span;
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_facts::links::{from_same_primary, is_streaming};
 use etcd_sync_planner::procedure::Outcome;
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::Record;
 
 use crate::executor::procedure::Context;
 
@@ -13,6 +18,9 @@ use crate::executor::procedure::Context;
 const NOBODY_LEADS_MAX: Duration = Duration::from_secs(30);
 
 const SLICE: Duration = Duration::from_secs(2);
+
+/// The pause between two reads of the other links' checkpoints.
+const OTHER_LINKS_PAUSE: Duration = Duration::from_millis(100);
 
 /// Waits until the checkpoint has reached the primary's last revision.
 pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
@@ -24,6 +32,12 @@ pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
         let record = context.record().await?;
         let checkpoint = record.checkpoint()?.context("this standby was never synchronized")?;
         if checkpoint.phase == Phase::Streaming && checkpoint.offset == 0 && checkpoint.revision >= head {
+            if let Some(link) = await_other_links(pair, head, deadline).await? {
+                return Ok(Outcome::Failed(format!(
+                    "the link {link} has not reached revision {head}, and the promotion would end it. Check \
+                     `etcd-sync status --link {link}`, or increase --drain-timeout"
+                )));
+            }
             let took = span(began.elapsed());
             return Ok(Outcome::Done(format!("caught up to revision {head} in {took}")));
         }
@@ -47,5 +61,28 @@ pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
                 span(limit)
             )));
         }
+    }
+}
+
+/// Waits until the other links that stream from this primary have applied `head`. Returns the name of one that has not.
+///
+/// The preflight has warned of links that did not stream.
+async fn await_other_links(pair: &Pair, head: Revision, deadline: Instant) -> Result<Option<String>> {
+    let is_behind = |record: &Record| record.checkpoint().ok().flatten().is_none_or(|at| at.applied() < head);
+    let mut awaited = BTreeSet::new();
+    loop {
+        let mut behind = None;
+        for (name, record) in from_same_primary(&pair.standby, &pair.keys).await? {
+            if is_streaming(&record) {
+                awaited.insert(name.clone());
+            }
+            if awaited.contains(&name) && is_behind(&record) {
+                behind = Some(name);
+            }
+        }
+        if behind.is_none() || Instant::now() >= deadline {
+            return Ok(behind);
+        }
+        tokio::time::sleep(OTHER_LINKS_PAUSE).await;
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use common_text::wrap;
-use etcd_sync_facts::links::switched_ranges;
+use etcd_sync_facts::links::{Link, others, switched_ranges};
 use etcd_sync_planner::procedure::{Outcome, STOP_API_SERVER, command_text};
 use etcd_sync_planner::redact::redacted_command;
 use tracing::info;
@@ -55,7 +55,9 @@ pub async fn stop_writers(
     }
     let ranges = switched_ranges(&context.pair.standby, &context.pair.keys, context.scope).await?;
     let api = context.api_servers.primary.as_ref();
-    let prefixes: Vec<&str> = context.scope.kubernetes_prefixes().collect();
+    let others = others(&context.pair.standby, &context.pair.keys).await?;
+    let of_others: Vec<String> = others.iter().filter_map(Link::prefix_list).flatten().collect();
+    let prefixes: Vec<&str> = context.scope.kubernetes_prefixes().chain(of_others.iter().map(String::as_str)).collect();
     info!("waiting until the primary has had no writes for up to {} s", SILENCE.as_secs());
     let quiet = await_quiet(&context.pair.primary, &ranges, api, &prefixes, command.is_some(), limit, |last| {
         info!("the primary still receives writes, so the wait starts again: {last}")
