@@ -172,7 +172,7 @@ impl Health {
         self.lock().lag.head(self.began.elapsed(), revision);
     }
 
-    /// Whether a backlog has made no progress for [`STALLED_MS`].
+    /// Whether a backlog or a copy has made no progress for [`STALLED_MS`].
     pub fn is_stalled(&self) -> bool {
         self.lock().last_progress.age(self.began.elapsed()) > Duration::from_millis(STALLED_MS)
     }

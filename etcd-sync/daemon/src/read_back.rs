@@ -138,7 +138,7 @@ impl Reader {
                     resource,
                     objects = read.count,
                     error = read.error,
-                    "asked the standby's API server for every object"
+                    "listed all objects through the standby's API server"
                 );
                 match read.error {
                     None => found.objects += read.count,

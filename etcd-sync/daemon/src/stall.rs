@@ -26,7 +26,7 @@ impl LastProgress {
         now.saturating_sub(self.at)
     }
 
-    /// Starts counting anew, because nothing could be applied until now: no backlog, a pause, or another leader.
+    /// Starts counting again, because nothing could be applied until now: no backlog, a pause, or another leader.
     pub(super) fn reset(&mut self, now: Duration) {
         *self = LastProgress { at: now, ..LastProgress::default() };
     }

@@ -278,6 +278,7 @@ impl Refusal {
             Refusal::StandbyRestored { evidence, from } => {
                 (Topic::StandbyRestored, format!("{evidence}; the record is from {from}"), None)
             }
+            // The evidence is stored, and compared with that of an approval. Other releases must write the same text.
             Refusal::EmptyPrimary => (Topic::EmptyPrimary, "the primary has no key in scope".into(), None),
             Refusal::Swapped => {
                 (Topic::EmptyPrimary, "the primary has much less to synchronize than the standby".into(), None)

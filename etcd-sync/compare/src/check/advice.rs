@@ -76,9 +76,10 @@ impl Advice {
                  a backup",
                 Some(prune(key)),
             ),
-            (Difference::Mismatched(_), _) => {
-                ("change it on the primary. That overwrites the standby's value", object.map(touch))
-            }
+            (Difference::Mismatched(_), _) => (
+                "update it on the primary, for example with an annotation. That overwrites the standby's value",
+                object.map(touch),
+            ),
         };
         Advice { hint: hint.into(), command }
     }

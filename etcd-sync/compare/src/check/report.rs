@@ -311,7 +311,10 @@ impl Report {
                 "This cluster was promoted: compared as it was at that moment. The old primary has {behind} newer \
                  revisions.\n"
             ),
-            Basis::Checkpoint if behind > 0 => format!("The standby is {behind} revisions behind the primary.\n"),
+            Basis::Checkpoint if behind > 0 => format!(
+                "The standby is {} behind the primary.\n",
+                common_text::count(behind.unsigned_abs(), "revision")
+            ),
             Basis::Checkpoint => String::new(),
         };
         if self.waits_in_vain() {
@@ -325,7 +328,7 @@ impl Report {
         }
         text.extend(at.paused_kinds.lines().map(|line| format!("PAUSED KIND: {line}\n")));
         if self.complete() && !self.consistent() {
-            text.push_str("Nothing is missed: the only differences are surplus keys on the standby.\n");
+            text.push_str("Nothing is missed. The standby has surplus keys.\n");
         }
         if self.unproved > 0 {
             text.push_str(&format!(

@@ -124,7 +124,7 @@ fn a_standby_that_only_has_more_is_reported_so() {
     let text = report.text(9, "");
     assert!(text.starts_with("NOT CONSISTENT: "), "{text}");
     assert!(text.contains("\nREPLICATION IS PAUSED: because\n"), "{text}");
-    assert!(text.contains("\nNothing is missed: "), "{text}");
+    assert!(text.contains("\nNothing is missed. The standby has surplus keys."), "{text}");
 }
 
 #[test]

@@ -221,8 +221,8 @@ impl Kind {
                 "Wait until the primary has deleted it, or find out which finalizer blocks the deletion there."
             }
             Kind::StorageVersion => {
-                "Upgrade the standby's API server to the primary's version, or migrate the stored objects on the \
-                 primary first."
+                "Run the primary's Kubernetes version on the standby, or migrate the stored objects on the primary \
+                 first."
             }
             Kind::CustomVersion => {
                 "On the cluster that these objects come from, migrate them to a version that the primary's CRD lists."

@@ -19,7 +19,7 @@ pub struct KubernetesArgs {
 
     /// Address of the primary's API server.
     ///
-    /// The default port is 6443. A URL such as `https://10.0.0.10:6443` works too.
+    /// Without a port, HOST means port 6443 and `https://HOST` means port 443.
     #[arg(
         long, visible_aliases = ["primary-api-server", "primary-api-vip"], global = true, value_name = "HOST[:PORT]",
         value_parser = vip

@@ -19,7 +19,7 @@ impl Workloads {
     pub fn text(&self) -> String {
         let Workloads { answering, silent, unusable } = *self;
         let clusters = count(answering + silent, "workload cluster");
-        let cut = "A network outage looks the same. Continue only if the primary serves no users.";
+        let cut = "The primary may only be cut off. Continue only if it serves no users.";
         let mut text = match (answering, silent) {
             (0, 0) => cut.to_owned(),
             (0, _) => format!(
@@ -45,7 +45,7 @@ mod tests {
     #[test]
     fn workload_clusters_tell_which_site_is_cut_off() {
         for (answering, silent, unusable, said) in [
-            (0, 0, 0, "Continue only if the primary serves no users"),
+            (0, 0, 0, "Continue only if it serves no users"),
             (2, 0, 0, "2 of 2 workload clusters reachable: this site is probably not cut off."),
             (1, 0, 0, "1 of 1 workload cluster reachable: this site is probably not cut off."),
             (1, 2, 0, "1 of 3 workload clusters reachable from here."),

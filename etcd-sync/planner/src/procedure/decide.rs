@@ -176,7 +176,7 @@ pub fn preflight_outcome(findings: Option<&[Finding]>) -> Outcome {
         parts.extend((!names.is_empty()).then(|| format!("{label}: {}", names.join(", "))));
     }
     let skipped = findings.iter().filter(is_skipped).count();
-    parts.extend((skipped > 0).then(|| format!("{skipped} not checked (primary is down)")));
+    parts.extend((skipped > 0).then(|| format!("{skipped} not needed for a failover")));
     if parts.len() == 1 { Outcome::Done(parts.join("; ")) } else { Outcome::Warned(parts.join("; ")) }
 }
 
@@ -302,7 +302,7 @@ mod tests {
         assert!(matches!(outcome(&[Level::Pass, Level::Warn]), Outcome::Warned(_)));
         assert!(outcome(&[Level::Warn, Level::Fail]).what().contains("failed and accepted"));
         let silent = Finding { is_silence: true, ..finding(Check::Role, Level::Warn) };
-        let expected = "0 passed; warnings: lag; 1 not checked (primary is down)";
+        let expected = "0 passed; warnings: lag; 1 not needed for a failover";
         assert_eq!(
             preflight_outcome(Some(&[finding(Check::Lag, Level::Warn), silent])),
             Outcome::Warned(expected.into())

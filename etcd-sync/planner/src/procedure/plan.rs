@@ -66,7 +66,9 @@ pub enum WritersHow {
 ///
 /// A resumed run compares its stored plan with the new one word by word. If the stored wording changed, a run of an
 /// earlier release would be refused, or would repeat finished steps. So only the displayed wording may change.
-const SHOWN_AS: [(&str, &str); 12] = [
+const SHOWN_AS: [(&str, &str); 14] = [
+    ("check everything that must hold", "run the preflight checks"),
+    ("=false is given", "=false is set"),
     ("put in place what waits: volumes, unbound claims", "activate waiting objects (volumes, unbound claims)"),
     ("see whether the old primary's etcd can be reached", "check whether the old primary's etcd is reachable"),
     ("nobody writes to its etcd any more", "writes stop"),

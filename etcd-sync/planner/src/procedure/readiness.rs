@@ -11,7 +11,8 @@ const INDENT: &str = "                     ";
 /// The most bytes that are dropped to end a warning at a clause.
 const CLAUSE_DISTANCE: usize = 16;
 
-/// The verdict, then the comparison and each failure in full, then each warning in one line.
+/// The verdict, the comparison and each failure in full. A failover adds each warning in one line, and a switchover, which can
+/// wait, adds it with its remedy.
 ///
 /// A failure of a check in `accepted` counts as a warning. Findings that only say that the primary is down are omitted.
 pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String]) -> String {
@@ -28,7 +29,8 @@ pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String
             failed.push(name);
         }
         unchecked |= finding.check == Check::Comparison && level > Level::Pass;
-        if level == Level::Fail || finding.check == Check::Comparison {
+        let is_in_full = command == Command::Switchover && level == Level::Warn;
+        if is_in_full || level == Level::Fail || finding.check == Check::Comparison {
             in_full += &wrap(&finding.evidence, &head, INDENT);
             in_full.extend(finding.fix.iter().map(|fix| wrap(&format!("-> {fix}"), INDENT, INDENT)));
         } else if level == Level::Warn {
@@ -91,14 +93,14 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_shown_in_full_unless_it_is_accepted() {
+    fn an_accepted_failure_is_a_warning() {
         let text = |check: Check, accepted: &[String]| {
             readiness_text(Command::Switchover, &[finding(check, Level::Fail, "broken")], accepted)
         };
         let failed = "NOT READY. FAILED: lag. Full report: `etcd-sync preflight`\nFAIL  lag            broken\n";
         assert_eq!(text(Check::Lag, &[]), format!("{failed}{INDENT}-> fix it\n"));
         let accepted = "READY. Full report: `etcd-sync preflight`\nwarn  lag            broken\n";
-        assert_eq!(text(Check::Lag, &["lag".into()]), accepted);
+        assert_eq!(text(Check::Lag, &["lag".into()]), format!("{accepted}{INDENT}-> fix it\n"));
         assert!(text(Check::Comparison, &["check".into()]).starts_with("READY, BUT UNCHECKED."));
     }
 }

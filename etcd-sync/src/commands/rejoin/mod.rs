@@ -67,7 +67,9 @@ pub async fn run(config: Config, options: RejoinConfig) -> Result<Outcome> {
         Stand::Begun(rejoining) => command.go_on(&known, rejoining).await,
         Stand::Apart(divergence) => command.begin(&known, *divergence).await,
     };
-    ended.or_else(|error| or_refused(error, |refusal| command.refuse(None, &format!("nothing was changed: {refusal}"))))
+    ended.or_else(|error| {
+        or_refused(error, |refusal| command.refuse(None, &format!("the old primary was not changed: {refusal}")))
+    })
 }
 
 /// Whether the configuration is still the one of before the switch: it names the promoted cluster as the standby of the other one. Then
@@ -149,7 +151,7 @@ impl Command<'_> {
             _ => "save them and make the old primary the standby",
         };
         if let Answer::No(why) = confirm(plan.to_save(), action, self.options.yes, self.options.output)? {
-            return Ok(self.refuse(Some(&plan), &format!("nothing was changed: {why}")));
+            return Ok(self.refuse(Some(&plan), &format!("the old primary was not changed: {why}")));
         }
         let stop = Shutdown::on_signals().context("cannot listen for signals")?;
         let from = From::Plan { plan: &plan, now };

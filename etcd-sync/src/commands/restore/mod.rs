@@ -142,9 +142,12 @@ impl Source {
     fn title(&self, count: usize) -> String {
         match &self.head {
             Some(Head { link, at, cluster, .. }) => {
-                format!("{count} keys, saved at {at} from cluster {cluster} (link {link}):\n")
+                format!(
+                    "{}, saved at {at} from cluster {cluster} (link {link}):\n",
+                    common_text::count(count as u64, "key")
+                )
             }
-            None => format!("{count} values, saved before they were deleted or replaced:\n"),
+            None => format!("{}, saved before a deletion or replacement:\n", common_text::count(count as u64, "value")),
         }
     }
 }

@@ -399,8 +399,7 @@ async fn saved_values_come_back_from_the_standby() -> Result<()> {
 
     let planned = link.run("restore", &["--saved", "--dry-run"]).await?;
     ensure!(
-        planned.stdout.contains("3 values, saved before they were deleted or replaced")
-            && !planned.stdout.contains(SECRET)
+        planned.stdout.contains("3 values, saved before a deletion or replacement") && !planned.stdout.contains(SECRET)
     );
     saved(&[&there, &other, &lost]).await?;
     let restored = link.run("restore", &["--saved", "--yes"]).await?;

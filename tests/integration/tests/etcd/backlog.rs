@@ -8,12 +8,10 @@ use bytes::Bytes;
 use common_etcd::{Etcd, WatchMessage};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::http;
 use etcd_sync_harness::link::{Link, config_keys};
-use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_session::BACKLOG_LEAST;
 use etcd_sync_store::Side;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -100,7 +98,7 @@ async fn what_has_few_keys_and_many_changes_is_copied() -> Result<()> {
     let before = watched_events(&link.primary).await?;
     let daemon = link.daemon(&[])?;
     link.await_equal(PATIENCE).await?;
-    daemon.wait_line("a copy is the shorter way", PATIENCE).await?;
+    daemon.wait_line("comparing all keys is faster than applying the backlog", PATIENCE).await?;
     let sent = watched_events(&link.primary).await? - before;
     ensure!(sent < 1_000.0, "the primary sent {sent} changes:\n{}", daemon.tail());
     Ok(())
@@ -114,7 +112,7 @@ async fn what_was_changed_in_large_transactions_is_copied() -> Result<()> {
     let before = watched_events(&link.primary).await?;
     let daemon = link.daemon(&[])?;
     link.await_equal(PATIENCE).await?;
-    daemon.wait_line("a copy is the shorter way", PATIENCE).await?;
+    daemon.wait_line("comparing all keys is faster than applying the backlog", PATIENCE).await?;
     let sent = watched_events(&link.primary).await? - before;
     ensure!(sent < 10_000.0, "the primary sent {sent} changes:\n{}", daemon.tail());
     Ok(())
@@ -127,8 +125,8 @@ async fn a_backlog_that_turns_out_longer_than_its_revisions_is_copied() -> Resul
     change_often(&link.primary, 500, 50, 1, 50).await?;
     let daemon = link.daemon(&[])?;
     link.await_equal(PATIENCE).await?;
-    daemon.wait_line("the backlog is much longer than its revisions told", PATIENCE).await?;
-    daemon.wait_line("a copy is the shorter way", PATIENCE).await?;
+    daemon.wait_line("the backlog is much longer than estimated from its revisions", PATIENCE).await?;
+    daemon.wait_line("comparing all keys is faster than applying the backlog", PATIENCE).await?;
     let state = daemon.lines();
     let begun = state.iter().filter(|line| line.contains("resync by difference begins")).count();
     assert_eq!(begun, 1, "{}", daemon.tail());
@@ -190,12 +188,11 @@ async fn status_fails_while_a_backlog_makes_no_progress() -> Result<()> {
 #[tokio::test]
 async fn status_fails_while_a_copy_makes_no_progress() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
-    link.primary.put(&config_keys(1)[0], "small").await?;
-    link.primary.put("/registry/configmaps/team-z/large", vec![b'x'; 1_400_000]).await?;
-    // The large value needs more than two minutes, and small requests on other connections get through.
-    let network = NetworkProfile { round_trip: Duration::ZERO, bytes_per_second: 10_000 };
-    let proxy = Toxiproxy::before(&link.primary, network).await?;
-    let daemon = Daemon::start(&link.flags_over(&[(Side::Primary, &proxy)], &["--primary-compression=none"]), &[])?;
+    for key in config_keys(200) {
+        link.primary.put(&key, vec![b'x'; 100_000]).await?;
+    }
+    // After its first pages, the copy waits for many minutes.
+    let daemon = link.daemon(&["--copy-bytes-per-second=1K"])?;
     let is_stalled = || async {
         tokio::time::sleep(Duration::from_secs(2)).await;
         let output = link.run("status", &[]).await?;

@@ -214,7 +214,7 @@ pub fn client_port(facts: &Facts) -> Vec<Finding> {
     let closed = of_primary.clone().count() > 0 && of_primary.clone().all(|port| port.closed.is_some());
     if closed && streams(facts) {
         let evidence = format!(
-            "the primary's client port is not reachable from here, but a synchronizer streams from it ({}; {})",
+            "a synchronizer streams from the primary, but its client port is not reachable from here ({}; {})",
             described.join(", "),
             why.unwrap_or_default()
         );

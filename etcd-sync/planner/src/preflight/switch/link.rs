@@ -243,7 +243,7 @@ pub fn role(facts: &Facts) -> Vec<Finding> {
         Role::Other(value) => findings.push(Finding::fail(
             check,
             format!("the standby has the unknown role {value:?}"),
-            "etcd-sync never writes this role. Find out who wrote it before you continue",
+            "find out who wrote it before you continue; etcd-sync never writes this role",
         )),
     }
     match &facts.primary {

@@ -24,7 +24,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
         findings.push(Finding::pass(
             check,
             format!(
-                "{named} act on the standby too. To make them wait for the promotion, see --defer in docs/concepts.md"
+                "{named} act on the standby too. To make them wait for the promotion, see --defer in docs/scope.md"
             ),
         ));
     }

@@ -462,7 +462,7 @@ fn what_acts_on_both_clusters_is_named_and_what_is_unknown_is_a_warning() {
     };
     let counts = ["cronjobs.batch", "services of type LoadBalancer"].map(|name| (name.to_owned(), 3));
     let both = "3 cronjobs.batch, 3 services of type LoadBalancer act on the standby too. To make them wait for the \
-                promotion, see --defer in docs/concepts.md";
+         promotion, see --defer in docs/scope.md";
     assert_eq!(told(Ok(OutsideFact { acting: counts.into(), ..OutsideFact::default() })), both);
     assert!(told(Ok(OutsideFact::default())).starts_with("no synchronized object"));
     let unknown = OutsideFact { without_profile: vec!["widgets.example.com".into()], ..OutsideFact::default() };
@@ -542,7 +542,7 @@ fn a_closed_port_is_bad_only_where_somebody_streams_through_it() {
         &closed(|_| {}),
         check,
         Level::Fail,
-        &["primary 10.0.0.10:2379: closed", "but a synchronizer streams"],
+        &["primary 10.0.0.10:2379: closed", "a synchronizer streams from the primary, but"],
     );
     let stopped = closed(|facts| facts.standby.as_mut().unwrap().leader = None);
     assert_found(&stopped, check, Level::Pass, &["primary 10.0.0.10:2379: closed, standby 10.1.0.1:2379: open"]);

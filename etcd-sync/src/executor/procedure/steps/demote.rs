@@ -29,7 +29,7 @@ pub async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outc
     loop {
         match Role::of_key(found.as_ref()) {
             Role::Demoted { token: other } if other == token => {
-                return Ok(Outcome::Done(format!("the primary is marked as demoted")));
+                return Ok(Outcome::Done("the primary is marked as demoted".into()));
             }
             Role::Demoted { token: other } => {
                 return Ok(Outcome::Failed(format!(

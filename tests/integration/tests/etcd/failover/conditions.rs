@@ -205,7 +205,7 @@ async fn random_conditions_never_stop_it() -> Result<()> {
         ensure!(role(&link.standby, &link).await? == "primary", "{output:?}");
         ensure!(names(&link.standby, VOLUMES).await?.len() == volumes, "{output:?}");
         ensure!(names(&link.standby, &link.keys.waiting_prefix).await? == ["pv-000"], "{output:?}");
-        ensure!(output.says("pv-000") && output.says("a volume of its own under that name"), "{output:?}");
+        ensure!(output.says("pv-000") && output.says("already has its own volume with that name"), "{output:?}");
     }
     Ok(())
 }
