@@ -63,6 +63,8 @@ impl Lease {
                 Belief::Until(until) => until,
             };
             tokio::select! {
+                // If this task was blocked, as at a prompt, the old deadline has passed although the lease was renewed.
+                biased;
                 changed = belief.changed() => if changed.is_err() {
                     return sleep_until(until).await;
                 },
@@ -134,5 +136,34 @@ impl Inner {
         let request = LeaseKeepAliveRequest { id };
         let kept: LeaseKeepAliveResponse = self.call(KEEP_ALIVE, request, per_member).await?;
         if kept.ttl > 0 { Ok(()) } else { Err(Error::LeaseGone { labels: self.labels() }) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_renewed_lease_is_not_lost_when_its_holder_was_blocked() {
+        let ttl = Duration::from_millis(20);
+        // An unbiased choice between the renewal and the old deadline is wrong in half of the rounds.
+        for _ in 0..20 {
+            let until = Instant::now() + ttl;
+            let (sender, belief) = watch::channel(Belief::Until(until));
+            let lease = Lease { id: 1, belief, task: tokio::spawn(async {}) };
+            let mut lost = pin!(lease.lost());
+            if lost.as_mut().now_or_never().is_some() {
+                continue;
+            }
+            sender.send_replace(Belief::Until(until + Duration::from_secs(3_600)));
+            sleep_until(until + ttl).await;
+            assert!(lost.as_mut().now_or_never().is_none());
+            sender.send_replace(Belief::Gone);
+            lost.await;
+        }
     }
 }
