@@ -1,7 +1,5 @@
 //! An API server that answers 429 with `Retry-After`.
 
-use std::net::TcpListener;
-
 use anyhow::{Result, ensure};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::run_command;
@@ -9,6 +7,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::kube::{ControlPlane, PlaneOptions};
 use serde_json::{Value, json};
+use tokio::net::TcpListener;
 
 /// The user `limited` may do everything, but only one request at a time. Creating a ConfigMap waits for a webhook on this port.
 fn one_seat(port: u16) -> [Value; 4] {
@@ -52,7 +51,7 @@ async fn a_rejected_list_is_sent_again() -> Result<()> {
         PlaneOptions { controllers: false, apiserver_args, ..Default::default() },
     )
     .await?;
-    let webhook = TcpListener::bind("127.0.0.1:0")?;
+    let webhook = TcpListener::bind("127.0.0.1:0").await?;
     for object in one_seat(webhook.local_addr()?.port()) {
         plane.api().create(&object).await?;
     }
@@ -75,6 +74,8 @@ async fn a_rejected_list_is_sent_again() -> Result<()> {
         }
     };
     let command = async {
+        // Only a request that has reached the webhook keeps the seat.
+        let (call, _) = tokio::time::timeout(PATIENCE, webhook.accept()).await??;
         await_true("the seat is taken", PATIENCE, || is_counted("apiserver_flowcontrol_current_executing_requests"))
             .await?;
         let args =
@@ -82,10 +83,10 @@ async fn a_rejected_list_is_sent_again() -> Result<()> {
         let command = tokio::spawn(async move { run_command(&args).await });
         await_true("a request is rejected", PATIENCE, || is_counted("apiserver_flowcontrol_rejected_requests_total"))
             .await?;
-        anyhow::Ok(command)
+        anyhow::Ok((command, call))
     };
-    let command = tokio::select! { command = command => command?, () = occupy => unreachable!() };
-    drop(webhook);
+    let (command, call) = tokio::select! { command = command => command?, () = occupy => unreachable!() };
+    drop((call, webhook));
     let output = command.await??;
     ensure!(output.code == Some(0) && !output.says("NOT PLANNED"), "{output:?}");
     Ok(())
