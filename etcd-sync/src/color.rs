@@ -19,6 +19,7 @@ const VERDICTS: &[(&str, Style)] = &[
     ("NOT FINISHED", WARNING),
     ("PASS", GOOD),
     ("Everything passed", GOOD),
+    ("LEFT TO YOU", WARNING),
     ("WARN", WARNING),
     ("WARNING", WARNING),
     ("MISSED", BAD),

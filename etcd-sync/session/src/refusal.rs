@@ -20,9 +20,9 @@ pub struct Encrypted {
 pub enum Refusal {
     /// The standby's role forbids writing.
     #[error(
-        "the role of this standby is {found}, not \"standby\". It was promoted and serves users now, or it served \
-         users until it was demoted. If that is intended, uninstall this synchronizer. To make it the standby of this \
-         primary, run `etcd-sync rejoin` with the same flags, which first saves the data that only this cluster has"
+        "the role of this standby is {found}, not \"standby\". It was promoted and serves users now, or it was \
+         demoted. This is expected after a switch. To make it a standby again, run `etcd-sync rejoin`, which first \
+         saves the data that only this cluster has; replication then resumes"
     )]
     Promoted {
         /// What the role key holds, for people.

@@ -19,7 +19,7 @@ impl Workloads {
     pub fn text(&self) -> String {
         let Workloads { answering, silent, unusable } = *self;
         let clusters = count(answering + silent, "workload cluster");
-        let cut = "The primary may only be cut off. Continue only if it serves no users.";
+        let cut = "The primary may be up but unreachable. Continue only if it serves no users.";
         let mut text = match (answering, silent) {
             (0, 0) => cut.to_owned(),
             (0, _) => format!(

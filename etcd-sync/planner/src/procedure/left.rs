@@ -50,7 +50,7 @@ impl Run {
             _ => None,
         };
         if is_not_planned(Step::DnsSwitch) {
-            let domain = if self.without_platform { "your domain" } else { "the platform's domain" };
+            let domain = if self.without_platform { "your domain or your clients" } else { "the platform's domain" };
             add(Left::now(format!("Point {domain} at this cluster. Users still reach the old primary.")));
         }
         for what in [Step::DnsVerify, Step::DnsInside].into_iter().filter_map(warned) {
@@ -64,8 +64,8 @@ impl Run {
             add(Left::now(what).with_command(format!("kubectl -n cpaas-system delete pod -l '{SERVICES_AT_ONCE}'")));
         }
         if self.accepted.stale_clients {
-            let what = "Restart the external clients that watch this cluster. They keep the old primary's objects and \
-                 report no error.";
+            let what = "Restart the external clients that watch this cluster. Otherwise they miss changes and report \
+                 no error.";
             add(match self.without_platform {
                 true => Left::now(what),
                 false => Left::now(format!("{what} In each workload cluster, run:"))
@@ -93,7 +93,7 @@ impl Run {
             ));
         }
         add(match self.without_kubernetes {
-            true => Left::later("When the old primary is available, let no client write to it."),
+            true => Left::later("Keep clients from writing to the old primary."),
             false => Left::later(
                 "When the old primary is available, stop its API servers before anyone uses it. On each of its \
                  control plane nodes, run:",

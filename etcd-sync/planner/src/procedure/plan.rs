@@ -66,7 +66,8 @@ pub enum WritersHow {
 ///
 /// A resumed run compares its stored plan with the new one word by word. If the stored wording changed, a run of an
 /// earlier release would be refused, or would repeat finished steps. So only the displayed wording may change.
-const SHOWN_AS: [(&str, &str); 14] = [
+const SHOWN_AS: [(&str, &str); 15] = [
+    ("show how to stop the primary's API servers", "ask you to stop the primary's writers"),
     ("check everything that must hold", "run the preflight checks"),
     ("=false is given", "=false is set"),
     ("put in place what waits: volumes, unbound claims", "activate waiting objects (volumes, unbound claims)"),

@@ -261,7 +261,7 @@ fn a_rejoin_ends_with_one_status_and_the_next_step() {
     let good = Outcome { untold: None, ..outcome() };
     let differs = Some(Proof::Differs { revision: 78, missed: 2, mismatched: 1 });
     for (done, failed, status, next) in [
-        (good.clone(), false, "is complete (run r1).", "install or start the synchronizer"),
+        (good.clone(), false, "is complete (run r1).", "only while a synchronizer runs"),
         (Outcome { synchronizer: true, ..good.clone() }, false, "is complete", "already running"),
         (outcome(), false, "ended with a warning", "Read the warning"),
         (Outcome { proof: differs, ..good.clone() }, false, "ended with differences", "check --deep"),

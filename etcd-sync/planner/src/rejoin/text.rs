@@ -211,8 +211,8 @@ impl Outcome {
                          of the new primary ({keys})."
                     ),
                     format!(
-                        "{first}{} Also run `etcd-sync revisions`. It prints commands for the standby's etcd hosts \
-                         that let clients survive the next switch.",
+                        "{first}{} Also run `etcd-sync revisions`. It prints commands that keep watches working \
+                         after the next switch.",
                         self.start_standby()
                     ),
                 )
@@ -240,10 +240,10 @@ impl Outcome {
 
     fn start_standby(&self) -> &'static str {
         match self.synchronizer {
-            true => "Start the standby's API servers if you stopped them. A synchronizer is already running there.",
+            true => "Start the standby's API servers, if you stopped any. A synchronizer is already running there.",
             false => {
-                "Start the standby's API servers, and install or start the synchronizer there (docs/install.md). \
-                 Until then, the standby receives no changes."
+                "Start the standby's API servers, if you stopped any. It receives changes only while a synchronizer \
+                 runs for the new direction (docs/runbook.md#rejoin)."
             }
         }
     }

@@ -81,7 +81,8 @@ impl Revisions {
         text += &wrap(
             "Raise the standby's revision once, on its etcd hosts. The steps below restore its own data with higher \
              revisions. The standby is down during these steps. Users of the primary are not affected, and the \
-             synchronizer resumes automatically.",
+             synchronizer resumes automatically. The data directory and the service name in these commands are \
+             assumed from --layout: check them first.",
             "",
             "",
         );

@@ -15,14 +15,14 @@ pub struct FailoverArgs {
     #[command(flatten)]
     pub procedure: ProcedureArgs,
 
-    /// Continue although this many keys are missed.
+    /// Continue although this many keys are missing.
     ///
     /// The number is that of the last check. The standby's garbage collector deletes everything that the missed objects
     /// own. If that includes Machine objects, their virtual machines are destroyed.
     #[arg(long, value_name = "KEYS", value_parser = number(1, u64::MAX), help_heading = "Guards")]
     pub accept_missing: Option<u64>,
 
-    /// Continue without knowing if keys are missed
+    /// Continue without knowing if keys are missing
     #[arg(long, switch = false, help_heading = "Guards")]
     pub accept_unchecked: bool,
 

@@ -211,7 +211,7 @@ impl Judge<'_> {
             self.executor.show(&format!("{}\n", wrap(&notice, "", "")));
         }
         let question = wrap(&format!("WARNING: {unknown}."), "", "")
-            + "Type unchecked to continue anyway, or press Enter to stop: ";
+            + "Type unchecked to continue anyway, or press Enter to cancel: ";
         match typed(&question, "unchecked", procedure.dry_run, procedure.output)? {
             Answer::Yes => run.accepted.unchecked = true,
             Answer::No(why) => return refuse(Refusal::UncheckedDeclined { unknown, why: why.to_string() }),

@@ -110,7 +110,7 @@ impl Command<'_> {
         let RejoinConfig { already_switched, dry_run, output, .. } = self.options;
         let Some(switched) = self.rejoin.switched().await? else { return Ok(()) };
         let question = wrap(&format!("WARNING: {switched}."), "", "")
-            + "Type switched if users work on that cluster now, or press Enter to stop: ";
+            + "Type switched if users work on that cluster now, or press Enter to cancel: ";
         if *dry_run {
             return refuse(Refusal::NotSwitched { switched, why: "A dry run does not promote it".to_owned() });
         }
@@ -148,7 +148,7 @@ impl Command<'_> {
         }
         let action = match plan.to_save() {
             0 => "make the old primary the standby",
-            _ => "save them and make the old primary the standby",
+            _ => "save them, then delete or replace them and rejoin",
         };
         if let Answer::No(why) = confirm(plan.to_save(), action, self.options.yes, self.options.output)? {
             return Ok(self.refuse(Some(&plan), &format!("the old primary was not changed: {why}")));

@@ -20,7 +20,10 @@ impl Rejoin<'_> {
     /// A synchronizer still runs there; or a cluster cannot be read.
     pub async fn switched(&self) -> Result<Option<Switched>> {
         let Pair { primary: new, standby: old, keys } = &self.pair;
-        let record = Record::read(new, keys).await.context("the new primary's record cannot be read")?;
+        let record = Record::read(new, keys).await.context(
+            "a rejoin needs both clusters, and the etcd of \
+             --primary-endpoints cannot be read",
+        )?;
         let (Role::Standby, Ok(Some(checkpoint))) = (Role::of_key(record.role.as_ref()), record.checkpoint()) else {
             return Ok(None);
         };

@@ -22,7 +22,7 @@ pub struct SwitchoverArgs {
     #[arg(long, switch = true, help_heading = "Primary")]
     pub mark_primary_demoted: bool,
 
-    /// Command that stops the primary's API servers.
+    /// Command that stops the primary's writers.
     ///
     /// It runs in a shell. Without it, the switchover shows what to do and waits.
     #[arg(long, value_name = "COMMAND", value_parser = some_text, help_heading = "Primary")]
@@ -46,7 +46,7 @@ pub struct SwitchoverArgs {
     )]
     pub drain_timeout: Duration,
 
-    /// With --yes: allow a switch back.
+    /// Confirm a switch back (required with --yes).
     ///
     /// It is required when the roles are the reverse of the configuration, after a switch and a rejoin.
     #[arg(long, switch = false, help_heading = "Guards")]

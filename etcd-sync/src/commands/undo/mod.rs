@@ -78,7 +78,7 @@ pub async fn run(config: Config, UndoConfig { confirm: options, dns }: UndoConfi
     if options.dry_run {
         return Ok(Outcome::Success);
     }
-    let question = "Type undo to continue, or press Enter to stop: ";
+    let question = "Type undo to continue, or press Enter to cancel: ";
     if let Answer::No(why) = typed(question, "undo", options.yes, options.output)? {
         return refuse(why);
     }

@@ -252,7 +252,7 @@ pub async fn conduct(
         return Ok(output::Outcome::Success);
     }
     let word = run.command.name();
-    let question = format!("\nType {word} to continue, or press Enter to stop: ");
+    let question = format!("\nType {word} to continue, or press Enter to cancel: ");
     if let Answer::No(why) = typed(&question, word, procedure.yes, procedure.output)? {
         if json {
             print_json(&json!({ "refused": why.to_string(), "plan": run.plan }));

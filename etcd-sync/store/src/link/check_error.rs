@@ -9,14 +9,18 @@ use etcd_sync_core::link::state::BadRecord;
 pub enum CheckError {
     /// No link was ever made here.
     #[error(
-        "nothing was ever synchronized into this standby (link {link}): start `etcd-sync run` first, or check --link"
+        "nothing was ever synchronized into this standby (link {link}): start `etcd-sync run` and wait for its first \
+         sync, or check --link"
     )]
     NeverSynchronized {
         /// The link's state directory.
         link: String,
     },
     /// The roles are the other way round, and all is well.
-    #[error("this cluster is the primary: use the monitor of the other cluster, which is its standby")]
+    #[error(
+        "this cluster is the primary: use the monitor of the other cluster, which is its standby, or swap the \
+         primary-* and standby-* settings"
+    )]
     Followed,
     /// Nor will there be one, before somebody does what the reason says.
     #[error("nothing was synchronized into this standby yet, because replication is paused: {paused}")]

@@ -184,7 +184,8 @@ impl Sites<'_> {
         // Urgent things are left to people.
         ensure!(output.code == Some(3), "{output:?}");
         println!("{}", output.stdout);
-        ensure!(output.stdout.contains("\nRecovery point  nothing was lost"), "{output:?}");
+        ensure!(output.stdout.contains("\nRecovery point  nothing in scope was lost"), "{output:?}");
+        ensure!(output.says("keys in the namespace cpaas-system"), "{output:?}");
         if from.name == self.a.name {
             // How it ends where the standby's API server is known.
             let (_, taken) = output.stdout.rsplit_once("\n   1  preflight ").context("the steps are told")?;

@@ -38,7 +38,7 @@ pub async fn stop_writers(
                  everything except this command and the synchronizer.";
             let indented = |text| wrap(text, "     ", "     ");
             let text = match journal.run().without_kubernetes {
-                true => indented("Stop every application that writes under the synchronized prefixes now."),
+                true => indented("Now stop every application that writes synchronized keys to the primary."),
                 false => indented(text) + &command_text(STOP_API_SERVER, "       ") + &indented(rest),
             };
             match context.procedure.output {
