@@ -292,7 +292,8 @@ impl Sweeping {
                         self.trail.audit_due = true;
                     } else if shared.standby.origins.is_edited_meanwhile(&standby) {
                         shared.standby.healing.suspect(&standby.key, standby.mod_revision, shared.ctx.now.ms);
-                        shared.standby.edited.add_edited(standby.key, 0);
+                        // An older entry of the key does not record the suspicion, which would end with this session.
+                        shared.standby.edited.add_edited_again(standby.key, 0);
                     }
                 }
                 Joined::Follow(primary) if shared.standby.waiting.holds(&primary.key) => {}

@@ -94,3 +94,9 @@ fn the_promotion_of_one_link_ends_all() {
         links::must_have_tried_everything(&total);
     }
 }
+
+/// A key with an older entry in the ledger of edited keys is edited during a copy, and again before the next session.
+#[test]
+fn an_edit_during_a_copy_is_still_repaired_by_the_next_session() {
+    Histories::new(1_005_424).run();
+}
