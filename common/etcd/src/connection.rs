@@ -32,7 +32,7 @@ use crate::alert::NoteAlert;
 use crate::compression::Wire;
 use crate::endpoint::Address;
 use crate::error::Error;
-use crate::fault::{Fault, Refused};
+use crate::fault::{CLOSED_WITHOUT_ALERT, Fault, Refused};
 use crate::proto::Answer;
 use crate::timeouts::{Counted, Received};
 use crate::tls::Flaw;
@@ -271,7 +271,7 @@ impl Connection {
             (Some(problem), _) => problem.clone(),
             // The alert is lost when the server closes the connection before it was read.
             (None, Some(Flaw::Expired(_) | Flaw::Missing)) if status.source().is_some() => {
-                "etcd closed the connection".to_owned()
+                CLOSED_WITHOUT_ALERT.to_owned()
             }
             (None, _) => return status,
         };

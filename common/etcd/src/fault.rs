@@ -120,13 +120,16 @@ impl Fault {
     }
 }
 
+/// The problem of a connection that etcd closed before its TLS alert was read.
+pub(crate) const CLOSED_WITHOUT_ALERT: &str = "etcd closed the connection";
+
 /// A TLS failure with a hint at its cause. `flaw`: of our own certificate.
 pub(crate) fn handshake(at: At<'_>, problem: String, flaw: Option<&Flaw>) -> Error {
     let At { labels, endpoint, .. } = at;
     let Labels { ca_file, cert_file, key_file, server_name, .. } = labels;
     let text = problem.to_ascii_lowercase().replace([' ', '_'], "");
     let distrusted = text.contains("alert:unknownca") || text.contains("alert:badcertificate");
-    let ended = text.contains("alert:certificateexpired") || text.contains("endedtheconnection") || distrusted;
+    let ended = text.contains("alert:certificateexpired") || problem == CLOSED_WITHOUT_ALERT || distrusted;
     let hint = if let (Some(Flaw::Expired(end)), true) = (flaw, ended) {
         format!("the client certificate expired on {end}: renew {cert_file}")
     } else if text.contains("alert:certificaterequired")
@@ -375,5 +378,11 @@ mod tests {
             let text = handshake(AT, problem.to_owned(), Some(&Flaw::SelfSigned)).to_string();
             assert!(text.contains("self-signed") && text.contains("--standby-cert"), "{text}");
         }
+    }
+
+    #[test]
+    fn a_missing_certificate_is_named_when_the_alert_is_lost() {
+        let text = handshake(AT, CLOSED_WITHOUT_ALERT.to_owned(), Some(&Flaw::Missing)).to_string();
+        assert!(text.contains("etcd asks for a client certificate"), "{text}");
     }
 }
