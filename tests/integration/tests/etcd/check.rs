@@ -269,6 +269,11 @@ async fn only_the_second_standby_reports_the_demotion_of_a_switchover() -> Resul
 
     // A demoted cluster that is shut down is no reason for a failover.
     link.primary.kill_all()?;
+    await_until("the monitor has noticed it", PATIENCE, || async {
+        let state: Value = serde_json::from_str(&other_monitor.http("/api/state").await?.1)?;
+        Ok((state["observed"]["primary"]["reachable"] != false).then(|| state.to_string()))
+    })
+    .await?;
     let (status, text) = other_monitor.http_with("/check", &[], 2 * PATIENCE).await?;
     assert!(status == 503 && text.contains("\nDEMOTED SOURCE: ") && !text.contains("etcd-sync failover"), "{text}");
     Ok(())
