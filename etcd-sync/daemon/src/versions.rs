@@ -1,6 +1,7 @@
 //! Members that are not used, or whose version has known bugs: named once, when the process starts.
 
 use common_etcd::{Error, Etcd, version_warning};
+use etcd_sync_planner::preflight::WITHOUT_STATUS;
 use tracing::warn;
 
 /// Logs what is wrong with the members of both sides.
@@ -20,9 +21,8 @@ pub(super) async fn warn_of(primary: Etcd, standby: Etcd) {
                         warn!(side, endpoint, "{warning}");
                     }
                 }
-                // The preflight says which checks are unavailable.
                 Err(Error::PermissionDenied { .. }) => {
-                    warn!(side, endpoint, "this user has no permission to read this member's status")
+                    warn!(side, endpoint, "this user has no permission to read this member's status. {WITHOUT_STATUS}")
                 }
                 Err(error) => warn!(side, endpoint, %error, "this member does not answer"),
             }

@@ -8,7 +8,7 @@ use etcd_sync_core::link::overlap::Overlap;
 use super::{Check, Facts, Finding, Member};
 
 /// The safety checks that need a member's status.
-const WITHOUT_STATUS: &str = "Its version, size and alarms are not checked, and its Raft log cannot be used to \
+pub const WITHOUT_STATUS: &str = "Its version, size and alarms are not checked, and its Raft log cannot be used to \
                               detect a restore from a backup";
 
 /// What etcd takes when nobody says otherwise.

@@ -19,6 +19,7 @@ use etcd_sync_core::object::encryption::{EncryptedBy, KeyUse};
 use serde::Serialize;
 
 pub use self::encryption::lacks_proof;
+pub use self::etcd::WITHOUT_STATUS;
 pub use self::reviewed::apply_reviews;
 pub use self::text::text;
 

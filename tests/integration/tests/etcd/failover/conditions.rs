@@ -105,7 +105,10 @@ async fn a_quota_that_is_only_assumed_is_a_warning() -> Result<()> {
         load(&link.standby.client(), junk.collect(), 1).await?;
     }
     let preflight = link.run("preflight", &[]).await?;
-    ensure!(preflight.says("etcd's default is assumed"), "{preflight:?}");
+    ensure!(
+        preflight.says("warn quota the standby's quota may be too small") && preflight.says("(assumed) 2048 MiB"),
+        "{preflight:?}"
+    );
     fail_over(&link, &[]).await?;
     ensure!(role(&link.standby, &link).await? == "primary");
     Ok(())
