@@ -3,6 +3,7 @@
 
 pub mod addresses;
 pub mod bind;
+pub mod catalog;
 pub mod certs;
 pub mod client;
 pub mod compare;
@@ -19,7 +20,9 @@ pub mod kube;
 pub mod link;
 pub mod load;
 pub mod ports;
+pub mod postgres;
 pub mod process;
+pub mod recorder;
 pub mod saved_keys;
 pub mod sites;
 pub mod soak;

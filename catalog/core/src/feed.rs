@@ -1,0 +1,118 @@
+//! The stored state of a feed, which copies the objects of one cluster into the database.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::row::Position;
+
+/// A feed writes its state at least this often while its cluster answers.
+pub const CONTACT_INTERVAL_MS: i64 = 5_000;
+
+/// A feed without contact for longer than this is stale, whatever its state says.
+pub const STALE_AFTER_MS: i64 = 30_000;
+
+/// The state of one cluster's feed. It is committed together with the rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Feed {
+    /// The cluster's name.
+    pub cluster: String,
+    /// The origin of the rows.
+    pub source: Source,
+    /// The cluster's current role in the pair; `None` for other clusters.
+    pub alias: Option<Alias>,
+    /// All changes up to here are applied. The rows are complete only without a `fill`.
+    pub position: Position,
+    /// The progress of an unfinished fill.
+    pub fill: Option<FillProgress>,
+    /// The reason why the feed does not follow its cluster now. It never contains a stored value.
+    pub problem: Option<String>,
+    /// The time of the cluster's last answer, in Unix milliseconds; 0 if there was none.
+    pub last_contact_ms: i64,
+    /// The reason for the current timeline.
+    pub timeline_reason: String,
+    /// The fingerprint of the scope that decided `Row::in_scope`, in the checkpoint's notation.
+    pub scope_fingerprint: String,
+    /// The namespaces that are not replicated.
+    pub excluded_namespaces: Vec<String>,
+    /// The link's record as this cluster's etcd last had it.
+    pub link: Option<LinkRecord>,
+    /// The feed's own data for resuming, such as the cluster's identity and history evidence.
+    pub resume: serde_json::Value,
+}
+
+/// The origin of a feed's rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Source {
+    /// The cluster's etcd.
+    #[default]
+    Etcd,
+    /// The standby's copies of an unreachable primary's objects.
+    Mirror,
+    /// The API server of a PediaCluster.
+    Kubernetes,
+}
+
+/// A name that follows a cluster's role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Alias {
+    /// The cluster that serves users.
+    Primary,
+    /// The other cluster.
+    Standby,
+}
+
+impl Alias {
+    /// The name that users type.
+    pub fn name(self) -> &'static str {
+        match self {
+            Alias::Primary => "primary",
+            Alias::Standby => "standby",
+        }
+    }
+}
+
+/// The progress of a full read of a cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FillProgress {
+    /// Keys read so far.
+    pub done: u64,
+    /// Keys to read; 0 if unknown.
+    pub total: u64,
+}
+
+/// A copy of the synchronizer's record in a standby. It holds no objects.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct LinkRecord {
+    /// The link's name.
+    pub link: String,
+    /// Values by their keys below `/etcd-sync/`, such as `role`, `promotion` and `<link>/checkpoint`.
+    pub entries: BTreeMap<String, String>,
+}
+
+impl Feed {
+    /// The reason why the rows may differ from the cluster's objects; `None` if they are current.
+    pub fn not_ready(&self, now_ms: i64) -> Option<String> {
+        if let Some(problem) = &self.problem {
+            Some(problem.clone())
+        } else if now_ms - self.last_contact_ms > STALE_AFTER_MS {
+            Some("the catalog has no contact with the cluster".to_owned())
+        } else if self.fill.is_some() {
+            Some("the catalog is still reading the cluster".to_owned())
+        } else if self.source == Source::Mirror {
+            Some("only the standby's copies are known, without pods, nodes, events and Leases".to_owned())
+        } else {
+            None
+        }
+    }
+}
+
+/// The feed with this name or alias.
+pub fn find<'a>(feeds: &'a [Feed], name: &str) -> Option<&'a Feed> {
+    let by_alias = || feeds.iter().find(|feed| feed.alias.is_some_and(|alias| alias.name() == name));
+    feeds.iter().find(|feed| feed.cluster == name).or_else(by_alias)
+}

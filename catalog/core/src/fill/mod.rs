@@ -1,0 +1,1 @@
+//! The order in which a fill writes pages and watched changes.

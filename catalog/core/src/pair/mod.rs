@@ -1,0 +1,1 @@
+//! Comparisons between the two clusters of a pair.

@@ -1,0 +1,1 @@
+//! The feeds that copy the objects of a pair's clusters from their etcd into the catalog.

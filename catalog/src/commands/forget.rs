@@ -1,0 +1,16 @@
+//! The command `forget`.
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+
+use super::Common;
+
+/// Delete a cluster's data
+#[derive(Clone, Debug, clap::Args)]
+pub struct Args {}
+
+/// Runs the command.
+pub async fn run(_args: Args, _common: Common) -> Result<ExitCode> {
+    todo!()
+}

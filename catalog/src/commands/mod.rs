@@ -1,0 +1,63 @@
+//! The commands, one module each.
+
+mod apiserver;
+mod check;
+mod clustersynchro_manager;
+mod diff;
+mod forget;
+mod history;
+mod impact;
+mod kubeconfig;
+mod run;
+mod search;
+mod status;
+mod unreplicated;
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+use etcd_sync_catalog_store::StorageArgs;
+
+/// The flags that all commands take.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Common {
+    /// The database.
+    #[command(flatten)]
+    pub storage: StorageArgs,
+}
+
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum Command {
+    Run(Box<run::Args>),
+    Search(Box<search::Args>),
+    Unreplicated(Box<unreplicated::Args>),
+    Impact(Box<impact::Args>),
+    Diff(Box<diff::Args>),
+    History(Box<history::Args>),
+    Status(Box<status::Args>),
+    Check(Box<check::Args>),
+    Forget(Box<forget::Args>),
+    Kubeconfig(Box<kubeconfig::Args>),
+    Apiserver(Box<apiserver::Args>),
+    ClustersynchroManager(Box<clustersynchro_manager::Args>),
+}
+
+impl Command {
+    /// Runs the command.
+    pub async fn run(self, common: Common) -> Result<ExitCode> {
+        match self {
+            Command::Run(args) => run::run(*args, common).await,
+            Command::Search(args) => search::run(*args, common).await,
+            Command::Unreplicated(args) => unreplicated::run(*args, common).await,
+            Command::Impact(args) => impact::run(*args, common).await,
+            Command::Diff(args) => diff::run(*args, common).await,
+            Command::History(args) => history::run(*args, common).await,
+            Command::Status(args) => status::run(*args, common).await,
+            Command::Check(args) => check::run(*args, common).await,
+            Command::Forget(args) => forget::run(*args, common).await,
+            Command::Kubeconfig(args) => kubeconfig::run(*args, common).await,
+            Command::Apiserver(args) => apiserver::run(*args, common).await,
+            Command::ClustersynchroManager(args) => clustersynchro_manager::run(*args, common).await,
+        }
+    }
+}

@@ -1,0 +1,1 @@
+//! An independent record of the changes in an etcd.

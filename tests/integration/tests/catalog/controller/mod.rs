@@ -1,0 +1,1 @@
+//! PediaClusters and roles.

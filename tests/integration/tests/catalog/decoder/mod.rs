@@ -1,0 +1,1 @@
+//! The decoder against real API servers.

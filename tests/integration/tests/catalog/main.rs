@@ -1,0 +1,10 @@
+//! The catalog against real etcd clusters, API servers, databases and a browser.
+
+mod api;
+mod commands;
+mod controller;
+mod decoder;
+mod feed;
+mod page;
+mod store;
+mod tables;

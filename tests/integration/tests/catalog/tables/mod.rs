@@ -1,0 +1,1 @@
+//! Tables against those of a real API server.
