@@ -18,11 +18,26 @@ STATIC := target/static/$(DIST_ARCH)
 
 .PHONY: help
 help: ## Show this list
-	@awk -F ': .*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' Makefile
+	@awk -F ': .*## ' '/^[a-z-]+:.*## / { printf "  make %-22s %s\n", $$1, $$2 }' Makefile
 
 .PHONY: build
 build: require-rust ## Build the release programs into target/release
 	cargo build --locked --release $(PROGRAMS:%=-p %)
+
+# The catalog runs the component that its link is named after.
+.PHONY: apiserver clustersynchro-manager
+apiserver: bin/apiserver ## Build the catalog, and link bin/apiserver to it
+clustersynchro-manager: bin/clustersynchro-manager ## Build the catalog, and link bin/clustersynchro-manager to it
+
+# With CATALOG=FILE, the links point to that program, and nothing is built.
+.PHONY: bin/apiserver bin/clustersynchro-manager
+bin/apiserver bin/clustersynchro-manager: $(if $(CATALOG),,build-catalog)
+	mkdir -p bin
+	program="$$(realpath -e "$(or $(CATALOG),$${CARGO_TARGET_DIR:-target}/release/etcd-sync-catalog)")"; ln -sfn "$$program" $@
+
+.PHONY: build-catalog
+build-catalog: require-rust
+	cargo build --locked --release -p etcd-sync-catalog
 
 .PHONY: static
 static: require-rust ## Build the files of the image into target/static, for scripts/publish
@@ -45,7 +60,7 @@ dist: require-dist static ## Build the archive, the .deb, the chart and the krew
 # the dev-dependencies.
 .PHONY: demo
 demo: etcd-3.6 require-rust require-protoc ## Two etcds, a first sync, a kill, a compaction, and the exact report
-	cargo build --locked --workspace --bin etcd-sync --bin demo --test golden
+	cargo build --locked --workspace --bin etcd-sync --bin etcd-sync-catalog --bin demo --test golden
 	"$${CARGO_TARGET_DIR:-target}/debug/demo"
 
 .PHONY: clusters
@@ -79,7 +94,8 @@ soak-packages: etcd-3.6 dist ## Install from the archive, the .deb and git, and 
 
 .PHONY: bench
 bench: etcd-3.6 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks.md
-	cargo build --locked --release -p etcd-sync -p etcd-sync-monitor
+	@scripts/require postgresql
+	cargo build --locked --release $(PROGRAMS:%=-p %)
 	cargo run --locked --release -p etcd-sync-benches
 
 # Without the advisories: their database is on GitHub, which not every build machine can reach. If yours can,
@@ -123,7 +139,7 @@ $(TOOLS):
 
 .PHONY: require-tests
 require-tests: net web require-rust require-protoc
-	@scripts/require go
+	@scripts/require go postgresql sqlite3
 
 .PHONY: require-dist
 require-dist:
@@ -134,7 +150,7 @@ net: ## BIND and HAProxy, whose servers the tests run, and network tools
 	@scripts/require named nslookup nsupdate haproxy ip curl jq openssl
 
 .PHONY: web
-web: tests/e2e-web/node_modules/.package-lock.json ## Chromium and its driver, for the dashboard's test
+web: tests/e2e-web/node_modules/.package-lock.json ## Chromium and its driver, for the tests of the web pages
 	@scripts/require $(or $(CHROMIUM),chromium)
 
 .PHONY: require-node
