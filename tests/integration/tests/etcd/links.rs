@@ -209,3 +209,15 @@ async fn a_switchover_waits_for_the_other_link_and_names_it() -> Result<()> {
     ensure!(link.standby.get(KEY).await?.is_some_and(|kv| kv.value == "last"));
     Ok(())
 }
+
+#[tokio::test]
+async fn a_switchover_names_a_stopped_link_that_is_behind() -> Result<()> {
+    let (link, [_first, second]) = two().await?;
+    second.terminate(PATIENCE).await?;
+    link.primary.put(KEY, "last").await?;
+    let folder = tempfile::tempdir()?;
+    let switched = command(&link, "switchover", folder.path(), &["--stop-writers-command=true"]).await?;
+    ensure!(switched.says("the link second is not streaming and is behind"), "{switched:?}");
+    ensure!(!switched.says("nothing was lost"), "{switched:?}");
+    Ok(())
+}

@@ -32,14 +32,16 @@ pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
         let record = context.record().await?;
         let checkpoint = record.checkpoint()?.context("this standby was never synchronized")?;
         if checkpoint.phase == Phase::Streaming && checkpoint.offset == 0 && checkpoint.revision >= head {
-            if let Some(link) = await_other_links(pair, head, deadline).await? {
+            let behind = await_other_links(pair, head, deadline).await?;
+            if let Some(link) = behind.awaited {
                 return Ok(Outcome::Failed(format!(
                     "the link {link} has not reached revision {head}, and the promotion would end it. Check \
                      `etcd-sync status --link {link}`, or increase --drain-timeout"
                 )));
             }
             let took = span(began.elapsed());
-            return Ok(Outcome::Done(format!("caught up to revision {head} in {took}")));
+            let stopped = behind.stopped.iter().map(|link| format!("; the link {link} is not streaming and is behind"));
+            return Ok(Outcome::Done(format!("caught up to revision {head} in {took}{}", String::from_iter(stopped))));
         }
         if let Some(condition) = &record.condition {
             return Ok(Outcome::Failed(format!("replication is paused: {}", condition.paused)));
@@ -64,23 +66,32 @@ pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
     }
 }
 
-/// Waits until the other links that stream from this primary have applied `head`. Returns the name of one that has not.
-///
-/// The preflight has warned of links that did not stream.
-async fn await_other_links(pair: &Pair, head: Revision, deadline: Instant) -> Result<Option<String>> {
+/// The other links that have not applied the primary's last revision.
+#[derive(Default)]
+struct LinksBehind {
+    /// A link that streamed during the wait.
+    awaited: Option<String>,
+    /// The links that did not stream. Waiting for them would block the switchover.
+    stopped: Vec<String>,
+}
+
+/// Waits until the other links that stream from this primary have applied `head`.
+async fn await_other_links(pair: &Pair, head: Revision, deadline: Instant) -> Result<LinksBehind> {
     let is_behind = |record: &Record| record.checkpoint().ok().flatten().is_none_or(|at| at.applied() < head);
     let mut awaited = BTreeSet::new();
     loop {
-        let mut behind = None;
+        let mut behind = LinksBehind::default();
         for (name, record) in from_same_primary(&pair.standby, &pair.keys).await? {
             if is_streaming(&record) {
                 awaited.insert(name.clone());
             }
-            if awaited.contains(&name) && is_behind(&record) {
-                behind = Some(name);
+            match (is_behind(&record), awaited.contains(&name)) {
+                (true, true) => behind.awaited = Some(name),
+                (true, false) => behind.stopped.push(name),
+                (false, _) => {}
             }
         }
-        if behind.is_none() || Instant::now() >= deadline {
+        if behind.awaited.is_none() || Instant::now() >= deadline {
             return Ok(behind);
         }
         tokio::time::sleep(OTHER_LINKS_PAUSE).await;
