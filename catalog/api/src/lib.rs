@@ -1,14 +1,13 @@
 //! The Clusterpedia API and the web page.
 #![allow(unused_variables)]
 
+mod args;
 mod page;
 
 use common_runtime::Shutdown;
 use etcd_sync_catalog_store::Store;
 
-/// The flags of the API server.
-#[derive(Clone, Debug, clap::Args)]
-pub struct ServerArgs {}
+pub use args::{AuthorizationMode, ServerArgs};
 
 /// A failure that ends the server.
 #[derive(Debug, thiserror::Error)]

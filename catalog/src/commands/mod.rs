@@ -3,6 +3,7 @@
 mod apiserver;
 mod check;
 mod clustersynchro_manager;
+mod component;
 mod diff;
 mod forget;
 mod history;

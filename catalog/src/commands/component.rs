@@ -1,0 +1,151 @@
+//! The flags that Clusterpedia's components share.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use common_kube::{ApiServer, Cluster};
+use common_runtime::logging::LogLevel;
+use tracing::warn;
+
+/// The token that Kubernetes mounts into a pod. The CA certificate is beside it.
+const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
+
+/// The local cluster, the feature gates and the verbosity.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Kubernetes")]
+pub struct ComponentArgs {
+    /// Kubeconfig of the local cluster. A pod uses its service account by default
+    #[arg(long, value_name = "FILE")]
+    pub kubeconfig: Option<PathBuf>,
+
+    /// Feature gates, such as AllowSyncAllResources=true
+    ///
+    /// The gates are AllowSyncAllCustomResources, AllowSyncAllResources, IgnoreSyncLease,
+    /// ClusterAuthenticationFromSecret, RemainingItemCount, PruneManagedFields (on by default) and
+    /// PruneLastAppliedConfiguration (always on).
+    #[arg(long, value_name = "NAME=BOOL", value_delimiter = ',', value_parser = parse_gate)]
+    feature_gates: Vec<(String, bool)>,
+
+    /// Verbosity as in Kubernetes: 4 or more logs at the debug level
+    #[arg(long = "v", short = 'v', value_name = "NUMBER")]
+    verbosity: Option<u32>,
+
+    /// Storage layer. Only the built-in one exists
+    #[arg(long, value_name = "NAME", default_value = "internal", value_parser = ["internal"])]
+    storage_name: String,
+}
+
+/// The state of the feature gates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gates {
+    /// PediaClusters may set `syncAllCustomResources`.
+    pub allow_sync_all_custom_resources: bool,
+    /// PediaClusters may name the group `*`.
+    pub allow_sync_all_resources: bool,
+    /// Leases of PediaClusters are not stored.
+    pub ignore_sync_lease: bool,
+    /// PediaClusters may use `authenticationFrom`.
+    pub cluster_authentication_from_secret: bool,
+    /// Lists have a `remainingItemCount` by default.
+    pub remaining_item_count: bool,
+    /// `metadata.managedFields` is not stored.
+    pub prune_managed_fields: bool,
+}
+
+impl Default for Gates {
+    fn default() -> Gates {
+        Gates {
+            allow_sync_all_custom_resources: false,
+            allow_sync_all_resources: false,
+            ignore_sync_lease: false,
+            cluster_authentication_from_secret: false,
+            remaining_item_count: false,
+            prune_managed_fields: true,
+        }
+    }
+}
+
+impl ComponentArgs {
+    /// The client of the local cluster; `None` outside a pod and without `--kubeconfig`. Nothing is sent yet.
+    pub async fn local(&self) -> Result<Option<kube::Client>> {
+        if let Some(file) = &self.kubeconfig {
+            return Ok(Some(Cluster::from_kubeconfig("local cluster", file).await?.client()));
+        }
+        let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+        let Some(host) = variable("KUBERNETES_SERVICE_HOST") else { return Ok(None) };
+        let host = if host.contains(':') { format!("[{host}]") } else { host };
+        let port = variable("KUBERNETES_SERVICE_PORT").unwrap_or_else(|| "443".to_owned());
+        let url = format!("https://{host}:{port}");
+        let server = ApiServer { url, token_file: Some(POD_TOKEN.into()), cacert: None, flag: None };
+        let client = common_kube::client(&server).context("cannot use the pod's service account; set --kubeconfig")?;
+        Ok(Some(client))
+    }
+
+    /// Evaluates `--feature-gates`, and logs a warning for each entry that has no effect.
+    pub fn gates(&self) -> Gates {
+        let mut gates = Gates::default();
+        for (name, enabled) in &self.feature_gates {
+            match name.as_str() {
+                "AllowSyncAllCustomResources" => gates.allow_sync_all_custom_resources = *enabled,
+                "AllowSyncAllResources" => gates.allow_sync_all_resources = *enabled,
+                "IgnoreSyncLease" => gates.ignore_sync_lease = *enabled,
+                "ClusterAuthenticationFromSecret" => gates.cluster_authentication_from_secret = *enabled,
+                "RemainingItemCount" => gates.remaining_item_count = *enabled,
+                "PruneManagedFields" => gates.prune_managed_fields = *enabled,
+                "PruneLastAppliedConfiguration" if *enabled => {}
+                "PruneLastAppliedConfiguration" => {
+                    warn!("PruneLastAppliedConfiguration stays on, because that annotation can contain secrets");
+                }
+                _ => warn!(gate = ?name, "ignoring an unknown feature gate"),
+            }
+        }
+        gates
+    }
+
+    /// The log level that `--v` selects.
+    pub fn log_level(&self) -> Option<LogLevel> {
+        // Libraries log request contents at the trace level, so no verbosity selects it.
+        self.verbosity.map(|verbosity| if verbosity >= 4 { LogLevel::Debug } else { LogLevel::Info })
+    }
+}
+
+fn parse_gate(text: &str) -> Result<(String, bool), String> {
+    let (name, value) = text.split_once('=').unwrap_or((text, ""));
+    match value.trim().to_ascii_lowercase().as_str() {
+        "true" | "t" | "1" => Ok((name.trim().to_owned(), true)),
+        "false" | "f" | "0" => Ok((name.trim().to_owned(), false)),
+        _ => Err("expected NAME=true or NAME=false".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        component: ComponentArgs,
+    }
+
+    fn parse(args: &[&str]) -> Result<ComponentArgs, clap::Error> {
+        Line::try_parse_from([&["apiserver"], args].concat()).map(|line| line.component)
+    }
+
+    #[test]
+    fn later_gates_win_and_unknown_ones_are_ignored() {
+        let first = "--feature-gates=RemainingItemCount=true, IgnoreSyncLease=True,Other=true";
+        let gates = parse(&[first, "--feature-gates", "IgnoreSyncLease=false"]).unwrap().gates();
+        assert_eq!(gates, Gates { remaining_item_count: true, ..Gates::default() });
+        assert!(parse(&["--feature-gates=RemainingItemCount"]).is_err());
+    }
+
+    #[test]
+    fn upstream_flags_are_accepted() {
+        assert_eq!(parse(&["--v=7", "--storage-name=internal"]).unwrap().log_level(), Some(LogLevel::Debug));
+        assert_eq!(parse(&["-v", "2"]).unwrap().log_level(), Some(LogLevel::Info));
+        assert!(parse(&["--storage-name=memory"]).is_err());
+    }
+}
