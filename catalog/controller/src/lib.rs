@@ -1,13 +1,13 @@
 //! The PediaCluster controller and its feeds, the election among replicas, and the role ConfigMap.
 #![allow(unused_variables)]
 
+mod args;
+
 use common_runtime::Shutdown;
 use etcd_sync_catalog_core::decode;
 use etcd_sync_catalog_store::Store;
 
-/// The flags of the controller, the election and the role ConfigMap.
-#[derive(Clone, Debug, clap::Args)]
-pub struct ControllerArgs {}
+pub use args::{ControllerArgs, ElectionArgs, Gates, LimitArgs, RoleArgs, RoleFrom};
 
 /// A failure that ends the controller.
 #[derive(Debug, thiserror::Error)]
@@ -26,6 +26,8 @@ pub struct Context {
     pub store: Store,
     /// The options of the decoder.
     pub decoder: decode::Options,
+    /// The feature gates.
+    pub gates: Gates,
 }
 
 /// Publishes the role and runs the controller until the shutdown. `as_leader` runs while this replica may write to the

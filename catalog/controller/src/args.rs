@@ -1,0 +1,132 @@
+//! The flags and feature gates of the controller.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use common_runtime::flags::{self, Switch};
+
+/// The flags of the controller, the election and the role ConfigMap.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ControllerArgs {
+    /// Namespace of the role ConfigMap, the Lease and the Secrets of PediaClusters. Default: the pod's namespace, or
+    /// clusterpedia-system outside a pod
+    #[arg(long, value_name = "NAMESPACE", help_heading = "PediaClusters")]
+    pub system_namespace: Option<String>,
+    /// The limits of the feeds.
+    #[command(flatten)]
+    pub limits: LimitArgs,
+    /// The election.
+    #[command(flatten)]
+    pub election: ElectionArgs,
+    /// The origin of the role.
+    #[command(flatten)]
+    pub role: RoleArgs,
+}
+
+/// The limits of the PediaClusters' feeds.
+#[derive(Clone, Copy, Debug, clap::Args)]
+#[command(next_help_heading = "PediaClusters")]
+pub struct LimitArgs {
+    /// Number of PediaClusters that are validated at once, and of resources that each feed lists at once
+    #[arg(long, value_name = "N", default_value = "5", value_parser = flags::number(1, 100))]
+    pub worker_number: u64,
+    /// Number of objects in each list request
+    #[arg(long, value_name = "N", default_value = "500", value_parser = flags::number(1, 10_000))]
+    pub page_size: u64,
+    /// Stop the feed of a PediaCluster that has more objects than this
+    #[arg(long, value_name = "N", default_value = "500000", value_parser = flags::number(1, u64::MAX))]
+    pub feed_max_rows: u64,
+    /// Stop the feed of a PediaCluster whose objects are larger than this in total
+    #[arg(long, value_name = "BYTES", default_value = "2G", value_parser = flags::bytes)]
+    pub feed_max_bytes: u64,
+}
+
+/// The flags of the leader election, named as in Kubernetes.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Leader election")]
+pub struct ElectionArgs {
+    /// Elect one replica with a Lease. It runs the PediaCluster controller, and with PostgreSQL all feeds
+    #[arg(long, switch = true)]
+    pub leader_elect: bool,
+    /// How long the other replicas wait before they take a Lease that is not renewed
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = flags::duration("2s", "1h"))]
+    pub leader_elect_lease_duration: Duration,
+    /// How long the leader continues without renewing its Lease. Must be shorter than the lease duration
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = flags::duration("1s", "1h"))]
+    pub leader_elect_renew_deadline: Duration,
+    /// Time between attempts to take or renew the Lease. Must be shorter than the renew deadline
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = flags::duration("100ms", "1h"))]
+    pub leader_elect_retry_period: Duration,
+    /// Kind of the lock
+    #[arg(long, value_name = "KIND", default_value = "leases", value_parser = ["leases"])]
+    pub leader_elect_resource_lock: String,
+    /// Name of the Lease
+    #[arg(long, value_name = "NAME", default_value = "etcd-sync-catalog")]
+    pub leader_elect_resource_name: String,
+    /// Namespace of the Lease. Default: --system-namespace
+    #[arg(long, value_name = "NAMESPACE")]
+    pub leader_elect_resource_namespace: Option<String>,
+}
+
+/// The origin of the local cluster's role.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Role")]
+pub struct RoleArgs {
+    /// Where to read the local cluster's role. Default: etcd if there are endpoints, otherwise none
+    #[arg(long, value_name = "SOURCE")]
+    pub role_from: Option<RoleFrom>,
+    /// Endpoints of the local cluster's etcd. Default: the standby's, with its credentials
+    #[arg(long, value_name = "URL,...", value_delimiter = ',')]
+    pub role_endpoints: Vec<String>,
+    /// CA certificates for --role-endpoints
+    #[arg(long, value_name = "FILE")]
+    pub role_cacert: Option<PathBuf>,
+    /// Client certificate for --role-endpoints
+    #[arg(long, value_name = "FILE")]
+    pub role_cert: Option<PathBuf>,
+    /// Key of --role-cert
+    #[arg(long, value_name = "FILE")]
+    pub role_key: Option<PathBuf>,
+    /// etcd user for --role-endpoints
+    #[arg(long, value_name = "NAME")]
+    pub role_user: Option<String>,
+    /// File with the password of --role-user
+    #[arg(long, value_name = "FILE")]
+    pub role_password_file: Option<PathBuf>,
+    /// Name that the certificates of --role-endpoints must have, instead of their hosts
+    #[arg(long, value_name = "NAME")]
+    pub role_server_name: Option<String>,
+}
+
+/// The values of `--role-from`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum RoleFrom {
+    /// Read the role from etcd, and publish it in the ConfigMap etcd-sync-role
+    Etcd,
+    /// The cluster is not part of a pair
+    None,
+}
+
+/// The feature gates that the controller uses.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Gates {
+    /// `AllowSyncAllCustomResources`.
+    pub allow_sync_all_custom_resources: bool,
+    /// `AllowSyncAllResources`.
+    pub allow_sync_all_resources: bool,
+    /// `IgnoreSyncLease`.
+    pub ignore_sync_lease: bool,
+    /// `ClusterAuthenticationFromSecret`.
+    pub cluster_authentication_from_secret: bool,
+}
+
+impl ControllerArgs {
+    /// The program's namespace.
+    pub fn namespace(&self) -> String {
+        let of_pod = || {
+            let text = std::fs::read_to_string("/var/run/secrets/kubernetes.io/serviceaccount/namespace").ok()?;
+            Some(text.trim().to_owned()).filter(|name| !name.is_empty())
+        };
+        self.system_namespace.clone().or_else(of_pod).unwrap_or_else(|| "clusterpedia-system".to_owned())
+    }
+}
