@@ -1,32 +1,108 @@
 //! The command line.
 
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser};
 use common_runtime::Program;
+use common_runtime::config::{ConfigError, Environment};
 use common_runtime::logging::LogArgs;
+use etcd_sync_config::SOURCES;
 
 use crate::commands::{Command, Common};
+use crate::help::HELP;
+
+const PROGRAM: &str = "etcd-sync-catalog";
+
+/// The commands that also run through a link with their name.
+const COMPONENTS: [&str; 2] = ["apiserver", "clustersynchro-manager"];
+
+/// One thread can answer queries while the other decodes objects.
+const WORKER_THREADS: usize = 2;
 
 /// Search the objects of Kubernetes clusters, also of one that is down.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "etcd-sync-catalog", version, max_term_width = 120)]
+#[command(name = PROGRAM, bin_name = PROGRAM, version, max_term_width = 120)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
-    #[command(flatten)]
-    common: Common,
+
+    /// YAML file with settings.
+    ///
+    /// Each key is a flag without the leading dashes. The synchronizer can use the same file.
+    #[arg(long, global = true, value_name = "FILE")]
+    config: Option<PathBuf>,
+
     #[command(flatten)]
     log: LogArgs,
+
+    #[command(flatten)]
+    common: Common,
 }
 
 /// Runs the catalog with this process's command line.
 pub fn run() -> ExitCode {
-    let cli = Cli::parse();
-    Program::new("etcd-sync-catalog", cli.log.into()).run(async || cli.command.run(cli.common).await)
+    let cli = match parse(std::env::args_os(), &etcd_sync_config::environment::read()) {
+        Ok(cli) => cli,
+        Err(error) => return error.report(),
+    };
+    let log = LogArgs { log_level: cli.log.log_level.or(cli.command.log_level()), ..cli.log };
+    let program = Program { worker_threads: WORKER_THREADS, ..Program::new(PROGRAM, log.into()) };
+    program.run(async || cli.command.run(cli.common).await)
 }
 
 /// The definition of the command line, for documentation and completions.
 pub fn command_line() -> clap::Command {
-    Cli::command()
+    HELP.describe(&SOURCES, Cli::command())
+}
+
+fn parse(args: impl IntoIterator<Item = impl Into<OsString>>, environment: &Environment) -> Result<Cli, ConfigError> {
+    let mut args: Vec<OsString> = args.into_iter().map(Into::into).collect();
+    let called = args.first().and_then(|path| Path::new(path).file_name());
+    if let Some(component) = COMPONENTS.into_iter().find(|component| called.is_some_and(|name| name == *component)) {
+        args.insert(1, component.into());
+    }
+    HELP.parse(&SOURCES, args, environment)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::Output;
+
+    #[test]
+    fn the_definition_is_consistent() {
+        SOURCES.document(command_line()).debug_assert();
+    }
+
+    #[test]
+    fn the_name_of_a_link_selects_the_component() {
+        let command = |args: &[&str]| parse(args, &Environment::new()).unwrap().command;
+        assert!(matches!(command(&["bin/apiserver"]), Command::Apiserver(_)));
+        assert!(matches!(command(&["./clustersynchro-manager"]), Command::ClustersynchroManager(_)));
+        assert!(matches!(command(&["/apiserver/etcd-sync-catalog", "status"]), Command::Status(_)));
+    }
+
+    #[test]
+    fn a_file_of_the_synchronizer_and_variables_set_flags() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "leader-ttl: 20s\nprimary-endpoints: [p:2379]\ndatabase: sqlite:a.db\n").unwrap();
+        let environment = [("ETCD_SYNC_CONFIG", file.path().into()), ("ETCD_SYNC_OUTPUT", "yaml".into())];
+        let environment = environment.map(|(name, value)| (name.to_owned(), value)).into();
+        let common = parse([PROGRAM, "status"], &environment).unwrap().common;
+        assert_eq!((common.storage.database.as_deref(), common.output), (Some("sqlite:a.db"), Output::Yaml));
+    }
+
+    #[test]
+    fn every_command_has_help_with_valid_examples() {
+        let command = Cli::command();
+        for name in command.get_subcommands().map(clap::Command::get_name) {
+            assert!(HELP.page(&format!("{PROGRAM} {name}")).is_some(), "{name}");
+            assert!(HELP.groups.iter().any(|(_, names)| names.contains(&name)), "{name}");
+        }
+        for (_, example) in HELP.pages.iter().flat_map(|page| page.examples) {
+            parse(example.split(' '), &Environment::new()).unwrap_or_else(|error| panic!("{example}: {error}"));
+        }
+    }
 }

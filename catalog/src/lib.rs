@@ -2,5 +2,6 @@
 
 mod cli;
 mod commands;
+mod help;
 
 pub use cli::{command_line, run};

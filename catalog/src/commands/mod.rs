@@ -17,16 +17,33 @@ mod unreplicated;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use common_runtime::logging::LogLevel;
 use etcd_sync_catalog_store::StorageArgs;
 
 /// The flags that all commands take.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Common {
+    /// Output format
+    #[arg(short, long, global = true, value_name = "FORMAT", default_value = "table")]
+    pub output: Output,
     /// The database.
     #[command(flatten)]
     pub storage: StorageArgs,
 }
 
+/// The format of a command's output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Output {
+    /// Text for people
+    #[value(alias = "text")]
+    Table,
+    /// One JSON document
+    Json,
+    /// One YAML document
+    Yaml,
+}
+
+/// A command with its own flags.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum Command {
     Run(Box<run::Args>),
@@ -44,6 +61,11 @@ pub enum Command {
 }
 
 impl Command {
+    /// The log level that the command's own flags ask for.
+    pub fn log_level(&self) -> Option<LogLevel> {
+        None
+    }
+
     /// Runs the command.
     pub async fn run(self, common: Common) -> Result<ExitCode> {
         match self {

@@ -73,9 +73,21 @@ impl Daemon {
 
     fn spawn(name: &str, program: &Path, host: &str, args: &[String], env: &[(&str, &str)]) -> Result<Daemon> {
         let port = ports::free(1)?[0];
+        let args = [args, &[format!("--listen={host}:{port}")]].concat();
+        Daemon::spawn_on(name, program, port, &args, env)
+    }
+
+    /// Starts a program whose arguments or variables make it listen on `port`, which is released with the daemon.
+    pub(crate) fn spawn_on(
+        name: &str,
+        program: &Path,
+        port: u16,
+        args: &[String],
+        env: &[(&str, &str)],
+    ) -> Result<Daemon> {
         let folder = tempfile::Builder::new().prefix("etcd-sync-daemon-").tempdir().context("make a folder")?;
         let mut command = clean_command(program, env);
-        command.args(args).arg(format!("--listen={host}:{port}")).current_dir(folder.path());
+        command.args(args).current_dir(folder.path());
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut process = Process::spawn(name, command)?;
         let stderr = process.child().stderr.take().context("the standard error was asked for")?;

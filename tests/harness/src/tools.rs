@@ -155,6 +155,11 @@ pub fn etcd_sync_monitor() -> Result<PathBuf> {
     ours("etcd-sync-monitor", "ETCD_SYNC_MONITOR_BIN")
 }
 
+/// The `etcd-sync-catalog` under test: `ETCD_SYNC_CATALOG_BIN` when set, else found likewise.
+pub fn etcd_sync_catalog() -> Result<PathBuf> {
+    ours("etcd-sync-catalog", "ETCD_SYNC_CATALOG_BIN")
+}
+
 fn ours(name: &str, variable: &str) -> Result<PathBuf> {
     if let Some(program) = std::env::var_os(variable) {
         let program = PathBuf::from(program);
