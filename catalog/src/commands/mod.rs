@@ -63,7 +63,11 @@ pub enum Command {
 impl Command {
     /// The log level that the command's own flags ask for.
     pub fn log_level(&self) -> Option<LogLevel> {
-        None
+        match self {
+            Command::Run(args) => args.component.log_level(),
+            Command::Apiserver(args) => args.component.log_level(),
+            _ => None,
+        }
     }
 
     /// Runs the command.

@@ -175,7 +175,8 @@ impl Catalog {
     /// Waits until the state of a feed meets a condition, and returns it. Fails early if the process ends.
     pub async fn await_feed(&self, name: &str, what: &str, condition: impl Fn(&Feed) -> bool) -> Result<Feed> {
         let found = std::sync::Mutex::new(None);
-        let waited = await_until(&format!("the feed {name} {what}"), PATIENCE, || async {
+        let what = format!("the feed {name} {what}");
+        let waited = await_until(&what, PATIENCE, || async {
             if self.process.exited()?.is_some() {
                 return Ok(None);
             }
