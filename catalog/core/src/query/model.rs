@@ -54,9 +54,9 @@ pub struct Requirement<K> {
 /// A test of a value. Numbers and booleans are compared by their JSON text, and null counts as absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operator {
-    /// The value is one of these (`=`, `==`, `in`).
+    /// The value is one of these (`=`, `==`, `in`). An absent field, unlike an absent label, equals the empty string.
     In(Vec<String>),
-    /// The value is absent or none of these (`!=`, `notin`).
+    /// The negation of `In` (`!=`, `notin`).
     NotIn(Vec<String>),
     /// The value is present.
     Exists,

@@ -1,0 +1,48 @@
+//! The `continue` parameter: an offset, or an opaque token with the sort key of the previous page's last row.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+use super::error::QueryError;
+use super::model::{Cursor, SortValue, Start};
+
+/// The token that continues a list after a page. It is safe in a URL and is never a number.
+pub fn continue_token(cursor: &Cursor) -> String {
+    URL_SAFE_NO_PAD.encode(serde_json::to_vec(cursor).expect("numbers and strings are valid JSON"))
+}
+
+pub(super) fn parse_start(text: &str) -> Result<Start, QueryError> {
+    let start = match text.parse::<i64>() {
+        Ok(offset) => u64::try_from(offset).ok().map(Start::Offset),
+        Err(_) => decode(text).map(Start::After),
+    };
+    start.ok_or_else(|| QueryError::invalid("continue", text, "use an offset or the token of the previous page"))
+}
+
+fn decode(token: &str) -> Option<Cursor> {
+    let cursor: Cursor = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token).ok()?).ok()?;
+    let has_nul = |value: &SortValue| matches!(value, SortValue::Text(text) if text.contains('\0'));
+    (!cursor.0.is_empty() && !cursor.0.iter().any(has_nul)).then_some(cursor)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_restores_its_cursor_and_a_number_is_an_offset() {
+        let cursor = Cursor(vec![SortValue::Text("12".into()), SortValue::Text("ü/?&".into()), SortValue::Integer(-7)]);
+        let token = continue_token(&cursor);
+        assert!(token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)), "{token}");
+        assert_eq!(parse_start(&token), Ok(Start::After(cursor)));
+        assert_eq!(parse_start("500"), Ok(Start::Offset(500)));
+    }
+
+    #[test]
+    fn damaged_tokens_are_refused() {
+        let nul = continue_token(&Cursor(vec![SortValue::Text("\0".into())]));
+        for text in ["-1", "99999999999999999999", "abc", "e30", "W10", "' OR 1", &nul] {
+            assert_eq!(parse_start(text).map_err(|error| error.status()), Err(400), "{text}");
+        }
+    }
+}
