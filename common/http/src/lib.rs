@@ -1,4 +1,4 @@
-//! An HTTP/1 server for untrusted clients, and the parts that every web page of ours needs: [login](auth), a [host check](host),
+//! An HTTP server for untrusted clients, and the parts that every web page of ours needs: [login](auth), a [host check](host),
 //! [security headers](response::security_headers) and [shared assets](assets).
 //!
 //! ```no_run
@@ -16,14 +16,17 @@
 
 pub mod assets;
 pub mod auth;
+mod client_certificate;
 pub mod host;
 mod limiter;
 mod listen;
 pub mod query;
 pub mod response;
 mod server;
+mod stall;
 mod tls;
 
+pub use client_certificate::{CertificateError, ClientAuthorities, Subject};
 pub use listen::bind;
-pub use server::{Peer, serve};
-pub use tls::{ServerCertificate, TlsError};
+pub use server::{Peer, serve, serve_on_this_runtime};
+pub use tls::{Handshake, ServerCertificate, TlsError};

@@ -1,9 +1,11 @@
 //! The HTTP server. Whatever untrusted clients do, probes and authenticated users get their response.
-//! The server speaks only HTTP/1, so a connection never has more than one request in flight.
+//! It speaks HTTP/2 only if its [handshake](crate::Handshake) offers that.
 
 use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -13,21 +15,22 @@ use axum::http::header::{CONNECTION, HOST, LOCATION};
 use axum::http::{HeaderValue, Request, StatusCode};
 use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
+use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::server::graceful::{GracefulShutdown, Watcher};
+use rustls::pki_types::CertificateDer;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tower_service::Service;
 
 use crate::limiter::{ConnectionLimiter, State};
+use crate::stall::{StreamExecutor, WatchedBody};
 use crate::tls::ServerCertificate;
 
 /// How long a TLS handshake may take, a request's header, and the pause between two requests.
@@ -38,6 +41,12 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Largest header of a request. Browsers send cookies of other programs, too.
 const HEADER_BYTES: usize = 64 << 10;
+
+/// Concurrent requests on one HTTP/2 connection.
+const STREAMS_MAX: u32 = 100;
+
+/// Requests after which an HTTP/2 connection ends, unless one of them was authenticated. A page with its assets fits.
+const ANONYMOUS_STREAMS_MAX: u32 = 32;
 
 /// Connections accepted in a row.
 const ACCEPT_BATCH: u64 = 64;
@@ -57,12 +66,18 @@ pub struct Peer {
     limiter: SharedLimiter,
     /// Whether the connection is encrypted.
     pub tls: bool,
+    /// The certificate chain of a client that has proved to have its key. Nothing else about it is verified yet.
+    pub certificates: Arc<[CertificateDer<'static>]>,
 }
 
 impl Peer {
     /// Protects this connection from eviction by anonymous ones, and keeps it open after the response.
     pub fn mark_authenticated(&self) {
         self.set_state(State::Authenticated);
+    }
+
+    fn is_authenticated(&self) -> bool {
+        lock(&self.limiter).is_authenticated(self.id)
     }
 
     fn set_state(&self, state: State) {
@@ -77,6 +92,14 @@ impl Drop for Slot {
     fn drop(&mut self) {
         lock(&self.0.limiter).remove(self.0.id);
     }
+}
+
+/// The settings of all connections.
+#[derive(Clone)]
+struct Site {
+    router: Router,
+    certificate: Option<Arc<ServerCertificate>>,
+    header_bytes: usize,
 }
 
 /// A runtime that may be dropped anywhere.
@@ -104,20 +127,28 @@ pub async fn serve(
     let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("http").enable_all().build()?;
     let listener = listener.into_std()?;
     let accepting = runtime.spawn(async move {
-        accept(TcpListener::from_std(listener)?, router, certificate.map(Arc::new), shutdown).await;
+        let site = Site { router, certificate: certificate.map(Arc::new), header_bytes: HEADER_BYTES };
+        accept(TcpListener::from_std(listener)?, site, shutdown).await;
         Ok(())
     });
     let _runtime = BackgroundRuntime(Some(runtime));
     accepting.await?
 }
 
-async fn accept(
+/// As [`serve`], for handlers that share connection pools with the rest of the program. Request heads may have
+/// `header_bytes` bytes.
+pub async fn serve_on_this_runtime(
     listener: TcpListener,
     router: Router,
-    certificate: Option<Arc<ServerCertificate>>,
+    certificate: ServerCertificate,
+    header_bytes: usize,
     shutdown: impl Future<Output = ()>,
 ) {
-    let (limiter, graceful) = (SharedLimiter::default(), GracefulShutdown::new());
+    accept(listener, Site { router, certificate: Some(Arc::new(certificate)), header_bytes }, shutdown).await;
+}
+
+async fn accept(listener: TcpListener, site: Site, shutdown: impl Future<Output = ()>) {
+    let (limiter, draining) = (SharedLimiter::default(), watch::Sender::new(()));
     tokio::pin!(shutdown);
     for count in 1_u64.. {
         // Yield, so that accepted connections are served before any is evicted.
@@ -133,8 +164,8 @@ async fn accept(
             sleep(Duration::from_millis(20)).await;
             continue;
         };
-        let (slot, evicted) = register(&limiter, from.ip(), certificate.is_some());
-        let answered = serve_connection(stream, slot, router.clone(), certificate.clone(), graceful.watcher());
+        let (slot, evicted) = register(&limiter, from.ip(), site.certificate.is_some());
+        let answered = serve_connection(stream, slot, site.clone(), draining.subscribe());
         tokio::spawn(async move {
             tokio::select! {
                 () = answered => {}
@@ -143,33 +174,37 @@ async fn accept(
         });
     }
     drop(listener);
-    let _ = timeout(DRAIN_TIMEOUT, graceful.shutdown()).await;
+    draining.send_replace(());
+    let _ = timeout(DRAIN_TIMEOUT, draining.closed()).await;
 }
 
 fn register(limiter: &SharedLimiter, from: IpAddr, tls: bool) -> (Slot, oneshot::Receiver<()>) {
     let (handle, evicted) = oneshot::channel();
     let id = lock(limiter).insert(from, handle);
-    (Slot(Peer { id, limiter: Arc::clone(limiter), tls }), evicted)
+    (Slot(Peer { id, limiter: Arc::clone(limiter), tls, certificates: Arc::default() }), evicted)
 }
 
-async fn serve_connection(
-    stream: TcpStream,
-    slot: Slot,
-    router: Router,
-    certificate: Option<Arc<ServerCertificate>>,
-    watcher: Watcher,
-) {
+async fn serve_connection(stream: TcpStream, mut slot: Slot, mut site: Site, draining: watch::Receiver<()>) {
     // The kernel ends it then, also when the client's buffer stays full. Where it cannot, crowds are limited all the same.
     let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(STALL_TIMEOUT));
-    let Some(certificate) = certificate else { return serve_requests(stream, &slot, router, watcher).await };
+    // Otherwise the last part of a streamed response waits for the client's delayed acknowledgement.
+    let _ = stream.set_nodelay(true);
+    let Some(certificate) = site.certificate.take() else { return serve_http1(stream, &slot.0, site, draining).await };
     match timeout(HEADER_TIMEOUT, speaks_tls(&stream)).await {
         Ok(true) => {
             let handshake = TlsAcceptor::from(certificate.config()).accept(stream);
-            if let Ok(Ok(stream)) = timeout(HEADER_TIMEOUT, handshake).await {
-                serve_requests(stream, &slot, router, watcher).await;
+            let Ok(Ok(stream)) = timeout(HEADER_TIMEOUT, handshake).await else { return };
+            let (_, session) = stream.get_ref();
+            slot.0.certificates = session.peer_certificates().unwrap_or_default().into();
+            match session.alpn_protocol() {
+                Some(b"h2") => serve_http2(stream, &slot.0, site, draining).await,
+                _ => serve_http1(stream, &slot.0, site, draining).await,
             }
         }
-        Ok(false) => serve_requests(stream, &slot, Router::new().fallback(redirect_to_https), watcher).await,
+        Ok(false) => {
+            site.router = Router::new().fallback(redirect_to_https);
+            serve_http1(stream, &slot.0, site, draining).await;
+        }
         Err(_) => {}
     }
 }
@@ -179,20 +214,20 @@ async fn speaks_tls(stream: &TcpStream) -> bool {
     matches!(stream.peek(&mut first).await, Ok(1) if first[0] == TLS_HANDSHAKE)
 }
 
-async fn serve_requests(
+async fn serve_http1(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    slot: &Slot,
-    router: Router,
-    watcher: Watcher,
+    peer: &Peer,
+    site: Site,
+    mut draining: watch::Receiver<()>,
 ) {
     let service = service_fn(|mut request: Request<Incoming>| {
-        slot.0.set_state(State::Anonymous);
-        request.extensions_mut().insert(slot.0.clone());
-        let answered = router.clone().call(request.map(Body::new));
+        peer.set_state(State::Anonymous);
+        request.extensions_mut().insert(peer.clone());
+        let answered = site.router.clone().call(request.map(Body::new));
         async {
             let mut response = answered.await?;
             // An anonymous client gets one request per connection, so pipelining cannot bypass the limits.
-            if !lock(&slot.0.limiter).is_authenticated(slot.0.id) {
+            if !peer.is_authenticated() {
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             Ok::<_, Infallible>(response)
@@ -201,10 +236,65 @@ async fn serve_requests(
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
         .header_read_timeout(HEADER_TIMEOUT)
-        .max_header_size(HEADER_BYTES)
-        .max_buf_size(HEADER_BYTES);
+        .max_header_size(site.header_bytes)
+        .max_buf_size(site.header_bytes);
+    let mut connection = http.serve_connection(TokioIo::new(stream), service);
     // A connection that the client breaks off is no error of ours.
-    let _ = watcher.watch(http.serve_connection(TokioIo::new(stream), service)).await;
+    tokio::select! {
+        _ = &mut connection => return,
+        _ = draining.changed() => Pin::new(&mut connection).graceful_shutdown(),
+    }
+    let _ = connection.await;
+}
+
+/// Requests overlap here, so the connection counts as authenticated from its first authenticated request on.
+async fn serve_http2(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    peer: &Peer,
+    site: Site,
+    mut draining: watch::Receiver<()>,
+) {
+    let (anonymous, exhausted) = (AtomicU32::new(0), Notify::new());
+    let service = service_fn(|mut request: Request<Incoming>| {
+        if !peer.is_authenticated() {
+            peer.set_state(State::Anonymous);
+            if anonymous.fetch_add(1, Ordering::Relaxed) + 1 == ANONYMOUS_STREAMS_MAX {
+                exhausted.notify_one();
+            }
+        }
+        request.extensions_mut().insert(peer.clone());
+        let answered = site.router.clone().call(request.map(Body::new));
+        async { Ok::<_, Infallible>(answered.await?.map(WatchedBody)) }
+    });
+    let mut http = http2::Builder::new(StreamExecutor(STALL_TIMEOUT));
+    http.timer(TokioTimer::new())
+        .keep_alive_interval(STALL_TIMEOUT)
+        .keep_alive_timeout(STALL_TIMEOUT)
+        .max_concurrent_streams(STREAMS_MAX)
+        .max_header_list_size(u32::try_from(site.header_bytes).unwrap_or(u32::MAX));
+    let mut connection = http.serve_connection(TokioIo::new(stream), service);
+    let stays_anonymous = async {
+        let _ = timeout(HEADER_TIMEOUT, exhausted.notified()).await;
+        unless_authenticated(peer).await;
+    };
+    tokio::select! {
+        _ = &mut connection => return,
+        _ = draining.changed() => {}
+        () = stays_anonymous => {}
+    }
+    Pin::new(&mut connection).graceful_shutdown();
+    // A client can ignore the request to close.
+    tokio::select! {
+        _ = connection => {}
+        () = async { sleep(HEADER_TIMEOUT).await; unless_authenticated(peer).await } => {}
+    }
+}
+
+/// Returns at once for an anonymous connection, and never for an authenticated one.
+async fn unless_authenticated(peer: &Peer) {
+    if peer.is_authenticated() {
+        std::future::pending::<()>().await;
+    }
 }
 
 /// The answer to plain HTTP where TLS is expected: without it people see only an empty reply.

@@ -10,15 +10,28 @@ use common_text::causes;
 use rustls::ServerConfig;
 use tracing::{info, warn};
 
+use crate::client_certificate::ProofOfKey;
+
 /// How long the files are taken to be as they were.
 const FRESH: Duration = Duration::from_secs(1);
 
 /// A certificate and its private key, reloaded when their files change. If the new files are unusable, the old certificate stays.
 #[derive(Debug)]
 pub struct ServerCertificate {
-    cert: PathBuf,
-    key: PathBuf,
+    /// The files of the certificate and the key; `None` for a fixed certificate.
+    files: Option<[PathBuf; 2]>,
+    handshake: Handshake,
     loaded: Mutex<Loaded>,
+}
+
+/// The features that a TLS handshake offers. The default is HTTP/1 without client certificates.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Handshake {
+    /// Whether clients may choose HTTP/2.
+    pub http2: bool,
+    /// Whether clients may present a certificate. The handshake checks only that they have its key; see
+    /// [`ClientAuthorities`](crate::ClientAuthorities).
+    pub client_certificates: bool,
 }
 
 /// Why a certificate cannot be used.
@@ -49,10 +62,29 @@ impl ServerCertificate {
     /// # Errors
     /// Which file is unusable, and why.
     pub fn load(cert: PathBuf, key: PathBuf) -> Result<ServerCertificate, TlsError> {
+        ServerCertificate::load_with(cert, key, Handshake::default())
+    }
+
+    /// As [`ServerCertificate::load`], with other features.
+    ///
+    /// # Errors
+    /// Which file is unusable, and why.
+    pub fn load_with(cert: PathBuf, key: PathBuf, handshake: Handshake) -> Result<ServerCertificate, TlsError> {
         let found = read(&cert, &key);
-        let (fingerprint, config) = (fingerprint(&found), found.and_then(|pems| config(&pems, &cert, &key))?);
+        let fingerprint = fingerprint(&found);
+        let config = config(&found?, &cert, &key, handshake)?;
         let loaded = Mutex::new(Loaded { config, fingerprint, at: Instant::now() });
-        Ok(ServerCertificate { cert, key, loaded })
+        Ok(ServerCertificate { files: Some([cert, key]), handshake, loaded })
+    }
+
+    /// A certificate that never changes, from PEM text.
+    ///
+    /// # Errors
+    /// The certificate or the key is unusable.
+    pub fn fixed(cert: String, key: String, handshake: Handshake) -> Result<ServerCertificate, TlsError> {
+        let config = config(&[cert, key], Path::new("the certificate"), Path::new("the key"), handshake)?;
+        let loaded = Mutex::new(Loaded { config, fingerprint: 0, at: Instant::now() });
+        Ok(ServerCertificate { files: None, handshake, loaded })
     }
 
     /// The settings for a new connection, from the files as they are now.
@@ -66,14 +98,15 @@ impl ServerCertificate {
     }
 
     fn renew(&self, loaded: &mut Loaded) {
-        let found = read(&self.cert, &self.key);
+        let Some([cert, key]) = &self.files else { return };
+        let found = read(cert, key);
         let fingerprint = fingerprint(&found);
         if fingerprint == std::mem::replace(&mut loaded.fingerprint, fingerprint) {
             return;
         }
-        match found.and_then(|pems| config(&pems, &self.cert, &self.key)) {
+        match found.and_then(|pems| config(&pems, cert, key, self.handshake)) {
             Ok(config) => {
-                info!(file = %self.cert.display(), "the server's certificate has changed");
+                info!(file = %cert.display(), "the server's certificate has changed");
                 loaded.config = config;
             }
             // The two files may be replaced one after the other.
@@ -94,15 +127,24 @@ fn fingerprint(found: &Result<[String; 2], TlsError>) -> u64 {
     hasher.finish()
 }
 
-fn config([chain, private]: &[String; 2], cert: &Path, key: &Path) -> Result<Arc<ServerConfig>, TlsError> {
+fn config(
+    [chain, private]: &[String; 2],
+    cert: &Path,
+    key: &Path,
+    handshake: Handshake,
+) -> Result<Arc<ServerConfig>, TlsError> {
     let chain = pem::certificates(chain).map_err(|source| TlsError::Unusable(cert.to_owned(), source))?;
     let identity = pem::identity(chain, private).map_err(|source| TlsError::Unusable(key.to_owned(), source))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let mut config = ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
-        .with_no_client_auth()
-        .with_cert_resolver(identity);
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    let proof = Arc::new(ProofOfKey(provider.signature_verification_algorithms));
+    let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    let builder = match handshake.client_certificates {
+        true => builder.with_client_cert_verifier(proof),
+        false => builder.with_no_client_auth(),
+    };
+    let mut config = builder.with_cert_resolver(identity);
+    config.alpn_protocols.extend(handshake.http2.then(|| b"h2".to_vec()));
+    config.alpn_protocols.push(b"http/1.1".to_vec());
     Ok(Arc::new(config))
 }
 

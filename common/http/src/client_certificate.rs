@@ -1,0 +1,173 @@
+//! Client certificates, including those of X.509 version 1, which Go accepts and rustls does not.
+//!
+//! As in Kubernetes, the handshake accepts any certificate whose key the client has, and each request verifies the chain.
+//! The trusted CAs can therefore change while connections are open.
+
+use std::sync::Arc;
+
+use common_runtime::pem::{self, PemError};
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls13_signature_with_raw_key};
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{DigitallySignedStruct, DistinguishedName, RootCertStore, SignatureScheme};
+use x509_parser::certificate::X509Certificate;
+use x509_parser::x509::{AttributeTypeAndValue, SubjectPublicKeyInfo, X509Version};
+
+/// The CAs that sign client certificates.
+#[derive(Debug)]
+pub struct ClientAuthorities {
+    certificates: Vec<CertificateDer<'static>>,
+    verifier: Arc<dyn ClientCertVerifier>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+/// The owner of a verified certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Subject {
+    /// The CN attribute; empty without one.
+    pub common_name: String,
+    /// The O attributes.
+    pub organizations: Vec<String>,
+}
+
+/// The reason why a client certificate is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CertificateError {
+    /// The certificate cannot be parsed.
+    #[error("the client certificate is malformed")]
+    Malformed,
+    /// The current time is outside its validity.
+    #[error("the client certificate has expired or is not valid yet")]
+    Expired,
+    /// No trusted CA has issued it for a client.
+    #[error("the client certificate was not issued for client authentication by a trusted CA")]
+    Untrusted,
+}
+
+impl ClientAuthorities {
+    /// Trusts all certificates in PEM text.
+    ///
+    /// # Errors
+    /// The text contains no usable certificate.
+    pub fn from_pem(text: &str) -> Result<ClientAuthorities, PemError> {
+        let (certificates, provider) = (pem::certificates(text)?, Arc::new(aws_lc_rs::default_provider()));
+        let algorithms = provider.signature_verification_algorithms;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(certificates.iter().cloned());
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build();
+        Ok(ClientAuthorities { certificates, verifier: verifier.map_err(|_| PemError::Damaged)?, algorithms })
+    }
+
+    /// Verifies [`Peer::certificates`](crate::Peer::certificates). A version 1 certificate must be signed by a trusted CA
+    /// directly.
+    ///
+    /// # Errors
+    /// The reason for the refusal.
+    pub fn verify(&self, chain: &[CertificateDer<'_>]) -> Result<Subject, CertificateError> {
+        let (first, intermediates) = chain.split_first().ok_or(CertificateError::Malformed)?;
+        let leaf = parse(first).ok_or(CertificateError::Malformed)?;
+        if !leaf.validity().is_valid() {
+            return Err(CertificateError::Expired);
+        }
+        let trusted = match leaf.version() {
+            X509Version::V1 => self.certificates.iter().filter_map(parse).any(|ca| self.has_issued(&ca, &leaf)),
+            _ => self.verifier.verify_client_cert(first, intermediates, UnixTime::now()).is_ok(),
+        };
+        if !trusted {
+            return Err(CertificateError::Untrusted);
+        }
+        let text = |value: &AttributeTypeAndValue<'_>| {
+            value.as_str().map(str::to_owned).map_err(|_| CertificateError::Malformed)
+        };
+        Ok(Subject {
+            common_name: leaf.subject().iter_common_name().last().map(text).transpose()?.unwrap_or_default(),
+            organizations: leaf.subject().iter_organization().map(text).collect::<Result<_, _>>()?,
+        })
+    }
+
+    fn has_issued(&self, ca: &X509Certificate<'_>, leaf: &X509Certificate<'_>) -> bool {
+        (ca.is_ca() || ca.version() == X509Version::V1)
+            && ca.validity().is_valid()
+            && ca.subject().as_raw() == leaf.issuer().as_raw()
+            && has_signed(
+                ca.public_key(),
+                self.algorithms.all,
+                leaf.tbs_certificate.as_ref(),
+                &leaf.signature_value.data,
+            )
+    }
+}
+
+/// Accepts any client certificate, or none, but checks the client's signature of the handshake.
+#[derive(Debug)]
+pub(crate) struct ProofOfKey(pub WebPkiSupportedAlgorithms);
+
+impl ClientCertVerifier for ProofOfKey {
+    fn client_auth_mandatory(&self) -> bool {
+        false
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, rustls::Error> {
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let leaf = parse(certificate).ok_or(rustls::CertificateError::BadEncoding)?;
+        let mut schemes = self.0.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        match schemes.any(|(_, algorithms)| has_signed(leaf.public_key(), algorithms, message, signed.signature())) {
+            true => Ok(HandshakeSignatureValid::assertion()),
+            false => Err(rustls::CertificateError::BadSignature.into()),
+        }
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let leaf = parse(certificate).ok_or(rustls::CertificateError::BadEncoding)?;
+        verify_tls13_signature_with_raw_key(message, &leaf.public_key().raw.into(), signed, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}
+
+fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
+    x509_parser::parse_x509_certificate(certificate).ok().map(|(_, parsed)| parsed)
+}
+
+/// Checks a signature with those of the algorithms that are made for the key's type.
+fn has_signed(
+    key: &SubjectPublicKeyInfo<'_>,
+    algorithms: &[&dyn SignatureVerificationAlgorithm],
+    message: &[u8],
+    signature: &[u8],
+) -> bool {
+    let bits = &key.subject_public_key.data;
+    // The key's algorithm identifier precedes its bits.
+    let header = &key.raw[..key.raw.len().saturating_sub(bits.len())];
+    algorithms.iter().any(|algorithm| {
+        let id = algorithm.public_key_alg_id();
+        header.windows(id.len()).any(|window| window == id.as_ref())
+            && algorithm.verify_signature(bits, message, signature).is_ok()
+    })
+}
