@@ -32,6 +32,12 @@ pub struct Feed {
     pub last_contact_ms: i64,
     /// The reason for the current timeline.
     pub timeline_reason: String,
+    /// The beginning of the current timeline; `None` in the feed's first one.
+    pub timeline_start: Option<TimelineStart>,
+    /// The ID of the cluster's etcd, in the checkpoint's notation.
+    pub etcd_cluster_id: String,
+    /// The resources that get no rows, such as `secrets` or `deployments.apps`.
+    pub excluded_resources: Vec<String>,
     /// The fingerprint of the scope that decided `Row::in_scope`, in the checkpoint's notation.
     pub scope_fingerprint: String,
     /// The namespaces that are not replicated.
@@ -73,6 +79,16 @@ impl Alias {
             Alias::Standby => "standby",
         }
     }
+}
+
+/// The beginning of a timeline.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TimelineStart {
+    /// The first revision of the fill that began it.
+    pub revision: i64,
+    /// The time of that fill, in Unix milliseconds.
+    pub time_ms: i64,
 }
 
 /// The progress of a full read of a cluster.
