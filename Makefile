@@ -25,14 +25,15 @@ build: require-rust ## Build the release programs into target/release
 	cargo build --locked --release $(PROGRAMS:%=-p %)
 
 # The catalog runs the component that its link is named after.
+BIN := bin
 .PHONY: apiserver clustersynchro-manager
-apiserver: bin/apiserver ## Build the catalog, and link bin/apiserver to it
-clustersynchro-manager: bin/clustersynchro-manager ## Build the catalog, and link bin/clustersynchro-manager to it
+apiserver: $(BIN)/apiserver ## Build the catalog, and link bin/apiserver to it
+clustersynchro-manager: $(BIN)/clustersynchro-manager ## Build the catalog, and link bin/clustersynchro-manager to it
 
 # With CATALOG=FILE, the links point to that program, and nothing is built.
-.PHONY: bin/apiserver bin/clustersynchro-manager
-bin/apiserver bin/clustersynchro-manager: $(if $(CATALOG),,build-catalog)
-	mkdir -p bin
+.PHONY: $(BIN)/apiserver $(BIN)/clustersynchro-manager
+$(BIN)/apiserver $(BIN)/clustersynchro-manager: $(if $(CATALOG),,build-catalog)
+	mkdir -p $(BIN)
 	program="$$(realpath -e "$(or $(CATALOG),$${CARGO_TARGET_DIR:-target}/release/etcd-sync-catalog)")"; ln -sfn "$$program" $@
 
 .PHONY: build-catalog

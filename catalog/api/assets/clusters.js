@@ -10,10 +10,10 @@ import { dateTime, sentence, visible } from "./text.js";
  * @property {string} name
  * @property {"primary" | "standby" | null} alias
  * @property {"etcd" | "mirror" | "kubernetes"} source
- * @property {number} lastContact Unix milliseconds, or 0 if the cluster has never responded
+ * @property {number} lastContactMs Unix milliseconds, or 0 if the cluster has never responded
  * @property {number} revision
  * @property {{done: number, total: number} | null} fill
- * @property {string | null} notReady the reason why the data may differ from the cluster's objects
+ * @property {string | null} reason the reason why the data may differ from the cluster's objects
  */
 
 /** An older state is not shown as current, even while a request for a newer one is still open. */
@@ -33,7 +33,7 @@ export function knownClusters() {
 /** Reads and shows the clusters. Returns the user's name. After a failure, which it throws, their state is shown as unknown. */
 export async function refreshClusters() {
   try {
-    const { body } = await get("/catalog/v1/clusters");
+    const { body } = await get("/clusters");
     setClock(body.now);
     [clusters, loadedMs, failure] = [body.clusters, body.now, ""];
     return String(body.user);
@@ -68,14 +68,14 @@ function render() {
 /** @param {Cluster} cluster */
 function card(cluster) {
   const [tone, state] = stateOf(cluster);
-  const { name, alias, fill, lastContact, notReady, revision, source } = cluster;
+  const { name, alias, fill, lastContactMs, reason, revision, source } = cluster;
   const position = source === "kubernetes" ? "" : ` at revision ${revision}`;
   return h(
     "li",
     { class: "card cluster", "data-tone": tone },
     h("p", { class: "cluster-head" }, h("strong", {}, visible(name)), " ", h("span", { class: "muted" }, alias ?? ""), " ", badge(tone, state)),
-    h("p", { class: "muted small" }, ...(lastContact ? ["Last seen ", age(lastContact), position] : ["Never seen"])),
-    notReady && h("p", { class: "small" }, sentence(notReady.replace(/^the /, "The "))),
+    h("p", { class: "muted small" }, ...(lastContactMs ? ["Last seen ", age(lastContactMs), position] : ["Never seen"])),
+    reason && h("p", { class: "small" }, sentence(reason.replace(/^the /, "The "))),
     fill && fill.total > 0 && h("progress", { value: fill.done, max: fill.total, "aria-label": `Keys read from ${visible(name)}` }),
   );
 }
@@ -84,9 +84,9 @@ function card(cluster) {
  * @param {Cluster} cluster
  * @returns {[import("./parts.js").Tone, string]}
  */
-function stateOf({ notReady, fill, source, lastContact }) {
+function stateOf({ reason, fill, source, lastContactMs }) {
   if (showsUnknown) return ["stale", "Unknown"];
-  if (!notReady) return ["good", "Current"];
+  if (!reason) return ["good", "Current"];
   if (fill || source === "mirror") return ["notice", "Incomplete"];
-  return ["warn", lastContact ? "Stale" : "No data"];
+  return ["warn", lastContactMs ? "Stale" : "No data"];
 }

@@ -12,7 +12,7 @@ export const WAITING = "search.etcd-sync.io/waiting=true";
 const CLUSTER = "shadow.clusterpedia.io/cluster-name";
 const PREFIX = "catalog.etcd-sync.io/";
 /** The annotations that describe a version in the history. */
-const VERSION_ANNOTATIONS = ["synced-at", "ended-at", "deleted", "timeline"].map((name) => PREFIX + name);
+const VERSION_ANNOTATIONS = ["synced-at", "replaced-at", "deleted-at", "timeline"].map((name) => PREFIX + name);
 /** The annotations of objects whose content is missing. */
 const FLAGS = ["undecodable", "cannot-be-decrypted", "cannot-be-stored"];
 
@@ -40,12 +40,7 @@ export async function readObject({ cluster, kind, namespace, name }, signal) {
 export async function readVersions({ cluster, kind, namespace, name }, signal) {
   const path = `${listPath(kind, cluster, namespace)}/${pathSegment(name)}`;
   const response = await unlessMissing(get(path, { versions: "true" }, { signal }));
-  /** @type {KubeObject[]} */
-  const versions = response?.body.items ?? [];
-  /** @param {KubeObject} version */
-  const revision = (version) => Number(version.metadata?.resourceVersion);
-  versions.sort((a, b) => versionOf(b).timeline - versionOf(a).timeline || revision(b) - revision(a));
-  return { versions, warnings: response?.warnings ?? [] };
+  return { versions: response?.body.items ?? [], warnings: response?.warnings ?? [] };
 }
 
 /**
@@ -63,8 +58,8 @@ export function clusterOf(object) {
  * @returns {{syncedAt?: string, endedAt?: string, deleted: boolean, timeline: number}}
  */
 export function versionOf(object) {
-  const [syncedAt, endedAt, deleted, timeline] = VERSION_ANNOTATIONS.map((name) => object.metadata?.annotations?.[name]);
-  return { syncedAt, endedAt, deleted: deleted === "true", timeline: Number(timeline ?? 0) };
+  const [syncedAt, replacedAt, deletedAt, timeline] = VERSION_ANNOTATIONS.map((name) => object.metadata?.annotations?.[name]);
+  return { syncedAt, endedAt: deletedAt ?? replacedAt, deleted: deletedAt !== undefined, timeline: Number(timeline ?? 0) };
 }
 
 /**
