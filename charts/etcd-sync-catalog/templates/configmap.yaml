@@ -1,0 +1,7 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "catalog.metadata" . | nindent 2 }}
+data:
+  config.yaml: |
+    {{- include "catalog.config" . | nindent 4 }}
