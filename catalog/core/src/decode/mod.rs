@@ -1,39 +1,37 @@
 //! Turns stored values and API responses into redacted rows.
+//!
+//! Protobuf, JSON and CBOR are read into one kind of tree. The tree is converted, pruned and redacted, and then written
+//! as JSON. An object that fails at any step becomes a flagged row.
 
+mod cbor;
+mod convert;
+mod json;
+mod kinds;
+mod node;
+mod policy;
+mod protobuf;
+mod redact;
+mod rows;
+mod schema;
+pub(crate) mod time;
+mod write;
+
+use std::collections::BTreeMap;
+
+use common_object::Encoding;
+use common_object::object_key::ObjectKey;
+use serde_json::Value;
+
+pub use self::kinds::{built_in_kinds, kind_of, stored_resource};
+pub use self::node::{MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH};
+use self::node::{Node, Problem};
+use self::policy::Policy;
+pub use self::policy::{Options, OptionsError, Secrets};
+pub use self::protobuf::UNKNOWN_FIELD_PREFIX;
+use self::protobuf::{Envelope, Reader};
+pub use self::rows::flagged;
 use crate::kind::{GroupResource, Kind};
-use crate::row::{Flag, NewRow, Row};
-
-/// The treatment of Secrets.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Secrets {
-    /// Stores their keys without values.
-    #[default]
-    Keys,
-    /// Stores no rows.
-    Omit,
-    /// Stores their values, except those of service account tokens.
-    Whole,
-}
-
-/// The user's choices of what is not stored.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Options {
-    /// The treatment of Secrets.
-    pub secrets: Secrets,
-    /// More paths to redact, each as `GROUP/RESOURCE:PATH`.
-    pub redact: Vec<String>,
-    /// Resources whose data is redacted; only `configmaps` is known.
-    pub exclude_data: Vec<String>,
-    /// Resources without rows, each as `GROUP/RESOURCE`.
-    pub exclude_resources: Vec<String>,
-    /// Whether `metadata.managedFields` is kept.
-    pub keep_managed_fields: bool,
-}
-
-/// An invalid entry of [`Options`].
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct OptionsError(String);
+use crate::row::{Flag, Json, NewRow, Row};
 
 /// The origin of a value.
 #[derive(Clone, Copy, Debug)]
@@ -63,33 +61,177 @@ pub struct Decoded {
 
 /// Decodes and redacts objects.
 #[derive(Debug)]
-pub struct Decoder {}
+pub struct Decoder {
+    policy: Policy,
+    keep_managed_fields: bool,
+}
 
-#[allow(unused_variables)]
+/// An object as far as it was read.
+#[derive(Default)]
+struct Parsed<'a> {
+    /// The whole object, or after a problem the type and the metadata, or null.
+    object: Node<'a>,
+    problem: Option<Problem>,
+    unknown_fields: u64,
+}
+
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
 impl Decoder {
     /// Validates the options.
     pub fn new(options: &Options) -> Result<Decoder, OptionsError> {
-        todo!()
+        Ok(Decoder { policy: Policy::new(options)?, keep_managed_fields: options.keep_managed_fields })
     }
 
     /// Decodes a decrypted etcd value, or records why it was not decrypted. `None`: the key is no object, or is excluded.
     pub fn etcd_value(&self, origin: Origin<'_>, value: Result<&[u8], &str>) -> Option<Decoded> {
-        todo!()
+        let key = ObjectKey::parse(origin.relative_key.as_bytes())?;
+        let plain = value.unwrap_or_default();
+        let parsed = match Encoding::of(plain) {
+            Some(Encoding::Protobuf) => Envelope::parse(plain).map(|envelope| self.protobuf(&key, &envelope)),
+            Some(Encoding::Json) => json::parse(plain, 1).map(Parsed::from),
+            Some(Encoding::Cbor) => cbor::parse(plain, 1).map(Parsed::from),
+            None => Err(Problem::UnknownEncoding),
+        };
+        let parsed = parsed.unwrap_or_else(|problem| {
+            let object = common_object::header(plain).map(rows::from_header).unwrap_or_default();
+            Parsed { object, problem: Some(problem), unknown_fields: 0 }
+        });
+        let (resource, namespace) =
+            kinds::locate(&key, parsed.object.get("apiVersion").str(), parsed.object.get("kind").str());
+        if self.excludes(&resource) {
+            return None;
+        }
+        let row = Row {
+            key: origin.key.to_owned(),
+            resource,
+            namespace: namespace.to_owned(),
+            name: key.name.to_owned(),
+            revision: origin.revision,
+            create_revision: origin.create_revision,
+            ..Row::default()
+        };
+        Some(match value {
+            Ok(_) => self.finish(origin.cluster, row, parsed, 2 * plain.len()),
+            Err(reason) => {
+                let row = rows::salvage(origin.cluster, row, &Node::Null, Flag::CannotBeDecrypted, reason);
+                Decoded { row, unknown_fields: 0, defines: None }
+            }
+        })
     }
 
     /// Decodes an object from an API server, which omits the type in lists. `None`: the resource is excluded.
+    ///
+    /// The row's key is the [`api_key`] of its [`stored_resource`]. Its name is empty if the object has no readable one.
     pub fn api_object(&self, cluster: &str, kind: &Kind, version: &str, json: &[u8]) -> Option<Decoded> {
-        todo!()
+        let resource = stored_resource(&kind.resource.group, &kind.resource.resource);
+        if self.excludes(&resource) {
+            return None;
+        }
+        let mut parsed = match json::parse(json, 1) {
+            Ok(object) => Parsed::from(object),
+            Err(problem) => Parsed { problem: Some(problem), ..Parsed::default() },
+        };
+        let api_version = match kind.resource.group.as_str() {
+            "" => version.to_owned(),
+            group => format!("{group}/{version}"),
+        };
+        for (key, value) in [("apiVersion", Node::owned(api_version)), ("kind", Node::text(&kind.kind))] {
+            parsed.object.take(key);
+            parsed.object.insert(0, key, value);
+        }
+        if resource != kind.resource {
+            convert::event_to_core(&mut parsed.object);
+        }
+        let metadata = parsed.object.get("metadata");
+        let (namespace, name) = (metadata.get("namespace").str(), metadata.get("name").str());
+        let row = Row {
+            key: api_key(&resource, namespace, name),
+            resource,
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            revision: metadata.get("resourceVersion").str().parse().unwrap_or(0),
+            ..Row::default()
+        };
+        Some(self.finish(cluster, row, parsed, json.len() + 128))
     }
 
     /// Whether objects of this resource get no rows.
     pub fn excludes(&self, resource: &GroupResource) -> bool {
-        todo!()
+        let treatment = match resource.group.as_str() {
+            "events.k8s.io" => self.policy.treatment(&stored_resource(&resource.group, &resource.resource)),
+            _ => self.policy.treatment(resource),
+        };
+        treatment.is_some_and(|treatment| treatment.excluded)
     }
 
-    /// A digest of the treatment of each resource that has a special one. The entry `*` covers all resources.
-    pub fn fingerprints(&self) -> std::collections::BTreeMap<String, String> {
-        todo!()
+    /// A digest of the treatment of each resource that has a special one, by names such as `deployments.apps`.
+    /// The entry `*` covers all resources.
+    pub fn fingerprints(&self) -> BTreeMap<String, String> {
+        let mut fingerprints = self.policy.fingerprints();
+        fingerprints
+            .insert("*".to_owned(), policy::fingerprint(&format!("managedFields={}", self.keep_managed_fields)));
+        fingerprints
+    }
+
+    fn protobuf<'a>(&self, key: &ObjectKey<'_>, envelope: &Envelope<'a>) -> Parsed<'a> {
+        // An unknown field of a kind with redacted paths could contain a credential.
+        let (resource, _) = kinds::locate(key, envelope.api_version, envelope.kind);
+        let mut reader = Reader::new(self.policy.treatment(&resource).is_none(), self.keep_managed_fields);
+        match reader.object(envelope) {
+            Ok(object) => Parsed { object, problem: None, unknown_fields: reader.unknown_fields },
+            Err(problem) => {
+                let object = Node::object([
+                    ("kind", Node::text(envelope.kind)),
+                    ("apiVersion", Node::text(envelope.api_version)),
+                    ("metadata", Reader::metadata(envelope).unwrap_or_default()),
+                ]);
+                Parsed { object, problem: Some(problem), unknown_fields: 0 }
+            }
+        }
+    }
+
+    /// Converts, prunes and redacts an object, and completes its row.
+    fn finish<'a>(&self, cluster: &'a str, row: Row, parsed: Parsed<'a>, size_hint: usize) -> Decoded {
+        let Parsed { mut object, mut problem, unknown_fields } = parsed;
+        if object.get("kind").str().is_empty() || !matches!(object.get("metadata"), Node::Object(_)) {
+            problem.get_or_insert(Problem::NotAnObject);
+        }
+        if [&row.resource.group, &row.resource.resource, &row.namespace, &row.name]
+            .iter()
+            .any(|text| text.contains('\0'))
+        {
+            problem.get_or_insert(Problem::Nul);
+        }
+        let mut defines = None;
+        if row.resource.resource == "customresourcedefinitions" && row.resource.group == "apiextensions.k8s.io" {
+            if object.get("apiVersion").str() == "apiextensions.k8s.io/v1beta1" {
+                problem = problem.or(convert::definition_to_v1(&mut object).err());
+            }
+            defines = convert::defined_kind(&object);
+        }
+        if let Some(metadata) = object.get_mut("metadata") {
+            if !self.keep_managed_fields {
+                metadata.take("managedFields");
+            }
+            if let Some(annotations) = metadata.get_mut("annotations") {
+                annotations.take(LAST_APPLIED);
+            }
+        }
+        if let Some(treatment) = self.policy.treatment(&row.resource) {
+            treatment.redact(&mut object);
+        }
+        let row = match problem {
+            None => rows::complete(cluster, row, object, size_hint),
+            Some(problem) => rows::salvage(cluster, row, &object, problem.flag(), &problem.to_string()),
+        };
+        Decoded { row, unknown_fields, defines }
+    }
+}
+
+impl<'a> From<Node<'a>> for Parsed<'a> {
+    fn from(object: Node<'a>) -> Parsed<'a> {
+        Parsed { object, problem: None, unknown_fields: 0 }
     }
 }
 
@@ -98,19 +240,7 @@ pub fn api_key(resource: &GroupResource, namespace: &str, name: &str) -> String 
     format!("{}/{}/{namespace}/{name}", resource.group, resource.resource)
 }
 
-/// The discovery data of a row's resource: that of a built-in resource, or else as much as the row shows.
-#[allow(unused_variables)]
-pub fn kind_of(row: &Row) -> Kind {
-    todo!()
-}
-
-/// The discovery data of all built-in resources that are stored in etcd.
-pub fn built_in_kinds() -> &'static [Kind] {
-    todo!()
-}
-
-/// Replaces a row's object with storable metadata and the reason.
-#[allow(unused_variables)]
-pub fn flagged(cluster: &str, row: &Row, flag: Flag, reason: &str) -> NewRow {
-    todo!()
+/// Parses a row's object. Unlike `serde_json::from_str`, it reads all [`MAX_OBJECT_DEPTH`] levels.
+pub fn to_value(object: &Json) -> Option<Value> {
+    serde_json::from_str(&object.0).ok().or_else(|| json::parse(object.0.as_bytes(), 1).ok()?.to_value())
 }

@@ -1,0 +1,97 @@
+//! The discovery data of built-in resources, and the resource of an etcd key.
+
+use std::sync::LazyLock;
+
+use common_object::object_key::ObjectKey;
+
+use crate::kind::{GroupResource, Kind};
+use crate::row::Row;
+
+/// The discovery data of all built-in resources that are stored in etcd.
+pub fn built_in_kinds() -> &'static [Kind] {
+    static KINDS: LazyLock<Vec<Kind>> = LazyLock::new(|| {
+        let lines = include_str!("kinds.txt").lines().filter(|line| !line.starts_with('#'));
+        let mut kinds: Vec<Kind> = lines.map(|line| parse(line).expect("kinds.txt has seven columns")).collect();
+        kinds.sort_by(|a, b| a.resource.resource.cmp(&b.resource.resource));
+        kinds
+    });
+    &KINDS
+}
+
+/// The discovery data of a row's resource: that of a built-in resource, or else as much as the row shows.
+///
+/// The kind and the versions are empty for a custom resource that could not be read.
+pub fn kind_of(row: &Row) -> Kind {
+    let mut kind = built_in(&row.resource).cloned().unwrap_or_else(|| Kind {
+        resource: row.resource.clone(),
+        kind: row.kind.clone(),
+        singular: row.kind.to_lowercase(),
+        namespaced: !row.namespace.is_empty(),
+        ..Kind::default()
+    });
+    if !row.version.is_empty() && !kind.versions.contains(&row.version) {
+        kind.versions.push(row.version.clone());
+    }
+    kind
+}
+
+/// The resource under which the catalog stores the objects of this one. Both event groups are one resource.
+pub fn stored_resource(group: &str, resource: &str) -> GroupResource {
+    GroupResource::new(if (group, resource) == ("events.k8s.io", "events") { "" } else { group }, resource)
+}
+
+pub(super) fn built_in(resource: &GroupResource) -> Option<&'static Kind> {
+    by_plural(&resource.resource).filter(|kind| kind.resource.group == resource.group)
+}
+
+/// The resource and the namespace of a key. The value's type, which may be unknown, matters only if the key has no group.
+pub(super) fn locate<'a>(key: &ObjectKey<'a>, api_version: &str, kind: &str) -> (GroupResource, &'a str) {
+    let namespace = key.namespace.unwrap_or_default();
+    let group = api_version.split_once('/').map_or("", |(group, _)| group);
+    let is_foreign = group.contains('.') && !group.ends_with(".k8s.io");
+    match (key.group, by_plural(key.resource)) {
+        (Some(group), _) => (GroupResource::new(group, key.resource), namespace),
+        (None, Some(known)) if !is_foreign => (known.resource.clone(), namespace),
+        _ => {
+            // OpenShift has `routes/NS/NAME`, but also `oauth/clients/NAME` and `useridentities/NAME`.
+            let singular = kind.to_lowercase();
+            let plural = plural(&singular);
+            match kind.is_empty() || key.resource == plural || key.resource == singular {
+                true => (GroupResource::new(group, key.resource), namespace),
+                false if key.resource == "oauth" => (GroupResource::new(group, &plural), ""),
+                false => (GroupResource::new(group, &plural), namespace),
+            }
+        }
+    }
+}
+
+/// Keys have no group, so no two built-in resources share a plural name.
+fn by_plural(plural: &str) -> Option<&'static Kind> {
+    let kinds = built_in_kinds();
+    kinds.binary_search_by(|kind| kind.resource.resource.as_str().cmp(plural)).ok().map(|position| &kinds[position])
+}
+
+fn plural(singular: &str) -> String {
+    match singular.strip_suffix('y').filter(|stem| !stem.ends_with(['a', 'e', 'o', 'u'])) {
+        Some(stem) => format!("{stem}ies"),
+        None if singular.ends_with('s') => format!("{singular}es"),
+        None => format!("{singular}s"),
+    }
+}
+
+fn parse(line: &str) -> Option<Kind> {
+    let mut words = line.split_ascii_whitespace();
+    let mut next = || words.next().map(|word| if word == "-" { "" } else { word });
+    let list = |word: &str| word.split_terminator(',').map(str::to_owned).collect();
+    let (group, version, plural, kind) = (next()?, next()?, next()?, next()?);
+    Some(Kind {
+        resource: GroupResource::new(group, plural),
+        kind: kind.to_owned(),
+        singular: kind.to_lowercase(),
+        namespaced: next()? == "namespaced",
+        versions: vec![version.to_owned()],
+        same_in_all_versions: false,
+        short_names: list(next()?),
+        categories: list(next()?),
+    })
+}

@@ -1,0 +1,164 @@
+//! The treatment of each resource: the built-in redactions and the user's options.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use aws_lc_rs::digest::{SHA256, digest};
+use serde::Deserialize;
+
+use super::kinds::{built_in_kinds, stored_resource};
+use super::node::Node;
+use super::redact::Path;
+use crate::kind::{GroupResource, Kind};
+
+/// The treatment of Secrets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Secrets {
+    /// Stores their keys without values.
+    #[default]
+    Keys,
+    /// Stores no rows.
+    Omit,
+    /// Stores their values, except those of service account tokens.
+    Whole,
+}
+
+/// The user's choices of what is not stored.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Options {
+    /// The treatment of Secrets.
+    pub secrets: Secrets,
+    /// More paths to redact, each as `GROUP/RESOURCE:PATH`.
+    pub redact: Vec<String>,
+    /// Resources whose data is redacted; only `configmaps` is known.
+    pub exclude_data: Vec<String>,
+    /// Resources without rows, each as `GROUP/RESOURCE`.
+    pub exclude_resources: Vec<String>,
+    /// Whether `metadata.managedFields` is kept.
+    pub keep_managed_fields: bool,
+}
+
+/// An invalid entry of [`Options`].
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct OptionsError(String);
+
+/// The resources that are not stored whole.
+#[derive(Debug, Default)]
+pub(super) struct Policy(BTreeMap<GroupResource, Treatment>);
+
+#[derive(Debug, Default)]
+pub(super) struct Treatment {
+    pub(super) excluded: bool,
+    paths: BTreeSet<Path>,
+    /// Paths that are redacted only in Secrets with a service account token.
+    token_paths: BTreeSet<Path>,
+}
+
+/// An entry of `redaction.yaml`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Rule {
+    resource: String,
+    paths: Vec<String>,
+    #[serde(default)]
+    values: bool,
+}
+
+impl Policy {
+    pub(super) fn new(options: &Options) -> Result<Policy, OptionsError> {
+        let mut policy = Policy::default();
+        let rules: Vec<Rule> = serde_saphyr::from_str(include_str!("redaction.yaml")).expect("redaction.yaml is valid");
+        for rule in rules {
+            let treatment = policy.entry(&rule.resource).expect("redaction.yaml has valid resources");
+            let paths = rule.paths.iter().map(|path| Path::parse(path).expect("redaction.yaml has valid paths"));
+            match options.secrets {
+                Secrets::Whole if rule.values => treatment.token_paths.extend(paths),
+                _ => treatment.paths.extend(paths),
+            }
+            treatment.excluded |= rule.values && options.secrets == Secrets::Omit;
+        }
+        let invalid =
+            |flag: &str, entry: &str, reason: String| OptionsError(format!("invalid --{flag} {entry:?}: {reason}"));
+        for entry in &options.redact {
+            policy.redact(entry).map_err(|reason| invalid("redact", entry, reason))?;
+        }
+        for entry in &options.exclude_data {
+            let added = match entry.as_str() {
+                "configmaps" => policy.redact("/configmaps:data").and(policy.redact("/configmaps:binaryData")),
+                _ => Err("the only value is configmaps. Use --redact for other resources".to_owned()),
+            };
+            added.map_err(|reason| invalid("exclude-data", entry, reason))?;
+        }
+        for entry in &options.exclude_resources {
+            policy.entry(entry).map_err(|reason| invalid("exclude-resource", entry, reason))?.excluded = true;
+        }
+        Ok(policy)
+    }
+
+    pub(super) fn treatment(&self, resource: &GroupResource) -> Option<&Treatment> {
+        self.0.get(resource)
+    }
+
+    pub(super) fn fingerprints(&self) -> BTreeMap<String, String> {
+        let entry = |(resource, treatment): (&GroupResource, &Treatment)| {
+            let text = |paths: &BTreeSet<Path>| paths.iter().map(Path::canonical).collect::<Vec<_>>().join(",");
+            let description = match treatment.excluded {
+                true => "excluded".to_owned(),
+                false => format!("{};{}", text(&treatment.paths), text(&treatment.token_paths)),
+            };
+            (resource.to_string(), fingerprint(&description))
+        };
+        self.0.iter().map(entry).collect()
+    }
+
+    fn redact(&mut self, entry: &str) -> Result<(), String> {
+        let (resource, path) =
+            entry.split_once(':').ok_or("write GROUP/RESOURCE:PATH, such as example.com/widgets:spec.password")?;
+        let path = Path::parse(path)?;
+        self.entry(resource)?.paths.insert(path);
+        Ok(())
+    }
+
+    fn entry(&mut self, resource: &str) -> Result<&mut Treatment, String> {
+        Ok(self.0.entry(parse_resource(resource)?).or_default())
+    }
+}
+
+impl Treatment {
+    pub(super) fn redact(&self, object: &mut Node<'_>) {
+        let is_token = object.get("type").str() == "kubernetes.io/service-account-token";
+        for path in self.paths.iter().chain(self.token_paths.iter().filter(|_| is_token)) {
+            path.redact(object);
+        }
+    }
+}
+
+pub(super) fn fingerprint(description: &str) -> String {
+    digest(&SHA256, description.as_bytes()).as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Reads `GROUP/RESOURCE`. A name that can match nothing is an error, because its values would be stored unnoticed.
+fn parse_resource(text: &str) -> Result<GroupResource, String> {
+    let (group, name) = text.split_once('/').unwrap_or(("", text));
+    let resource = stored_resource(if group == "core" { "" } else { group }, name);
+    let kinds = built_in_kinds();
+    if kinds.iter().any(|kind| kind.resource == resource) {
+        return Ok(resource);
+    }
+    let is_name = |text: &str, more: &str| {
+        !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || more.contains(c))
+    };
+    let is_custom = group.contains('.') && is_name(group, "-.") && is_name(name, "-");
+    let typed = name.split('.').next().unwrap_or(name).to_lowercase();
+    let is_meant = |kind: &&Kind| {
+        (!is_custom || kind.resource.group == group)
+            && (kind.resource.resource == typed || kind.singular == typed || kind.short_names.contains(&typed))
+    };
+    match kinds.iter().find(is_meant) {
+        Some(Kind { resource, .. }) => Err(format!("write the resource as {}/{}", resource.group, resource.resource)),
+        None if is_custom => Ok(resource),
+        None => Err("write the resource as GROUP/RESOURCE with its plural name and without a version, such as \
+                     apps/deployments, /configmaps or example.com/widgets"
+            .to_owned()),
+    }
+}

@@ -1,0 +1,33 @@
+# Values that never reach the database. Each is emptied, and its keys are kept.
+#
+# resource: GROUP/RESOURCE. The core group is empty.
+# paths:    Keys separated by dots, or quoted as in ['a.b']. A path continues into every item of a list. * is any key,
+#           and ** is any number of keys. At the top, neither matches apiVersion, kind or metadata.
+# values:   Marks the rule that --secrets=whole lifts, except for service account tokens.
+
+# Source: Secret in k8s.io/api/core/v1.
+- resource: /secrets
+  paths: [data, stringData]
+  values: true
+
+# OpenShift copies a service account token into its pull secrets, and kapp copies the whole manifest.
+- resource: /secrets
+  paths:
+    - metadata.annotations['openshift.io/token-secret.value']
+    - metadata.annotations['kapp.k14s.io/original']
+
+# Source: ClusterSpec in Clusterpedia's cluster/v1alpha2.
+- resource: cluster.clusterpedia.io/pediaclusters
+  paths: [spec.kubeconfig, spec.tokenData, spec.certData, spec.keyData]
+
+# The token with which a registered cluster's agent signs in.
+- resource: clusters.clusternet.io/clusterregistrationrequests
+  paths: [status.token]
+
+# The platform's field names are unverified, so these paths match at any depth.
+- resource: platform.tkestack.io/clustercredentials
+  paths: ["*"]
+- resource: platform.tkestack.io/machines
+  paths: ["**.password", "**.privateKey", "**.passPhrase"]
+- resource: platform.tkestack.io/clusters
+  paths: ["**.password", "**.privateKey", "**.passPhrase"]

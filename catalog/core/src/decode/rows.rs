@@ -1,0 +1,172 @@
+//! Builds rows from trees, and flagged rows from the metadata that is left of an object.
+
+use common_object::Header;
+use common_object::definition::version_name;
+
+use super::json;
+use super::kinds::built_in;
+use super::node::{Node, Problem, storable};
+use super::time::{format_time, parse_time};
+use super::write::to_json;
+use crate::row::{CLUSTER_ANNOTATION, Flag, Json, NewRow, Row};
+
+/// Replaces a row's object with storable metadata and the reason.
+///
+/// The result is small, and has only short strings without NUL characters. The key is not changed.
+pub fn flagged(cluster: &str, row: &Row, flag: Flag, reason: &str) -> NewRow {
+    let object = json::parse(row.object.0.as_bytes(), 1).unwrap_or_default();
+    salvage(cluster, Row { object: Json::default(), ..row.clone() }, &object, flag, reason)
+}
+
+/// Completes a row with its object. `row` has the key, the resource, the names and the revisions.
+pub(super) fn complete<'a>(cluster: &'a str, mut row: Row, mut object: Node<'a>, size_hint: usize) -> NewRow {
+    if let Some(metadata) = object.get_mut("metadata") {
+        stamp(metadata, cluster, row.revision);
+    }
+    match to_json(&object, size_hint) {
+        Ok(json) => {
+            row.object = Json(json);
+            describe(row, &object)
+        }
+        Err(problem) => salvage(cluster, row, &object, problem.flag(), &problem.to_string()),
+    }
+}
+
+/// Builds a flagged row from the usable metadata of a redacted object, which may be null.
+pub(super) fn salvage(cluster: &str, mut row: Row, object: &Node<'_>, flag: Flag, reason: &str) -> NewRow {
+    for text in [&mut row.resource.group, &mut row.resource.resource, &mut row.namespace, &mut row.name] {
+        *text = clean(text);
+    }
+    let known = built_in(&row.resource);
+    let version = short(object.get("apiVersion")).map(version_name).or(known.map(|kind| kind.versions[0].as_str()));
+    let version = clean(version.unwrap_or(&row.version));
+    let kind = clean(short(object.get("kind")).or(known.map(|kind| kind.kind.as_str())).unwrap_or(&row.kind));
+    let api_version = match row.resource.group.as_str() {
+        group if group.is_empty() || version.is_empty() => version,
+        group => format!("{group}/{version}"),
+    };
+
+    let (old, cluster) = (object.get("metadata"), clean(cluster));
+    let names = [("name", &row.name), ("namespace", &row.namespace)];
+    let mut metadata = Node::object(texts(names).map(|(key, name)| (key, Node::owned(name.clone()))));
+    for key in ["uid", "creationTimestamp", "deletionTimestamp"] {
+        if let Some(text) = short(old.get(key)) {
+            metadata.set(key, Node::text(text));
+        }
+    }
+    let labels = old.get("labels").members().iter();
+    let labels =
+        labels.filter_map(|(key, value)| Some((storable(key).filter(|key| key.len() <= MAX_TEXT)?, short(value)?)));
+    let labels = Node::object(labels.take(MAX_ENTRIES).map(|(key, value)| (key, Node::text(value))));
+    if !labels.members().is_empty() {
+        metadata.set("labels", labels);
+    }
+    let owners: Vec<_> = old.get("ownerReferences").items().iter().take(MAX_ENTRIES).map(owner).collect();
+    if !owners.is_empty() {
+        metadata.set("ownerReferences", Node::List(owners));
+    }
+    let annotation = format!("catalog.etcd-sync.io/{}", flag.name());
+    metadata.set("annotations", Node::object([(annotation.as_str(), Node::owned(clean(reason)))]));
+    stamp(&mut metadata, &cluster, row.revision);
+
+    let mut object =
+        Node::object(texts([("kind", &kind), ("apiVersion", &api_version)]).map(|(key, text)| (key, Node::text(text))));
+    object.set("metadata", metadata);
+    row.object = Json(to_json(&object, 0).expect("a few short and valid strings are within the limits"));
+    row.flag = Some(flag);
+    describe(row, &object)
+}
+
+/// The type and the metadata of an object whose other parts cannot be read.
+pub(super) fn from_header(header: Header) -> Node<'static> {
+    let owners = header.owners.into_iter().map(|owner| {
+        let texts = [("apiVersion", owner.api_version), ("kind", owner.kind), ("name", owner.name), ("uid", owner.uid)];
+        let texts = texts.map(|(key, text)| (key, Node::owned(text)));
+        Node::object(texts.into_iter().chain([("controller", Node::Bool(owner.controller))]))
+    });
+    let labels = header.labels.into_iter().map(|(key, value)| (key.into_bytes().into(), Node::owned(value)));
+    let created = header.created.and_then(|seconds| format_time(seconds, None));
+    let metadata = Node::object([
+        ("uid", Node::owned(header.uid)),
+        ("creationTimestamp", created.map(Node::owned).unwrap_or_default()),
+        ("labels", Node::map(labels.collect())),
+        ("ownerReferences", Node::List(owners.collect())),
+    ]);
+    Node::object([
+        ("kind", Node::owned(header.kind)),
+        ("apiVersion", Node::owned(header.api_version)),
+        ("metadata", metadata),
+    ])
+}
+
+impl Problem {
+    pub(super) fn flag(self) -> Flag {
+        match self {
+            Problem::UnknownEncoding | Problem::Malformed(_) | Problem::NotAnObject | Problem::UnknownKind => {
+                Flag::Undecodable
+            }
+            Problem::TooLarge(_) | Problem::TooDeep(_) | Problem::InvalidText | Problem::Nul => Flag::CannotBeStored,
+        }
+    }
+}
+
+/// The longest string in a flagged row, in bytes. Valid names, labels and UIDs are shorter.
+const MAX_TEXT: usize = 512;
+
+/// The most labels, and the most owners, in a flagged row.
+const MAX_ENTRIES: usize = 100;
+
+/// Adds the `resourceVersion` and the cluster's name.
+fn stamp<'a>(metadata: &mut Node<'a>, cluster: &'a str, revision: i64) {
+    if revision > 0 {
+        metadata.take("resourceVersion");
+        let uid = metadata.members().iter().position(|(key, _)| **key == *b"uid");
+        metadata.insert(uid.map_or(usize::MAX, |uid| uid + 1), "resourceVersion", Node::owned(revision.to_string()));
+    }
+    match metadata.get_mut("annotations") {
+        Some(annotations) => {
+            annotations.take(CLUSTER_ANNOTATION);
+            let position = annotations.members().partition_point(|(key, _)| **key < *CLUSTER_ANNOTATION.as_bytes());
+            annotations.insert(position, CLUSTER_ANNOTATION, Node::text(cluster));
+        }
+        None => metadata.set("annotations", Node::object([(CLUSTER_ANNOTATION, Node::text(cluster))])),
+    }
+}
+
+/// Fills the columns that come from the object.
+fn describe(mut row: Row, object: &Node<'_>) -> NewRow {
+    let metadata = object.get("metadata");
+    let controller = metadata.get("ownerReferences").items().iter().find(|owner| owner.get("controller").is_true());
+    row.version = version_name(object.get("apiVersion").str()).to_owned();
+    row.kind = object.get("kind").str().to_owned();
+    row.uid = metadata.get("uid").str().to_owned();
+    row.owner_uid = controller.map_or("", |owner| owner.get("uid").str()).to_owned();
+    row.created_ms = metadata.get("creationTimestamp").as_str().and_then(parse_time).unwrap_or(0);
+    row.deleted_ms = metadata.get("deletionTimestamp").as_str().and_then(parse_time);
+    let labels = metadata.get("labels").members().iter();
+    let labels = labels.filter_map(|(key, value)| Some((storable(key)?.to_owned(), value.as_str()?.to_owned())));
+    NewRow { row, labels: labels.collect() }
+}
+
+fn owner<'n>(reference: &'n Node<'_>) -> Node<'n> {
+    let text = |key| Some((key, Node::text(short(reference.get(key))?)));
+    let controller = reference.get("controller").is_true().then_some(("controller", Node::Bool(true)));
+    Node::object(["apiVersion", "kind", "name", "uid"].into_iter().filter_map(text).chain(controller))
+}
+
+/// The members that are not empty.
+fn texts<'t>(members: [(&'static str, &'t String); 2]) -> impl Iterator<Item = (&'static str, &'t String)> {
+    members.into_iter().filter(|(_, text)| !text.is_empty())
+}
+
+/// The text of a string that a flagged row can keep unchanged.
+fn short<'n>(node: &'n Node<'_>) -> Option<&'n str> {
+    node.as_str().filter(|text| text.len() <= MAX_TEXT)
+}
+
+/// Replaces NUL characters, and shortens the text to [`MAX_TEXT`].
+fn clean(text: &str) -> String {
+    let mut text = text.replace('\0', "\u{fffd}");
+    text.truncate(text.floor_char_boundary(MAX_TEXT));
+    text
+}

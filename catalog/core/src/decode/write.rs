@@ -1,0 +1,87 @@
+//! Writes a tree as JSON, and enforces the limits of a stored object.
+
+use std::io::Write;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
+use super::node::{MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH, Node, Problem};
+
+/// Writes compact JSON. `size_hint` is the expected length.
+pub(super) fn to_json(node: &Node<'_>, size_hint: usize) -> Result<String, Problem> {
+    let mut out = Vec::with_capacity(size_hint.min(MAX_OBJECT_BYTES));
+    value(&mut out, node, 1)?;
+    if out.len() > MAX_OBJECT_BYTES {
+        return Err(Problem::TooLarge(out.len()));
+    }
+    // Rows wait in batches, whose limit counts only their length.
+    out.shrink_to_fit();
+    // Quotes separate the strings, so the whole text is valid only if each of them is.
+    String::from_utf8(out).map_err(|_| Problem::InvalidText)
+}
+
+fn value(out: &mut Vec<u8>, node: &Node<'_>, level: usize) -> Result<(), Problem> {
+    match node {
+        Node::Null => out.extend_from_slice(b"null"),
+        Node::Bool(true) => out.extend_from_slice(b"true"),
+        Node::Bool(false) => out.extend_from_slice(b"false"),
+        Node::Integer(number) => write!(out, "{number}").expect("a Vec accepts every write"),
+        Node::Number(text) => out.extend_from_slice(text),
+        Node::Text(text) => string(out, text)?,
+        Node::Binary(bytes) => {
+            out.push(b'"');
+            out.extend_from_slice(STANDARD.encode(bytes).as_bytes());
+            out.push(b'"');
+        }
+        Node::TooDeep(levels) => return Err(Problem::TooDeep(*levels)),
+        Node::List(_) | Node::Object(_) if level > MAX_OBJECT_DEPTH => return Err(Problem::TooDeep(level)),
+        Node::List(items) => {
+            out.push(b'[');
+            for (index, item) in items.iter().enumerate() {
+                if index > 0 {
+                    out.push(b',');
+                }
+                value(out, item, level + 1)?;
+            }
+            out.push(b']');
+        }
+        Node::Object(members) => {
+            out.push(b'{');
+            for (index, (key, member)) in members.iter().enumerate() {
+                if index > 0 {
+                    out.push(b',');
+                }
+                string(out, key)?;
+                out.push(b':');
+                value(out, member, level + 1)?;
+            }
+            out.push(b'}');
+        }
+    }
+    Ok(())
+}
+
+fn string(out: &mut Vec<u8>, mut text: &[u8]) -> Result<(), Problem> {
+    out.push(b'"');
+    loop {
+        let (plain, rest) = text.split_at(plain_length(text));
+        out.extend_from_slice(plain);
+        let Some((&byte, rest)) = rest.split_first() else { break };
+        match byte {
+            0 => return Err(Problem::Nul),
+            b'"' | b'\\' => out.extend_from_slice(&[b'\\', byte]),
+            b'\n' => out.extend_from_slice(b"\\n"),
+            b'\r' => out.extend_from_slice(b"\\r"),
+            b'\t' => out.extend_from_slice(b"\\t"),
+            _ => write!(out, "\\u{byte:04x}").expect("a Vec accepts every write"),
+        }
+        text = rest;
+    }
+    out.push(b'"');
+    Ok(())
+}
+
+/// The number of bytes before the first one that a JSON string must escape.
+pub(super) fn plain_length(text: &[u8]) -> usize {
+    text.iter().position(|&byte| byte < 0x20 || byte == b'"' || byte == b'\\').unwrap_or(text.len())
+}
