@@ -34,6 +34,8 @@ pub struct Feed {
     pub timeline_reason: String,
     /// The beginning of the current timeline; `None` in the feed's first one.
     pub timeline_start: Option<TimelineStart>,
+    /// The first revision of the last fill. The feed has seen every later change.
+    pub watched_from: i64,
     /// The ID of the cluster's etcd, in the checkpoint's notation.
     pub etcd_cluster_id: String,
     /// The resources that get no rows, such as `secrets` or `deployments.apps`.

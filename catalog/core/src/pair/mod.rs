@@ -1,1 +1,13 @@
-//! Comparisons between the two clusters of a pair.
+//! The decisions of the commands: the age of a cluster's data, and comparisons between two clusters.
+
+mod compare;
+mod freshness;
+mod impact;
+mod replication;
+#[cfg(test)]
+mod samples;
+
+pub use compare::{Comparison, Ignore, Joiner, Sides, changed_fields, comparable};
+pub use freshness::{FILL_SILENCE_MS, Freshness, State, is_filling};
+pub use impact::{Counts, Fate, runs_pods};
+pub use replication::{ChangeKind, NoVerdict, Replication, partner};

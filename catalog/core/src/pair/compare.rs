@@ -1,0 +1,210 @@
+//! Compares the same object in two clusters, or two versions of it.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::feed::{Alias, Feed};
+use crate::row::{CLUSTER_ANNOTATION, Row, StoredRow};
+
+/// The fields that a comparison leaves out, besides those that the catalog and etcd add.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ignore {
+    /// None, for versions of one object.
+    Nothing,
+    /// The status and the field managers, for a replicated copy.
+    Status,
+    /// Also the UIDs, creation time and generation, for objects that were created separately.
+    StatusAndIdentity,
+}
+
+/// The rows with one resource, namespace and name in two clusters. At least one is present.
+#[derive(Clone, Debug, Default)]
+pub struct Sides {
+    /// The row of the first cluster.
+    pub left: Option<StoredRow>,
+    /// The row of the second cluster.
+    pub right: Option<StoredRow>,
+}
+
+/// The result of comparing [`Sides`]. A waiting object counts as present.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Comparison {
+    /// The stored contents are equal.
+    Same,
+    /// Only the first cluster has the object.
+    OnlyLeft,
+    /// Only the second cluster has the object.
+    OnlyRight,
+    /// These fields differ.
+    Differs(Vec<String>),
+    /// The catalog lacks the content of a side.
+    Unknown,
+}
+
+/// Groups the rows of two clusters, in which those of one object follow each other.
+#[derive(Debug)]
+pub struct Joiner<'a> {
+    left: &'a Feed,
+    right: &'a Feed,
+    current: Sides,
+}
+
+/// The object without the ignored fields.
+pub fn comparable(row: &Row, ignore: Ignore) -> Value {
+    let mut object: Value = serde_json::from_str(&row.object.0).unwrap_or_default();
+    let mut remove = |parent: &str, keys: &[&str]| {
+        if let Some(Value::Object(members)) = object.pointer_mut(parent) {
+            members.retain(|key, _| !keys.contains(&key.as_str()));
+        }
+    };
+    remove("/metadata", &["resourceVersion"]);
+    remove("/metadata/annotations", &[CLUSTER_ANNOTATION]);
+    if ignore != Ignore::Nothing {
+        remove("", &["status"]);
+        remove("/metadata", &["managedFields"]);
+    }
+    if ignore == Ignore::StatusAndIdentity {
+        remove("/metadata", &["uid", "creationTimestamp", "generation"]);
+        let owners = object.pointer_mut("/metadata/ownerReferences").and_then(Value::as_array_mut);
+        for owner in owners.into_iter().flatten().filter_map(Value::as_object_mut) {
+            owner.remove("uid");
+        }
+    }
+    object
+}
+
+/// The paths of the fields that differ, in the notation of field selectors.
+pub fn changed_fields(old: &Value, new: &Value) -> Vec<String> {
+    let mut paths = Vec::new();
+    collect_changes(old, new, "", &mut paths);
+    paths
+}
+
+impl Sides {
+    /// The rows that are present.
+    pub fn rows(&self) -> impl Iterator<Item = &StoredRow> {
+        self.left.iter().chain(&self.right)
+    }
+
+    /// Compares the two rows.
+    pub fn compare(&self, ignore: Ignore) -> Comparison {
+        let (left, right) = match (&self.left, &self.right) {
+            (Some(left), Some(right)) => (&left.row, &right.row),
+            (Some(_), None) => return Comparison::OnlyLeft,
+            (None, _) => return Comparison::OnlyRight,
+        };
+        if left.flag.is_some() || right.flag.is_some() {
+            return Comparison::Unknown;
+        }
+        let fields = changed_fields(&comparable(left, ignore), &comparable(right, ignore));
+        if fields.is_empty() { Comparison::Same } else { Comparison::Differs(fields) }
+    }
+}
+
+impl<'a> Joiner<'a> {
+    /// A joiner for the rows of these clusters.
+    pub fn new(left: &'a Feed, right: &'a Feed) -> Joiner<'a> {
+        Joiner { left, right, current: Sides::default() }
+    }
+
+    /// Adds a row. Returns the previous object if the row belongs to another.
+    pub fn push(&mut self, stored: StoredRow) -> Option<Sides> {
+        let is_next = self.current.rows().any(|known| identity(&known.row) != identity(&stored.row));
+        let complete = is_next.then(|| std::mem::take(&mut self.current));
+        let (feed, side) = match stored.cluster == self.left.cluster {
+            true => (self.left, &mut self.current.left),
+            false => (self.right, &mut self.current.right),
+        };
+        // A standby can have its own object beside a waiting one with the same name. The copy is then the waiting one.
+        if side.is_none() || stored.row.waiting == (feed.alias == Some(Alias::Standby)) {
+            *side = Some(stored);
+        }
+        complete
+    }
+
+    /// Returns the last object.
+    pub fn finish(&mut self) -> Option<Sides> {
+        Some(std::mem::take(&mut self.current)).filter(|sides| sides.rows().next().is_some())
+    }
+}
+
+fn identity(row: &Row) -> impl PartialEq {
+    (&row.name, &row.namespace, &row.resource)
+}
+
+fn collect_changes(old: &Value, new: &Value, path: &str, paths: &mut Vec<String>) {
+    match (old, new) {
+        _ if old == new => {}
+        (Value::Object(old), Value::Object(new)) => {
+            for key in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
+                let is_plain = !key.is_empty() && key.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+                let dot = if path.is_empty() { "" } else { "." };
+                let path = if is_plain { format!("{path}{dot}{key}") } else { format!("{path}['{key}']") };
+                match (old.get(key), new.get(key)) {
+                    (Some(old), Some(new)) => collect_changes(old, new, &path, paths),
+                    _ => paths.push(path),
+                }
+            }
+        }
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
+            for (index, (old, new)) in old.iter().zip(new).enumerate() {
+                collect_changes(old, new, &format!("{path}[{index}]"), paths);
+            }
+        }
+        _ => paths.push(path.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::pair::samples::{row, with};
+    use crate::row::Flag;
+
+    #[test]
+    fn status_is_ignored_and_identity_counts_only_for_copies() {
+        let side = |cluster: &str| {
+            let metadata = json!({
+                "uid": cluster, "resourceVersion": cluster, "annotations": {CLUSTER_ANNOTATION: cluster},
+                "ownerReferences": [{"name": "o", "uid": cluster}],
+            });
+            Some(row(cluster, "web", 1, json!({"metadata": metadata, "status": {"on": cluster}})))
+        };
+        let sides = Sides { left: side("a"), right: side("b") };
+        assert_eq!(sides.compare(Ignore::StatusAndIdentity), Comparison::Same);
+        let uids = vec!["metadata.ownerReferences[0].uid".to_owned(), "metadata.uid".to_owned()];
+        assert_eq!(sides.compare(Ignore::Status), Comparison::Differs(uids));
+    }
+
+    #[test]
+    fn objects_without_content_are_never_the_same() {
+        let side = |cluster| Some(with(row(cluster, "web", 1, json!({})), |row| row.flag = Some(Flag::Undecodable)));
+        assert_eq!(Sides { left: side("a"), right: side("b") }.compare(Ignore::Status), Comparison::Unknown);
+    }
+
+    #[test]
+    fn changes_are_named_by_their_paths() {
+        let old = json!({"a": {"b.c": 1, "same": 1}, "grown": [1], "list": [{"x": 1}, {"x": 2}], "gone": null});
+        let new = json!({"a": {"b.c": 2, "same": 1}, "grown": [1, 2], "list": [{"x": 1}, {"x": 3}]});
+        assert_eq!(changed_fields(&old, &new), ["a['b.c']", "gone", "grown", "list[1].x"]);
+    }
+
+    #[test]
+    fn a_waiting_copy_is_joined_instead_of_the_standbys_own_object() {
+        let feed = |name: &str, alias| Feed { cluster: name.into(), alias: Some(alias), ..Feed::default() };
+        let (a, b) = (feed("a", Alias::Primary), feed("b", Alias::Standby));
+        let mut joiner = Joiner::new(&a, &b);
+        let live = |cluster, name| row(cluster, name, 1, json!({}));
+        let waiting = with(live("b", "2"), |row| row.waiting = true);
+        let own = row("b", "2", 1, json!({"own": true}));
+        let rows = [live("a", "1"), live("a", "2"), waiting, own, live("b", "3")];
+        let mut joined: Vec<_> = rows.into_iter().filter_map(|stored| joiner.push(stored)).collect();
+        joined.extend(joiner.finish());
+        let compared: Vec<_> = joined.iter().map(|sides| sides.compare(Ignore::Status)).collect();
+        assert_eq!(compared, [Comparison::OnlyLeft, Comparison::Same, Comparison::OnlyRight]);
+        assert!(joiner.finish().is_none());
+    }
+}

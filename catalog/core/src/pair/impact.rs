@@ -1,0 +1,166 @@
+//! Decides what the standby has of each object of a cluster.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::compare::{Comparison, Ignore, Sides};
+use super::replication::Replication;
+use crate::row::Row;
+
+/// The standby's state of an object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It has a live copy.
+    Replicated,
+    /// It has a copy that waits for the promotion.
+    Waiting,
+    /// Its copy differs, is older than the last change, or cannot be compared.
+    Different,
+    /// It has no copy of this object in scope.
+    Missing,
+    /// The object is not replicated, for this reason.
+    Filtered(String),
+}
+
+/// Numbers of objects. Each has one [`Fate`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Counts {
+    /// All objects.
+    pub objects: u64,
+    /// See [`Fate::Replicated`].
+    pub replicated: u64,
+    /// See [`Fate::Waiting`].
+    pub waiting: u64,
+    /// See [`Fate::Different`].
+    pub different: u64,
+    /// See [`Fate::Missing`].
+    pub missing: u64,
+    /// See [`Fate::Filtered`].
+    pub filtered: u64,
+    /// The filtered objects by reason.
+    pub reasons: BTreeMap<String, u64>,
+    /// The workloads whose copies run pods on the standby, now or after the promotion.
+    pub would_start: u64,
+}
+
+/// Whether an object is a top-level workload that asks for pods.
+pub fn runs_pods(row: &Row) -> bool {
+    let asks: fn(&Value) -> bool = match (row.resource.group.as_str(), row.resource.resource.as_str()) {
+        ("apps", "deployments" | "statefulsets") => |object| object["spec"]["replicas"] != 0,
+        ("apps", "replicasets") | ("", "replicationcontrollers") if row.owner_uid.is_empty() => {
+            |object| object["spec"]["replicas"] != 0
+        }
+        ("apps", "daemonsets") => |_| true,
+        ("batch", "cronjobs") => |object| object["spec"]["suspend"] != true,
+        ("batch", "jobs") => |object| object["spec"]["suspend"] != true && !is_finished(object),
+        _ => return false,
+    };
+    row.deleted_ms.is_none() && asks(&serde_json::from_str(&row.object.0).unwrap_or_default())
+}
+
+impl Fate {
+    /// The fate of the left row, whose copy is on the right. `None`: only the standby has the object.
+    pub fn of(sides: &Sides, replication: Option<&Replication>) -> Option<Fate> {
+        let object = sides.left.as_ref()?;
+        match object.row.in_scope {
+            Some(true) => {}
+            Some(false) => return Some(Fate::Filtered(object.row.scope_rule.clone())),
+            None => return Some(Fate::Filtered("the cluster is not part of the pair".to_owned())),
+        }
+        let Some(copy) = &sides.right else { return Some(Fate::Missing) };
+        // Only the checkpoint tells whether a redacted or unreadable value has arrived.
+        let has_arrived = replication.map(|replication| replication.change(object).is_none());
+        let is_equal = match sides.compare(Ignore::Status) {
+            Comparison::Same => has_arrived != Some(false),
+            Comparison::Unknown => has_arrived == Some(true) && replication.is_some_and(|link| !link.skips_changes()),
+            _ => false,
+        };
+        Some(match (is_equal, copy.row.waiting) {
+            (false, _) => Fate::Different,
+            (true, true) => Fate::Waiting,
+            (true, false) => Fate::Replicated,
+        })
+    }
+}
+
+impl Counts {
+    /// Counts an object. `copy` is the standby's row with its name.
+    pub fn add(&mut self, fate: &Fate, copy: Option<&Row>) {
+        self.objects += 1;
+        match fate {
+            Fate::Replicated => self.replicated += 1,
+            Fate::Waiting => self.waiting += 1,
+            Fate::Different => self.different += 1,
+            Fate::Missing => self.missing += 1,
+            Fate::Filtered(reason) => {
+                self.filtered += 1;
+                *self.reasons.entry(reason.clone()).or_default() += 1;
+                // The standby's object with this name is its own.
+                return;
+            }
+        }
+        self.would_start += u64::from(copy.is_some_and(runs_pods));
+    }
+}
+
+fn is_finished(job: &Value) -> bool {
+    let mut conditions = job["status"]["conditions"].as_array().into_iter().flatten();
+    conditions.any(|condition| {
+        condition["status"] == "True" && (condition["type"] == "Complete" || condition["type"] == "Failed")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::pair::samples::{row, with};
+    use crate::query::parse_group_resource;
+    use crate::row::Flag;
+
+    #[test]
+    fn each_object_has_one_fate() {
+        let object = |replicas: u32| row("a", "web", 1, json!({"spec": {"replicas": replicas}}));
+        let filtered = with(object(1), |row| (row.in_scope, row.scope_rule) = (Some(false), "rule".into()));
+        let cases = [
+            (object(1), Some(object(1)), Fate::Replicated),
+            (object(1), Some(with(object(1), |row| row.waiting = true)), Fate::Waiting),
+            (object(1), Some(object(0)), Fate::Different),
+            (with(object(0), |row| row.flag = Some(Flag::CannotBeDecrypted)), Some(object(0)), Fate::Different),
+            (object(1), None, Fate::Missing),
+            (filtered, Some(object(1)), Fate::Filtered("rule".into())),
+        ];
+        let mut counts = Counts::default();
+        for (left, right, fate) in cases {
+            let sides = Sides { left: Some(left), right };
+            assert_eq!(Fate::of(&sides, None).as_ref(), Some(&fate));
+            counts.add(&fate, sides.right.as_ref().map(|copy| &copy.row));
+        }
+        let Counts { objects, replicated, waiting, different, missing, filtered, would_start, reasons } = counts;
+        assert_eq!([objects, replicated, waiting, different, missing, filtered, would_start], [6, 1, 1, 2, 1, 1, 2]);
+        assert_eq!(reasons, [("rule".to_owned(), 1)].into());
+        assert_eq!(Fate::of(&Sides { left: None, right: Some(object(1)) }, None), None);
+    }
+
+    #[test]
+    fn idle_and_owned_workloads_start_nothing() {
+        let finished = json!({"status": {"conditions": [{"type": "Complete", "status": "True"}]}});
+        let cases = [
+            ("daemonsets.apps", "", json!({}), true),
+            ("replicasets.apps", "", json!({"spec": {"replicas": 2}}), true),
+            ("replicasets.apps", "deployment", json!({"spec": {"replicas": 2}}), false),
+            ("cronjobs.batch", "", json!({"spec": {"suspend": true}}), false),
+            ("jobs.batch", "cronjob", json!({}), true),
+            ("jobs.batch", "", finished, false),
+            ("configmaps", "", json!({}), false),
+        ];
+        for (resource, owner, object, runs) in cases {
+            let set = |row: &mut Row| (row.resource, row.owner_uid) = (parse_group_resource(resource), owner.into());
+            assert_eq!(runs_pods(&with(row("b", "x", 1, object), set).row), runs, "{resource} {owner}");
+        }
+    }
+}

@@ -1,0 +1,141 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::feed::{FillProgress, TimelineStart};
+use crate::pair::samples::{row, with};
+use crate::row::Ended;
+
+const KEY: &str = "/registry/deployments/shop/web";
+
+fn at(revision: i64) -> Position {
+    Position { timeline: 0, revision }
+}
+
+fn record(entries: &[(&str, String)]) -> Option<LinkRecord> {
+    let entries = entries.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect();
+    Some(LinkRecord { link: "l".into(), entries })
+}
+
+fn primary() -> Feed {
+    let (etcd_cluster_id, scope_fingerprint) = ("c1".to_owned(), "s1".to_owned());
+    Feed { cluster: "a".into(), position: at(120), etcd_cluster_id, scope_fingerprint, ..Feed::default() }
+}
+
+/// Looks for a checkpoint at revision 100 and time 5,000, with other fields and further entries.
+fn find(primary: &Feed, fields: Value, more: &[(&str, String)]) -> Result<Replication, NoVerdict> {
+    let mut checkpoint = json!({
+        "format": 1, "primary": "c1", "phase": "streaming", "revision": 100, "offset": 0, "epoch": 1, "writes": 1,
+        "scope": "s1", "seen": 1, "base": 1, "at_ms": 5_000,
+    });
+    checkpoint.as_object_mut().unwrap().extend(fields.as_object().cloned().unwrap_or_default());
+    let entries = [&[("role", "standby".to_owned()), ("l/checkpoint", checkpoint.to_string())], more].concat();
+    let standby = Feed { cluster: "b".into(), link: record(&entries), ..Feed::default() };
+    Replication::find(primary, &[primary.clone(), standby])
+}
+
+fn streaming() -> Replication {
+    find(&primary(), json!({}), &[]).unwrap()
+}
+
+fn promotion(at_ms: u64) -> (&'static str, String) {
+    let promotion =
+        json!({"format": 1, "run": "r", "how": "failover", "primary": "c2", "revision": 1, "offset": 0, "atMs": at_ms});
+    ("promotion", promotion.to_string())
+}
+
+#[test]
+fn a_partly_applied_revision_counts_as_unreplicated() {
+    assert_eq!(streaming().applied, at(100));
+    assert_eq!(find(&primary(), json!({"offset": 3}), &[]).unwrap().applied, at(99));
+}
+
+#[test]
+fn the_checkpoint_counts_after_a_failover_until_the_roles_are_exchanged() {
+    assert!(!streaming().promoted);
+    assert!(find(&primary(), json!({}), &[("role", "primary".into())]).unwrap().promoted);
+    let with_own = |entry| find(&Feed { link: record(&[entry]), ..primary() }, json!({}), &[]).err();
+    assert_eq!(with_own(promotion(4_000)), None);
+    assert_eq!(with_own(promotion(6_000)), Some(NoVerdict::NotReplicated("b".into())));
+    assert_eq!(with_own(("role", "standby".into())), Some(NoVerdict::NotReplicated("b".into())));
+}
+
+#[test]
+fn an_incomparable_checkpoint_gives_no_verdict() {
+    let refusal = |feed: Feed, fields| find(&feed, fields, &[]).unwrap_err();
+    assert_eq!(refusal(primary(), json!({"phase": "resync"})), NoVerdict::NotStreaming(Phase::Resync));
+    assert!(matches!(refusal(primary(), json!({"scope": "s2"})), NoVerdict::OtherScope { .. }));
+    assert!(matches!(refusal(primary(), json!({"primary": "c2"})), NoVerdict::OtherHistory(_)));
+    assert!(matches!(refusal(primary(), json!({"format": 99})), NoVerdict::BadRecord(_)));
+    assert_eq!(refusal(Feed { source: Source::Mirror, ..primary() }, json!({})), NoVerdict::Mirrored);
+    assert_eq!(refusal(Feed { source: Source::Kubernetes, ..primary() }, json!({})), NoVerdict::NoStandby);
+}
+
+#[test]
+fn the_checkpoint_must_be_newer_than_the_timeline() {
+    let accepts = |(revision, time_ms)| {
+        find(&Feed { timeline_start: Some(TimelineStart { revision, time_ms }), ..primary() }, json!({}), &[]).is_ok()
+    };
+    assert_eq!([(100, 5_000), (101, 4_000), (50, 6_000)].map(accepts), [true, false, false]);
+}
+
+#[test]
+fn rows_that_contradict_the_record_are_another_history() {
+    let witness = json!({"witness": {"key": KEY, "revision": 90, "deleted": false, "last": true}});
+    let changed = json!([{"key": KEY, "revision": 90, "hash": "h", "standbyRevision": 0}]);
+    let history = json!({
+        "format": 1, "primary": "c1", "revision": 100, "consistent": 100, "changed": changed, "created": [], "atMs": 0,
+    });
+    let by_witness = find(&primary(), witness, &[]).unwrap();
+    let by_record = find(&primary(), json!({}), &[("l/history", history.to_string())]).unwrap();
+    for (replication, expected) in [(by_witness, [false, true, true, true]), (by_record, [false, true, false, true])] {
+        assert_eq!(replication.evidence_keys().collect::<Vec<_>>(), [KEY]);
+        let accepts = |feed: &Feed, revision| {
+            replication.check_evidence(feed, &[row("a", "web", revision, json!({})).row]).is_ok()
+        };
+        assert_eq!([80, 90, 95, 110].map(|revision| accepts(&primary(), revision)), expected);
+        assert!(accepts(&Feed { position: at(85), ..primary() }, 80));
+    }
+}
+
+#[test]
+fn everything_that_hides_changes_is_a_gap() {
+    let gaps = |feed: Feed, horizon| streaming().gaps(&feed, at(horizon)).join("; ");
+    let excluding = |resource: &str| Feed { excluded_resources: vec![resource.to_owned()], ..primary() };
+    assert_eq!(gaps(excluding("events"), 100), "");
+    assert_eq!(gaps(Feed { position: at(100), ..excluding("secrets") }, 100), "");
+    assert!(gaps(excluding("secrets"), 100).contains("does not store secrets"));
+    assert!(gaps(primary(), 101).contains("deletions are unknown"));
+    assert!(gaps(Feed { watched_from: 101, ..primary() }, 1).contains("deletions are unknown"));
+    assert!(gaps(Feed { position: at(99), ..primary() }, 1).contains("behind the checkpoint"));
+    assert!(gaps(Feed { fill: Some(FillProgress::default()), ..primary() }, 1).contains("not finished"));
+}
+
+#[test]
+fn skipped_changes_are_named() {
+    let paused = ("l/paused-kinds", json!({"jobs": {"why": "unserved", "stored": "batch/v2"}}).to_string());
+    let edited = [("l/edited//big", json!({"valueBytes": 9}).to_string()), ("l/edited//other", String::new())];
+    assert!(find(&primary(), json!({}), &[paused]).unwrap().skips_changes() && !streaming().skips_changes());
+    assert_eq!(find(&primary(), json!({}), &edited).unwrap().too_large, ["/big"]);
+}
+
+#[test]
+fn only_later_changes_in_scope_are_listed() {
+    let object = |created, revision| with(row("a", "web", revision, json!({})), |row| row.create_revision = created);
+    let deleted = |created, revision| StoredRow {
+        ended: Some(Ended { position: at(revision), time_ms: 0, deleted: true }),
+        ..object(created, created)
+    };
+    let cases = [
+        (object(1, 100), None),
+        (object(100, 101), Some(ChangeKind::Changed)),
+        (object(101, 102), Some(ChangeKind::Created)),
+        (deleted(1, 100), None),
+        (deleted(1, 101), Some(ChangeKind::Deleted)),
+        (deleted(101, 102), Some(ChangeKind::Transient)),
+        (with(object(1, 101), |row| row.in_scope = Some(false)), None),
+        (with(object(1, 101), |row| row.waiting = true), None),
+    ];
+    for (stored, change) in cases {
+        assert_eq!(streaming().change(&stored), change, "{stored:?}");
+    }
+}
