@@ -22,6 +22,8 @@ pub struct Feed {
     pub source: Source,
     /// The cluster's current role in the pair; `None` for other clusters.
     pub alias: Option<Alias>,
+    /// Whether the catalog runs in this cluster, whatever its role.
+    pub local: bool,
     /// All changes up to here are applied. The rows are complete only without a `fill`.
     pub position: Position,
     /// The progress of an unfinished fill.

@@ -1,0 +1,93 @@
+//! Sends reviews to the cluster, and caches their results.
+
+use std::fmt::Debug;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use aws_lc_rs::digest::{SHA256, digest};
+use hashlink::LruCache;
+use kube::api::PostParams;
+use kube::{Api, Client, Resource};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
+use tracing::warn;
+
+use crate::status::{Result, Status};
+
+const CACHED_MAX: usize = 10_000;
+/// The most reviews in flight, so that a flood of requests is not passed on to the cluster.
+const CONCURRENT_MAX: usize = 16;
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The shortest time between two log lines about failed reviews.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The SHA-256 digest of a question, so that the cache holds no tokens.
+type Key = [u8; 32];
+
+/// Asks one kind of review, whose result is a `T`.
+pub(super) struct Reviewer<T> {
+    client: Client,
+    cache: Mutex<LruCache<Key, (Instant, T)>>,
+    slots: Semaphore,
+    logged: Mutex<Option<Instant>>,
+}
+
+impl<T: Clone> Reviewer<T> {
+    pub fn new(client: Client) -> Reviewer<T> {
+        let cache = Mutex::new(LruCache::new(CACHED_MAX));
+        Reviewer { client, cache, slots: Semaphore::new(CONCURRENT_MAX), logged: Mutex::default() }
+    }
+
+    /// Creates a review, unless its result is cached. `evaluate` gives the result and its lifetime. Failures are not cached.
+    pub async fn ask<R>(&self, review: &R, evaluate: impl FnOnce(R) -> (T, Duration)) -> Result<T>
+    where
+        R: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
+    {
+        let question = serde_json::to_vec(review).map_err(|error| self.failure::<R>(&error.to_string()))?;
+        let mut key = Key::default();
+        key.copy_from_slice(digest(&SHA256, &question).as_ref());
+        if let Some(result) = self.cached(&key) {
+            return Ok(result);
+        }
+        let asking = async {
+            let _slot = self.slots.acquire().await;
+            // Another request may have asked the same while this one waited.
+            if let Some(result) = self.cached(&key) {
+                return Ok(result);
+            }
+            let asked = Instant::now();
+            let answer = Api::<R>::all(self.client.clone()).create(&PostParams::default(), review).await;
+            let (result, lifetime) = evaluate(answer.map_err(|error| self.failure::<R>(&describe(&error)))?);
+            self.cache.lock().unwrap_or_else(PoisonError::into_inner).insert(key, (asked + lifetime, result.clone()));
+            Ok(result)
+        };
+        tokio::time::timeout(TIMEOUT, asking).await.unwrap_or_else(|_| Err(self.failure::<R>("no answer in time")))
+    }
+
+    fn cached(&self, key: &Key) -> Option<T> {
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.get(key).filter(|(expires, _)| Instant::now() < *expires).map(|(_, result)| result.clone())
+    }
+
+    /// Logs the cause, which the client is not told: it may still be anonymous.
+    fn failure<R: Resource<DynamicType = ()>>(&self, cause: &str) -> Status {
+        let (kind, mut logged) = (R::kind(&()), self.logged.lock().unwrap_or_else(PoisonError::into_inner));
+        if logged.is_none_or(|time| time.elapsed() >= LOG_INTERVAL) {
+            *logged = Some(Instant::now());
+            warn!(error = ?cause, "cannot create a {kind}; check the API server and the role system:auth-delegator");
+        }
+        Status::unavailable(format!(
+            "the local cluster did not answer a {kind}; see the catalog's log. A client certificate in the group \
+             system:masters works without that cluster"
+        ))
+    }
+}
+
+/// The text of an error without the `Debug` form of a `Status`.
+fn describe(error: &kube::Error) -> String {
+    match error {
+        kube::Error::Api(status) => format!("{} ({})", status.message, status.code),
+        other => common_text::causes(other),
+    }
+}

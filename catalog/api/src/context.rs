@@ -1,0 +1,77 @@
+//! The state of the server and of one request.
+
+use std::sync::Arc;
+
+use etcd_sync_catalog_core::query::{ListOptions, parse_list};
+use http::header::ACCEPT;
+use http::request::Parts;
+
+use crate::args::ServerArgs;
+use crate::auth::{Authenticator, Authorizer, Permission, User};
+use crate::database::Database;
+use crate::format::Format;
+use crate::limits::RateLimiter;
+use crate::status::Result;
+use crate::warnings::Warnings;
+
+/// The state that all requests share.
+pub struct Api {
+    /// The flags.
+    pub args: ServerArgs,
+    /// Identifies users.
+    pub authenticator: Authenticator,
+    /// Checks their permissions.
+    pub authorizer: Authorizer,
+    /// Limits their requests.
+    pub rate_limiter: RateLimiter,
+    /// The database.
+    pub database: Arc<Database>,
+}
+
+/// An authenticated request.
+pub struct Context<'a> {
+    /// The server.
+    pub api: &'a Api,
+    /// The sender.
+    pub user: User,
+    /// The warnings of the response.
+    pub warnings: &'a Warnings,
+    /// The time of the request in Unix milliseconds.
+    pub now_ms: i64,
+    accept: &'a str,
+    parameters: Vec<(String, String)>,
+}
+
+impl<'a> Context<'a> {
+    /// Decodes the URL's parameters.
+    pub fn new(api: &'a Api, user: User, head: &'a Parts, warnings: &'a Warnings) -> Context<'a> {
+        let parameters = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes()).into_owned().collect();
+        let accept = head.headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        Context { api, user, warnings, now_ms: common_runtime::clock::now_ms() as i64, accept, parameters }
+    }
+
+    /// The first URL parameter with this name.
+    pub fn parameter(&self, name: &str) -> Option<&str> {
+        self.parameters.iter().find(|(given, _)| given == name).map(|(_, value)| value.as_str())
+    }
+
+    /// The requested form of the response.
+    pub fn format(&self) -> Result<Format> {
+        Format::negotiate(self.accept, self.parameter("includeObject"))
+    }
+
+    /// The search parameters.
+    pub fn options(&self) -> Result<ListOptions> {
+        let mut options = parse_list(&self.parameters)?;
+        let selector = self.parameter("labelSelector").unwrap_or_default();
+        let chosen = self.parameter("withRemainingCount").is_some()
+            || selector.contains("search.clusterpedia.io/with-remaining-count");
+        options.with_remaining_count |= self.api.args.remaining_item_count && !chosen;
+        Ok(options)
+    }
+
+    /// Whether the sender has a permission.
+    pub async fn may(&self, permission: &Permission) -> Result<bool> {
+        self.api.authorizer.allows(&self.user, permission).await
+    }
+}

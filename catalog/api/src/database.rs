@@ -1,0 +1,104 @@
+//! The store behind the limits on concurrent queries.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use etcd_sync_catalog_core::kind::Kind;
+use etcd_sync_catalog_store::{self as store, Store};
+use http::StatusCode;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::status::{Result, Status};
+
+const RUNNING_MAX: usize = 16;
+const QUEUED_MAX: usize = 256;
+
+/// The age up to which discovery data is used without reading it again.
+const KINDS_FRESH: Duration = Duration::from_secs(1);
+
+/// The discovery data of all clusters, each entry with its cluster.
+pub type Kinds = Arc<Vec<(String, Kind)>>;
+
+/// The database, shared by all requests.
+#[derive(Debug)]
+pub struct Database {
+    store: Store,
+    timeout: Duration,
+    admitted: Arc<Semaphore>,
+    running: Semaphore,
+    kinds: Mutex<Option<(Instant, Kinds)>>,
+}
+
+/// One request's use of the database. It counts as running during a statement, and otherwise as queued, so that a slow
+/// client does not keep others from running.
+#[derive(Debug)]
+pub struct Reader {
+    database: Arc<Database>,
+    started: Instant,
+    _admission: OwnedSemaphorePermit,
+}
+
+impl Database {
+    /// `timeout` limits each statement, with its time in the queue.
+    pub fn new(store: Store, timeout: Duration) -> Arc<Database> {
+        let admitted = Arc::new(Semaphore::new(RUNNING_MAX + QUEUED_MAX));
+        Arc::new(Database { store, timeout, admitted, running: Semaphore::new(RUNNING_MAX), kinds: Mutex::default() })
+    }
+
+    /// The store without limits, for probes and metrics.
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// Admits a request, unless the queue is full.
+    pub fn reader(self: &Arc<Self>) -> Result<Reader> {
+        let admission = Arc::clone(&self.admitted).try_acquire_owned().map_err(|_| {
+            Status::too_many_requests(format!(
+                "the limit of {RUNNING_MAX} running and {QUEUED_MAX} queued queries is reached; try again later"
+            ))
+        })?;
+        Ok(Reader { database: Arc::clone(self), started: Instant::now(), _admission: admission })
+    }
+}
+
+impl Reader {
+    /// Runs one call of the store when its turn comes.
+    pub async fn run<'a, T, F>(&'a self, call: impl FnOnce(&'a Store) -> F) -> Result<T>
+    where
+        F: Future<Output = std::result::Result<T, store::Error>>,
+    {
+        within(self.database.timeout, async {
+            let _running = self.database.running.acquire().await;
+            Ok(call(&self.database.store).await?)
+        })
+        .await
+    }
+
+    /// Reads the discovery data.
+    pub async fn kinds(&self) -> Result<Kinds> {
+        let (time, kinds) = (Instant::now(), Arc::new(self.run(Store::kinds).await?));
+        *self.database.kinds.lock().unwrap_or_else(PoisonError::into_inner) = Some((time, Arc::clone(&kinds)));
+        Ok(kinds)
+    }
+
+    /// The discovery data that another request has just read.
+    pub fn recent_kinds(&self) -> Option<Kinds> {
+        let cached = self.database.kinds.lock().unwrap_or_else(PoisonError::into_inner);
+        cached.as_ref().filter(|(time, _)| time.elapsed() < KINDS_FRESH).map(|(_, kinds)| Arc::clone(kinds))
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        crate::metrics::record_query(self.started.elapsed());
+    }
+}
+
+/// Cancels work that takes longer than `--query-timeout`.
+pub async fn within<T>(timeout: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
+    tokio::time::timeout(timeout, work).await.unwrap_or_else(|_| {
+        let limit = common_text::span(timeout);
+        let message = format!("the query gave no result within {limit}; narrow it, or raise --query-timeout");
+        Err(Status::new(StatusCode::GATEWAY_TIMEOUT, message))
+    })
+}

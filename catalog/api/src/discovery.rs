@@ -1,0 +1,126 @@
+//! The documents that tell clients which resources exist.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::response::Response;
+use etcd_sync_catalog_core::kind::Kind;
+use etcd_sync_catalog_store::Store;
+use kube::core::Version;
+use serde_json::{Value, json};
+
+use crate::context::Context;
+use crate::route::{Discovery, GROUP, VERSION};
+use crate::status::{Result, Status, document};
+use crate::{access, clusters};
+
+/// The program's version as a `version.Info`.
+pub fn version() -> Value {
+    let architecture = match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        other => other,
+    };
+    json!({
+        "major": env!("CARGO_PKG_VERSION_MAJOR"),
+        "minor": env!("CARGO_PKG_VERSION_MINOR"),
+        "gitVersion": concat!("v", env!("CARGO_PKG_VERSION")),
+        "gitCommit": "",
+        "gitTreeState": "",
+        "buildDate": "",
+        "goVersion": "",
+        "compiler": "rustc",
+        "platform": format!("{}/{architecture}", std::env::consts::OS),
+    })
+}
+
+/// Discovery of the catalog's own group.
+pub fn own(wanted: Discovery<'_>) -> Result<Response> {
+    let resource = |name, kind, verbs: &[&str]| json!({"name": name, "singularName": name, "namespaced": false, "kind": kind, "verbs": verbs});
+    if let Discovery::Resources(..) = wanted {
+        let collections = resource("collectionresources", "CollectionResource", &["get", "list"]);
+        return Ok(resource_list(GROUP, VERSION, vec![collections, resource("resources", "Resources", &[])]));
+    }
+    groups(BTreeMap::from([(GROUP, vec![VERSION])]), wanted)
+}
+
+/// Discovery of the resources of one cluster, or of all that the user can see.
+pub async fn stored(context: &Context<'_>, cluster: Option<&str>, wanted: Discovery<'_>) -> Result<Response> {
+    let reader = context.api.database.reader()?;
+    let feeds = reader.run(Store::feeds).await?;
+    let visible = access::visible(context, &clusters::in_path(&feeds, cluster)?).await?;
+    if let (Some(_), [feed]) = (cluster, visible.as_slice()) {
+        context.warnings.add_for(feed, context.now_ms);
+    }
+    let names: BTreeSet<&String> = visible.iter().map(|feed| &feed.cluster).collect();
+    let kinds = reader.kinds().await?;
+    let kinds = kinds.iter().filter(|(cluster, _)| names.contains(cluster)).map(|(_, kind)| kind);
+    let Discovery::Resources(group, version) = wanted else { return groups(versions(kinds), wanted) };
+    let served = kinds.filter(|kind| kind.resource.group == group && kind.versions.iter().any(|own| own == version));
+    let by_name: BTreeMap<&String, &Kind> = served.map(|kind| (&kind.resource.resource, kind)).collect();
+    if by_name.is_empty() && (group, version) != ("", "v1") {
+        return Err(Status::unknown_path());
+    }
+    Ok(resource_list(group, version, by_name.into_values().map(resource).collect()))
+}
+
+/// Joins a group and a version to an `apiVersion`.
+pub fn api_version(group: &str, version: &str) -> String {
+    if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") }
+}
+
+/// The versions of each group. Those that a kind prefers come first, and otherwise the most stable and newest.
+fn versions<'a>(kinds: impl Iterator<Item = &'a Kind>) -> BTreeMap<&'a str, Vec<&'a str>> {
+    let mut groups: BTreeMap<&str, BTreeMap<&str, bool>> = BTreeMap::new();
+    for kind in kinds {
+        for (index, version) in kind.versions.iter().enumerate() {
+            *groups.entry(&kind.resource.group).or_default().entry(version).or_default() |= index == 0;
+        }
+    }
+    let sort = |preferred: BTreeMap<&'a str, bool>| {
+        let mut versions: Vec<&str> = preferred.keys().copied().collect();
+        versions.sort_by_cached_key(|name| std::cmp::Reverse((preferred[name], Version::parse(name).priority())));
+        versions
+    };
+    groups.into_iter().map(|(group, preferred)| (group, sort(preferred))).collect()
+}
+
+fn groups(mut versions: BTreeMap<&str, Vec<&str>>, wanted: Discovery<'_>) -> Result<Response> {
+    let has_core = versions.remove("").is_some();
+    let describe = |(name, versions): (&&str, &Vec<&str>)| {
+        let entry = |version: &&str| json!({"groupVersion": api_version(name, version), "version": version});
+        let versions: Vec<Value> = versions.iter().map(entry).collect();
+        json!({"kind": "APIGroup", "apiVersion": "v1", "name": name, "preferredVersion": versions.first(), "versions": versions})
+    };
+    let body = match wanted {
+        Discovery::CoreVersions => {
+            // kubectl reports a listed version without resources as an error.
+            let versions = Vec::from_iter(has_core.then_some("v1"));
+            json!({"kind": "APIVersions", "versions": versions, "serverAddressByClientCIDRs": []})
+        }
+        Discovery::Group(name) => describe(versions.get_key_value(name).ok_or_else(Status::unknown_path)?),
+        _ => {
+            let groups: Vec<Value> = versions.iter().map(describe).collect();
+            json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups})
+        }
+    };
+    Ok(document(&body))
+}
+
+fn resource_list(group: &str, version: &str, resources: Vec<Value>) -> Response {
+    let group_version = api_version(group, version);
+    document(
+        &json!({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": group_version, "resources": resources}),
+    )
+}
+
+fn resource(kind: &Kind) -> Value {
+    json!({
+        "name": kind.resource.resource,
+        "singularName": kind.singular,
+        "namespaced": kind.namespaced,
+        "kind": kind.kind,
+        "verbs": ["get", "list"],
+        "shortNames": kind.short_names,
+        "categories": kind.categories,
+    })
+}

@@ -1,0 +1,79 @@
+//! The events that `injectEvents` adds to objects.
+
+use std::collections::{BTreeSet, HashMap};
+
+use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::query::{Column, FieldPath, Operator, Order, PathStep, Query, Requirement, Start};
+use etcd_sync_catalog_core::row::StoredRow;
+use serde::Deserialize;
+
+use crate::database::Reader;
+use crate::status::Result;
+
+/// The most events of one object. The newest ones are kept.
+const EVENTS_PER_OBJECT_MAX: usize = 100;
+const OBJECTS_PER_QUERY: usize = 500;
+const EVENTS_PER_PAGE: u32 = 1_000;
+
+/// The JSON of events, newest first, by the cluster and the UID of their objects.
+#[derive(Debug, Default)]
+pub struct Events(HashMap<String, HashMap<String, Vec<String>>>);
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Event {
+    involved_object: Reference,
+}
+
+#[derive(Deserialize)]
+struct Reference {
+    uid: String,
+}
+
+impl Events {
+    /// Reads the events of those rows that are in this cluster.
+    pub async fn read(&mut self, reader: &Reader, cluster: &str, rows: &[StoredRow]) -> Result<()> {
+        let rows: Vec<_> = rows.iter().filter(|one| one.cluster == cluster && !one.row.uid.is_empty()).collect();
+        let by_uid = self.0.entry(cluster.to_owned()).or_default();
+        let mut asked = BTreeSet::new();
+        let rows: Vec<_> = rows.into_iter().filter(|one| asked.insert(&one.row.uid)).collect();
+        for rows in rows.chunks(OBJECTS_PER_QUERY) {
+            let (query, mut start) = (query(cluster, rows), Start::First);
+            loop {
+                let page = reader.run(|store| store.page(&query, &start, EVENTS_PER_PAGE)).await?;
+                for json in page.rows.into_iter().map(|event| event.row.object.0) {
+                    let Ok(event) = serde_json::from_str::<Event>(&json) else { continue };
+                    let events = by_uid.entry(event.involved_object.uid).or_default();
+                    events.extend((events.len() < EVENTS_PER_OBJECT_MAX).then_some(json));
+                }
+                let Some(cursor) = page.next else { break };
+                start = Start::After(cursor);
+            }
+        }
+        Ok(())
+    }
+
+    /// The events of an object as a JSON array, oldest first; `None` if it has none.
+    pub fn of(&self, stored: &StoredRow) -> Option<String> {
+        let events = self.0.get(&stored.cluster)?.get(&stored.row.uid)?;
+        Some(format!("[{}]", events.iter().rev().map(String::as_str).collect::<Vec<_>>().join(",")))
+    }
+}
+
+fn query(cluster: &str, rows: &[&StoredRow]) -> Query {
+    // The events of a cluster-scoped object can be in any namespace. Reading such an object's events requires a
+    // cluster-wide permission, and otherwise the search stays in the namespaces that were authorized.
+    let mut namespaces: BTreeSet<&String> = rows.iter().map(|one| &one.row.namespace).collect();
+    if namespaces.iter().any(|namespace| namespace.is_empty()) {
+        namespaces.clear();
+    }
+    let key = FieldPath(["involvedObject", "uid"].map(|key| PathStep::Key(key.to_owned())).into());
+    Query {
+        resources: vec![GroupResource::new("", "events")],
+        clusters: vec![cluster.to_owned()],
+        namespaces: namespaces.into_iter().cloned().collect(),
+        fields: vec![Requirement { key, operator: Operator::In(rows.iter().map(|one| one.row.uid.clone()).collect()) }],
+        order: vec![Order { column: Column::CreatedAt, descending: true }],
+        ..Query::default()
+    }
+}

@@ -1,0 +1,76 @@
+//! Edits the JSON of a stored object. Only the top levels are parsed, so the depth of an object does not matter.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use serde_json::value::{RawValue, to_raw_value};
+
+/// The members of a JSON object, with their values as text.
+type Members = BTreeMap<String, Box<RawValue>>;
+
+/// Changes to an object.
+#[derive(Debug, Default)]
+pub struct Edit<'a> {
+    /// Whether to drop all members but `apiVersion`, `kind` and `metadata`.
+    pub only_metadata: bool,
+    /// A new `apiVersion`.
+    pub api_version: Option<&'a str>,
+    /// A new `kind`.
+    pub kind: Option<&'a str>,
+    /// Annotations to set.
+    pub annotations: Vec<(&'static str, String)>,
+}
+
+impl Edit<'_> {
+    /// Applies the changes. Without any, the text is not parsed.
+    pub fn apply<'j>(&self, json: &'j str) -> Cow<'j, str> {
+        if !self.only_metadata && self.api_version.is_none() && self.kind.is_none() && self.annotations.is_empty() {
+            return json.into();
+        }
+        let mut object = members(json);
+        if self.only_metadata {
+            object.retain(|name, _| matches!(name.as_str(), "apiVersion" | "kind" | "metadata"));
+        }
+        for (name, value) in [("apiVersion", self.api_version), ("kind", self.kind)] {
+            if let Some(value) = value {
+                set(&mut object, name, &value);
+            }
+        }
+        if !self.annotations.is_empty() {
+            let mut metadata = child(&object, "metadata");
+            let mut annotations = child(&metadata, "annotations");
+            self.annotations.iter().for_each(|(name, value)| set(&mut annotations, name, value));
+            set(&mut metadata, "annotations", &annotations);
+            set(&mut object, "metadata", &metadata);
+        }
+        serde_json::to_string(&object).unwrap_or_else(|_| "{}".to_owned()).into()
+    }
+}
+
+/// A value that is not an object has no members.
+fn members(json: &str) -> Members {
+    serde_json::from_str(json).unwrap_or_default()
+}
+
+fn child(object: &Members, name: &str) -> Members {
+    object.get(name).map(|value| members(value.get())).unwrap_or_default()
+}
+
+fn set(object: &mut Members, name: &str, value: &impl serde::Serialize) {
+    object.extend(to_raw_value(value).map(|value| (name.to_owned(), value)));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deep_values_and_large_numbers_are_kept_as_they_are() {
+        let spec = format!("{}1e400{}", "[".repeat(500), "]".repeat(500));
+        let json = format!(r#"{{"apiVersion":"a/v1","metadata":{{"annotations":null}},"spec":{spec}}}"#);
+        let edit = Edit { api_version: Some("a/v2"), annotations: vec![("b", "\"".to_owned())], ..Edit::default() };
+        let head = r#"{"apiVersion":"a/v2","metadata":{"annotations":{"b":"\""}}"#;
+        assert_eq!(edit.apply(&json), format!(r#"{head},"spec":{spec}}}"#));
+        assert_eq!(Edit { only_metadata: true, ..edit }.apply(&json), format!("{head}}}"));
+    }
+}

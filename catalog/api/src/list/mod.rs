@@ -1,0 +1,128 @@
+//! Reads rows page by page and streams them as one response.
+
+mod events;
+mod item;
+mod source;
+mod writer;
+
+use std::collections::BTreeSet;
+
+use axum::body::Body;
+use axum::response::Response;
+use bytes::Bytes;
+use common_http::response::json;
+use etcd_sync_catalog_core::query::{ListOptions, Start, continue_token};
+use etcd_sync_catalog_core::row::StoredRow;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use http::StatusCode;
+use tracing::warn;
+
+pub use self::source::Source;
+use self::writer::Writer;
+pub use self::writer::{Shape, Target};
+use crate::database::Reader;
+use crate::format::Format;
+use crate::status::{Result, Status};
+use crate::warnings::Warnings;
+
+/// The most rows of one transaction. Between two, SQLite can truncate its write-ahead log.
+const PAGE_ROWS: u32 = 1_000;
+
+/// The largest piece of a body. The server notices a slow client's progress only between pieces.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// A response that is being written.
+pub struct Listing {
+    reader: Reader,
+    writer: Writer,
+    /// The start of the next page; `None` after the last one.
+    start: Option<Start>,
+    /// The rows that the client's limit still allows.
+    allowed: u64,
+    with_continue: bool,
+    with_remaining_count: bool,
+    inject_events: bool,
+}
+
+impl Listing {
+    /// Prepares a response. Nothing is read yet.
+    pub fn new(reader: Reader, shape: Shape, format: Format, options: &ListOptions, now_ms: i64) -> Listing {
+        Listing {
+            reader,
+            writer: Writer::new(shape, format, options, now_ms),
+            start: Some(options.start.clone()),
+            allowed: options.limit.unwrap_or(u64::MAX),
+            with_continue: options.with_continue,
+            with_remaining_count: options.with_remaining_count,
+            inject_events: options.inject_events,
+        }
+    }
+
+    /// The request's use of the database.
+    pub fn reader(&self) -> &Reader {
+        &self.reader
+    }
+
+    /// Responds with a list. The first page is read now, so that its failure has a status code. A later failure breaks the
+    /// response off, which clients cannot mistake for a complete list.
+    pub async fn respond(mut self, source: Source, warnings: &Warnings) -> Result<Response> {
+        let first = self.next_page(&source).await?;
+        self.writer.warn_about_versions(self.start.is_some(), warnings);
+        if self.start.is_none() && first.len() <= PIECE_BYTES {
+            return Ok(json(StatusCode::OK, first));
+        }
+        let rest = stream::try_unfold((self, source), |(mut listing, source)| async move {
+            if listing.start.is_none() {
+                return Ok(None);
+            }
+            let page = listing.next_page(&source).await;
+            let page = page.inspect_err(|error| warn!(%error, "breaking off a list"))?;
+            Ok::<_, Status>(Some((page, (listing, source))))
+        });
+        let pages = stream::iter([Ok(first)]).chain(rest);
+        Ok(json(StatusCode::OK, Body::from_stream(pages.map_ok(pieces).try_flatten())))
+    }
+
+    /// Responds with one object.
+    pub async fn respond_one(mut self, row: StoredRow, warnings: &Warnings) -> Result<Response> {
+        let events = self.events(std::slice::from_ref(&row)).await?;
+        let body = self.writer.single(&row, &events);
+        self.writer.warn_about_versions(false, warnings);
+        Ok(json(StatusCode::OK, body))
+    }
+
+    /// Reads and writes the next page, and after the last one the end of the list.
+    async fn next_page(&mut self, source: &Source) -> Result<Bytes> {
+        let start = self.start.take().unwrap_or_default();
+        let page = source.page(&self.reader, &start, self.allowed.min(PAGE_ROWS.into()) as u32).await?;
+        self.allowed = self.allowed.saturating_sub(page.rows.len() as u64);
+        let events = self.events(&page.rows).await?;
+        let mut text = self.writer.rows(&page.rows, &events);
+        if page.next.is_some() && self.allowed > 0 {
+            self.start = page.next.map(Start::After);
+            return Ok(text.into());
+        }
+        let token = page.next.as_ref().filter(|_| self.with_continue).map(continue_token);
+        let remaining = match page.next {
+            _ if !self.with_remaining_count => None,
+            Some(cursor) => Some(source.count(&self.reader, Start::After(cursor)).await?),
+            None => Some(0),
+        };
+        text.push_str(&self.writer.end(token, remaining));
+        Ok(text.into())
+    }
+
+    async fn events(&self, rows: &[StoredRow]) -> Result<events::Events> {
+        let clusters: BTreeSet<&str> = rows.iter().filter(|_| self.inject_events).map(|row| &*row.cluster).collect();
+        let mut events = events::Events::default();
+        for cluster in clusters {
+            events.read(&self.reader, cluster, rows).await?;
+        }
+        Ok(events)
+    }
+}
+
+fn pieces(page: Bytes) -> impl futures_util::Stream<Item = Result<Bytes>> {
+    let starts = (0..page.len()).step_by(PIECE_BYTES);
+    stream::iter(starts.map(move |start| Ok(page.slice(start..page.len().min(start + PIECE_BYTES)))))
+}

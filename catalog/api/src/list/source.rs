@@ -1,0 +1,65 @@
+//! The origin of a list's rows.
+
+use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::query::{Query, Start};
+use etcd_sync_catalog_store::Page;
+
+use crate::database::Reader;
+use crate::status::Result;
+
+const VERSIONS_PER_COUNT: u32 = 1_000;
+
+/// The rows of a list.
+#[derive(Debug)]
+pub enum Source {
+    /// No rows.
+    Nothing,
+    /// The result of a search.
+    Query(Box<Query>),
+    /// The retained versions of one object, newest first.
+    Versions {
+        /// The cluster's name.
+        cluster: String,
+        /// The resource.
+        resource: GroupResource,
+        /// The namespace, or empty.
+        namespace: String,
+        /// The object's name.
+        name: String,
+    },
+}
+
+impl Source {
+    /// A search in exactly the query's clusters and resources. The store would read an empty list as "all".
+    pub fn query(query: Query) -> Source {
+        match query.clusters.is_empty() || query.resources.is_empty() {
+            true => Source::Nothing,
+            false => Source::Query(Box::new(query)),
+        }
+    }
+
+    /// Reads at most `limit` rows.
+    pub async fn page(&self, reader: &Reader, start: &Start, limit: u32) -> Result<Page> {
+        match self {
+            Source::Nothing => Ok(Page::default()),
+            Source::Query(query) => reader.run(|store| store.page(query, start, limit)).await,
+            Source::Versions { cluster, resource, namespace, name } => {
+                reader.run(|store| store.versions(cluster, resource, namespace, name, start, limit)).await
+            }
+        }
+    }
+
+    /// Counts the rows from `start` on.
+    pub async fn count(&self, reader: &Reader, mut start: Start) -> Result<u64> {
+        if let Source::Query(query) = self {
+            return reader.run(|store| store.count(query, &start)).await;
+        }
+        let mut count = 0;
+        loop {
+            let page = self.page(reader, &start, VERSIONS_PER_COUNT).await?;
+            count += page.rows.len() as u64;
+            let Some(cursor) = page.next else { return Ok(count) };
+            start = Start::After(cursor);
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The meaning of a request's path. No I/O.
+
+use percent_encoding::percent_decode_str;
+
+use crate::status::{Result, Status};
+
+/// The API group of the catalog.
+pub const GROUP: &str = "clusterpedia.io";
+/// The version of [`GROUP`].
+pub const VERSION: &str = "v1beta1";
+/// The path below which the catalog answers like a Kubernetes API server.
+pub const RESOURCES_PATH: &str = "/apis/clusterpedia.io/v1beta1/resources";
+
+/// The subject of an authenticated request.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Route<'a> {
+    /// The clusters that the user can see.
+    Clusters,
+    /// Prometheus metrics.
+    Metrics,
+    /// Discovery of the catalog's own group.
+    OwnDiscovery(Discovery<'a>),
+    /// The list of collection resources.
+    Collections,
+    /// One collection resource.
+    Collection(&'a str),
+    /// The version, as that of a cluster.
+    Version,
+    /// Discovery of the stored resources, in one cluster or in all.
+    Discovery(Option<&'a str>, Discovery<'a>),
+    /// Stored objects, in one cluster or in all.
+    Objects(Option<&'a str>, Objects<'a>),
+    /// Nothing that the server has.
+    Unknown,
+}
+
+/// A discovery document.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Discovery<'a> {
+    /// `/api`.
+    CoreVersions,
+    /// `/apis`.
+    Groups,
+    /// One group.
+    Group(&'a str),
+    /// The resources of a group and version.
+    Resources(&'a str, &'a str),
+}
+
+/// The parts of a Kubernetes resource path.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Objects<'a> {
+    /// The API group.
+    pub group: &'a str,
+    /// The API version, without the group.
+    pub version: &'a str,
+    /// The namespace.
+    pub namespace: Option<&'a str>,
+    /// The resource's plural name.
+    pub resource: &'a str,
+    /// The object's name.
+    pub name: Option<&'a str>,
+    /// The subresource.
+    pub subresource: Option<&'a str>,
+}
+
+/// Decodes a path before it is split, as the Kubernetes API server does, so that both see the same segments.
+pub fn decode(path: &str) -> Result<String> {
+    let decoded = percent_decode_str(path).decode_utf8().ok().filter(|path| !path.contains('\0'));
+    decoded.map(Into::into).ok_or_else(|| Status::bad_request("the path must be UTF-8 text without NUL characters"))
+}
+
+/// Splits a decoded path.
+pub fn segments(path: &str) -> Vec<&str> {
+    path.trim_matches('/').split('/').collect()
+}
+
+impl<'a> Route<'a> {
+    /// Interprets the segments of a path.
+    pub fn parse(segments: &[&'a str]) -> Route<'a> {
+        if segments.iter().any(|segment| matches!(*segment, "" | "." | "..")) {
+            return Route::Unknown;
+        }
+        match *segments {
+            ["clusters"] => Route::Clusters,
+            ["metrics"] => Route::Metrics,
+            ["apis"] => Route::OwnDiscovery(Discovery::Groups),
+            ["apis", GROUP] => Route::OwnDiscovery(Discovery::Group(GROUP)),
+            ["apis", GROUP, VERSION] => Route::OwnDiscovery(Discovery::Resources(GROUP, VERSION)),
+            ["apis", GROUP, VERSION, "collectionresources"] => Route::Collections,
+            ["apis", GROUP, VERSION, "collectionresources", name] => Route::Collection(name),
+            ["apis", GROUP, VERSION, "resources", "clusters", cluster, ref rest @ ..] => stored(Some(cluster), rest),
+            ["apis", GROUP, VERSION, "resources", ref rest @ ..] => stored(None, rest),
+            _ => Route::Unknown,
+        }
+    }
+}
+
+fn stored<'a>(cluster: Option<&'a str>, segments: &[&'a str]) -> Route<'a> {
+    let (group, version, rest) = match *segments {
+        ["version"] => return Route::Version,
+        ["api"] => return Route::Discovery(cluster, Discovery::CoreVersions),
+        ["apis"] => return Route::Discovery(cluster, Discovery::Groups),
+        ["apis", group] => return Route::Discovery(cluster, Discovery::Group(group)),
+        ["api", version, ref rest @ ..] => ("", version, rest),
+        ["apis", group, version, ref rest @ ..] => (group, version, rest),
+        _ => return Route::Unknown,
+    };
+    let (namespace, rest) = match *rest {
+        ["namespaces", _] | ["namespaces", _, "status" | "finalize"] => (None, rest),
+        ["namespaces", namespace, ref rest @ ..] => (Some(namespace), rest),
+        _ => (None, rest),
+    };
+    let Some(&resource) = rest.first() else { return Route::Discovery(cluster, Discovery::Resources(group, version)) };
+    let (name, subresource) = (rest.get(1).copied(), rest.get(2).copied());
+    Route::Objects(cluster, Objects { group, version, namespace, resource, name, subresource })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn describe(path: &str) -> String {
+        let path = decode(&format!("{RESOURCES_PATH}{path}")).unwrap();
+        match Route::parse(&segments(&path)) {
+            Route::Objects(cluster, Objects { group, version, namespace, resource, name, subresource }) => {
+                let parts = [cluster, Some(group), Some(version), namespace, Some(resource), name, subresource];
+                parts.map(|part| part.unwrap_or("-")).join(" ")
+            }
+            other => format!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_namespace_is_an_object_or_a_scope() {
+        assert_eq!(describe("/api/v1/namespaces"), "-  v1 - namespaces - -");
+        assert_eq!(describe("/api/v1/namespaces/shop"), "-  v1 - namespaces shop -");
+        assert_eq!(describe("/api/v1/namespaces/shop/status"), "-  v1 - namespaces shop status");
+        assert_eq!(describe("/clusters/a/api/v1/namespaces/shop/pods/web/log"), "a  v1 shop pods web log");
+        assert_eq!(describe("/clusters/a/apis/apps/v1/deployments/"), "a apps v1 - deployments - -");
+    }
+
+    #[test]
+    fn segments_are_those_that_the_front_proxy_authorized() {
+        assert_eq!(describe("/clusters/a%2Fapi/v1/pods"), "a  v1 - pods - -");
+        for path in ["//clusters/a/api/v1/pods", "/api/../clusters/a/api/v1/pods", "/clusters/a/openapi/v3", ""] {
+            assert_eq!(describe(path), "Unknown");
+        }
+        assert!(decode("/a%00").is_err() && decode("/a%ff").is_err());
+    }
+}

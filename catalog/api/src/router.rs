@@ -1,0 +1,97 @@
+//! Takes a request through the checks that all requests share, and to its handler.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use common_http::Peer;
+use common_http::response::{security_headers, text};
+use http::request::Parts;
+use http::{Method, StatusCode};
+use tracing::debug;
+
+use crate::auth::Permission;
+use crate::context::{Api, Context};
+use crate::database::within;
+use crate::route::{self, Route};
+use crate::status::{Result, Status, document};
+use crate::warnings::Warnings;
+use crate::{clusters, collections, discovery, limits, metrics, page, resources};
+
+/// The longest wait of `/readyz` for the database.
+const PING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// All routes. Only the page, the probes and `/version` are open to anonymous clients.
+pub fn router(api: Arc<Api>) -> Router {
+    Router::new()
+        .route("/healthz", get(async || text(StatusCode::OK, "ok")))
+        .route("/readyz", get(ready))
+        .route("/version", get(async || document(&discovery::version())))
+        .fallback(authenticated)
+        .layer(from_fn(security_headers))
+        .with_state(api)
+        .merge(page::routes())
+        .layer(from_fn(limit_size))
+}
+
+async fn limit_size(request: Request, next: Next) -> Response {
+    match limits::check_size(&request) {
+        Ok(()) => next.run(request).await,
+        Err(status) => status.into_response(),
+    }
+}
+
+async fn ready(State(api): State<Arc<Api>>) -> Response {
+    match tokio::time::timeout(PING_TIMEOUT, api.database.store().ping()).await {
+        Ok(Ok(())) => text(StatusCode::OK, "ok"),
+        // The cause can name the database's host, and the client may be anonymous.
+        _ => text(StatusCode::SERVICE_UNAVAILABLE, "the database does not answer; run `etcd-sync-catalog status`"),
+    }
+}
+
+async fn authenticated(State(api): State<Arc<Api>>, request: Request) -> Response {
+    let ((head, _), warnings) = (request.into_parts(), Warnings::default());
+    let mut response = handle(&api, &head, &warnings).await.into_response();
+    warnings.write(response.headers_mut());
+    // The parameters are not logged, because selectors can contain stored values.
+    debug!(method = %head.method, path = ?head.uri.path(), status = response.status().as_u16(), "request");
+    response
+}
+
+async fn handle(api: &Api, head: &Parts, warnings: &Warnings) -> Result<Response> {
+    let peer = head.extensions.get::<Peer>().ok_or_else(|| Status::unavailable("the connection is unknown"))?;
+    let user = api.authenticator.authenticate(peer, &head.headers).await?;
+    api.rate_limiter.admit(&user.name, Instant::now())?;
+    let context = Context::new(api, user, head, warnings);
+    if head.method != Method::GET {
+        return Err(Status::new(StatusCode::METHOD_NOT_ALLOWED, "the catalog is read-only and supports only GET"));
+    }
+    if context.parameter("watch").is_some_and(|value| value != "0" && !value.eq_ignore_ascii_case("false")) {
+        return Err(Status::new(StatusCode::METHOD_NOT_ALLOWED, "the catalog does not support watches"));
+    }
+    let path = route::decode(head.uri.path())?;
+    let segments = route::segments(&path);
+    let route = Route::parse(&segments);
+    if !context.user.proxied && !matches!(route, Route::Clusters | Route::Unknown) {
+        api.authorizer.require(&context.user, &Permission::for_path(&segments)).await?;
+    }
+    within(api.args.query_timeout, dispatch(&context, route)).await
+}
+
+async fn dispatch(context: &Context<'_>, route: Route<'_>) -> Result<Response> {
+    match route {
+        Route::Clusters => clusters::list(context).await,
+        Route::Metrics => Ok(metrics::scrape(context.api.database.store()).await),
+        Route::OwnDiscovery(wanted) => discovery::own(wanted),
+        Route::Collections => collections::list(context),
+        Route::Collection(name) => collections::get(context, name).await,
+        Route::Version => Ok(document(&discovery::version())),
+        Route::Discovery(cluster, wanted) => discovery::stored(context, cluster, wanted).await,
+        Route::Objects(cluster, objects) => resources::serve(context, cluster, &objects).await,
+        Route::Unknown => Err(Status::unknown_path()),
+    }
+}
