@@ -27,7 +27,7 @@ pub struct ControllerArgs {
 #[derive(Clone, Copy, Debug, clap::Args)]
 #[command(next_help_heading = "PediaClusters")]
 pub struct LimitArgs {
-    /// Number of PediaClusters that are validated at once, and of resources that each feed lists at once
+    /// Number of resources that the feed of each PediaCluster lists at once
     #[arg(long, value_name = "N", default_value = "5", value_parser = flags::number(1, 100))]
     pub worker_number: u64,
     /// Number of objects in each list request

@@ -5,6 +5,8 @@ metadata:
   annotations:
     # Distinguishes this definition from that of an upstream Clusterpedia.
     catalog.etcd-sync.io/crd: "true"
+    # Deleting a CRD deletes all its objects.
+    helm.sh/resource-policy: keep
 spec:
   group: cluster.clusterpedia.io
   scope: Cluster

@@ -137,8 +137,8 @@ impl Error {
     }
 }
 
-/// Waits for an answer, and describes an error.
-pub(crate) async fn request<T>(
+/// Awaits a request with a timeout. In the error, `cluster` names the API server, and `what` completes "cannot …".
+pub async fn request<T>(
     cluster: &str,
     what: &str,
     response: impl Future<Output = Result<T, kube::Error>>,

@@ -1,4 +1,5 @@
-//! Clients of Kubernetes API servers, with timeouts and errors that say what to do; discovery, paging and Leases.
+//! Clients of Kubernetes API servers, with timeouts and errors that say what to do; discovery, paging, Leases, leader election and
+//! the role ConfigMap.
 //!
 //! ```no_run
 //! use common_kube::Cluster;
@@ -16,14 +17,17 @@ mod client;
 mod cluster;
 mod credentials;
 pub mod discovery;
+pub mod election;
 mod error;
 mod kubeconfig;
 pub mod lease;
 pub mod paging;
 mod retry;
+pub mod role;
 mod version_1;
 
 pub use access::{Access, ApiServer, KubeconfigFile};
 pub use client::{ca_file, client, fetch_ca_certificates};
 pub use cluster::Cluster;
-pub use error::{ClientError, Error};
+pub use error::{ClientError, Error, request};
+pub use retry::client as client_from_config;

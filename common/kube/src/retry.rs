@@ -24,7 +24,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 const QUEUE: usize = 1_024;
 
 /// Builds the client. kube's own retries are off: they also wait minutes for a server that is only unavailable.
-pub(crate) fn client(mut config: Config) -> Result<Client, ClientError> {
+pub fn client(mut config: Config) -> Result<Client, ClientError> {
     config.default_retry = false;
     let retry = RetryLayer::new(RetryAfter { retries: 0 });
     let Some(transport) = version_1::transport(&config)? else {

@@ -86,7 +86,7 @@ impl Scope {
         };
         let patterns = sorted(lines.iter().map(|line| &line.pattern));
         let fingerprint = fingerprint_with(&patterns);
-        let wider_fingerprints = (config.earlier_policies.iter())
+        let wider_fingerprints = (config.earlier_policies.iter().chain(&profiles::earlier_local_patterns(&config.profiles)))
             .map(|earlier| {
                 sorted(
                     earlier

@@ -7,6 +7,11 @@ use crate::scope::directory::directory_of;
 use crate::scope::policy::{ADD_ON, Line};
 use crate::scope::profile::{BUILT_IN, Class, Profile};
 
+/// The local patterns that each release has added since the table exists, oldest first. Add an entry for new patterns, so that
+/// the links of earlier releases resume without a resync.
+const ADDED_PATTERNS: [&[&str]; 1] =
+    [&["configmaps/*/etcd-sync-role", "apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io"]];
+
 /// See the module. A directory is that of a resource behind the Kubernetes prefix, without the last slash.
 #[derive(Clone, Debug, Default)]
 pub struct Profiles {
@@ -121,6 +126,17 @@ pub fn local_lines(own: &[Profile]) -> Vec<Line> {
         }
     }
     lines
+}
+
+/// The patterns of [`local_lines`] as each earlier release with this table computed them.
+pub(super) fn earlier_local_patterns(own: &[Profile]) -> Vec<Vec<String>> {
+    let of_operator: Vec<String> = own.iter().flat_map(Profile::patterns).collect();
+    let mut patterns: Vec<String> = local_lines(own).into_iter().map(|line| line.pattern).collect();
+    let before = |added: &&[&str]| {
+        patterns.retain(|pattern| !added.contains(&pattern.as_str()) || of_operator.contains(pattern));
+        patterns.clone()
+    };
+    ADDED_PATTERNS.iter().rev().map(before).collect()
 }
 
 #[cfg(test)]

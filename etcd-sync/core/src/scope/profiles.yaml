@@ -245,6 +245,18 @@
   why: The pod network of this cluster.
   source: https://github.com/alauda/acp-docs
 
+# The catalog: each cluster has its own installation
+- keys: [configmaps/*/etcd-sync-role]
+  class: local
+  label: catalog
+  why: The catalog publishes this cluster's role here; a copy would tell the standby's controllers that they may write.
+  source: https://kubernetes.io/docs/concepts/configuration/configmap/
+- keys: [apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io]
+  class: local
+  label: catalog
+  why: Registers this cluster's catalog; a copy without a running catalog would block the deletion of namespaces.
+  source: https://kubernetes.io/docs/concepts/extend-kubernetes/api-extension/apiserver-aggregation/
+
 # OpenShift: the cluster itself, its machines and its networks
 - keys: [config.openshift.io/**]
   class: local

@@ -67,6 +67,11 @@ fn decisions_by_default() {
         ("/registry/services/endpoints/team/web", "in"),
         ("/registry/endpointslices/team/web-x", "in"),
         ("/registry/configmaps/team/kube-root-ca.crt", "cluster_ca"),
+        ("/registry/configmaps/team/etcd-sync-role", "catalog"),
+        ("/registry/configmaps/team/etcd-sync-rules", "in"),
+        ("/registry/apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io", "catalog"),
+        ("/registry/apiextensions.k8s.io/customresourcedefinitions/pediaclusters.cluster.clusterpedia.io", "in"),
+        ("/registry/cluster.clusterpedia.io/pediaclusters/edge", "in"),
         ("/registry/clusterroles/system:node", "bootstrap_policy"),
         ("/registry/clusterrolebindings/system:node", "bootstrap_policy"),
         ("/registry/roles/team/system:r", "bootstrap_policy"),
@@ -407,4 +412,21 @@ proptest! {
             prop_assert_eq!(Rule::parse(rule.text()), Ok(rule));
         }
     }
+}
+
+#[test]
+fn a_link_from_before_the_catalog_resumes_without_a_resync() {
+    // The default fingerprint of commit d2ea7533.
+    assert!(scope().narrows("15deb0a43802c04a"));
+    let other_flags = ScopeConfig { excluded_namespaces: strings(&["team"]), ..ScopeConfig::default() };
+    assert!(!Scope::new(&other_flags).unwrap().matches("15deb0a43802c04a"));
+}
+
+#[test]
+fn earlier_policies_include_the_operators_profiles() {
+    let own = profile::parse("- {keys: [configmaps/*/etcd-sync-role, secrets/team/a], class: local}").unwrap();
+    let earlier = &profiles::earlier_local_patterns(&own)[0];
+    let has = |pattern: &str| earlier.iter().any(|earlier| earlier == pattern);
+    assert!(has("secrets/team/a") && has("configmaps/*/etcd-sync-role"));
+    assert!(!has("apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io"));
 }

@@ -1,0 +1,136 @@
+//! Validates a PediaCluster, and turns it into the settings of its feed.
+
+use etcd_sync_catalog_core::feed::{Alias, Source};
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use kube::Api;
+
+use super::Shared;
+use super::spec::{Desired, SecretKey, Spec};
+use crate::args::Gates;
+use crate::feed::Selection;
+use crate::remote::{self, Credentials, Endpoint};
+
+/// The settings of a feed.
+#[derive(PartialEq)]
+pub struct Settings {
+    pub endpoint: Endpoint,
+    pub selection: Selection,
+}
+
+/// The reason and message of the condition `Validated` for an invalid PediaCluster.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Refusal {
+    pub reason: &'static str,
+    pub message: String,
+}
+
+enum Failure {
+    Refused(Refusal),
+    /// The local API server or the database failed.
+    Undecided(String),
+}
+
+/// Returns the verdict, or the temporary failure that prevented one.
+pub async fn resolve(shared: &Shared, name: &str, desired: &Desired) -> Result<Result<Settings, Refusal>, String> {
+    let settings = async {
+        check_name(shared, name).await?;
+        let spec = desired.spec().ok_or_else(|| invalid("the spec does not match the schema of the CRD"))?;
+        let endpoint = endpoint(shared, &spec).await?;
+        let selection = selection(shared.gates, spec, desired)
+            .map_err(|message| Failure::Refused(Refusal { reason: "InvalidSyncResources", message }))?;
+        Ok(Settings { endpoint, selection })
+    };
+    match settings.await {
+        Ok(settings) => Ok(Ok(settings)),
+        Err(Failure::Refused(refusal)) => Ok(Err(refusal)),
+        Err(Failure::Undecided(problem)) => Err(problem),
+    }
+}
+
+async fn check_name(shared: &Shared, name: &str) -> Result<(), Failure> {
+    let feeds = shared.feeds.store.feeds().await.map_err(|error| Failure::Undecided(error.to_string()))?;
+    let is_taken = [Alias::Primary, Alias::Standby].iter().any(|alias| alias.name() == name)
+        || shared.pair_names.iter().any(|pair_name| pair_name == name)
+        || feeds.iter().any(|feed| feed.cluster == name && feed.source != Source::Kubernetes);
+    match is_taken {
+        true => Err(invalid(format!("the name {name:?} belongs to a cluster of the pair. Choose another name"))),
+        false => Ok(()),
+    }
+}
+
+async fn endpoint(shared: &Shared, spec: &Spec) -> Result<Endpoint, Failure> {
+    let data = |field: &Option<ByteString>| field.as_ref().map(|data| data.0.clone()).filter(|data| !data.is_empty());
+    let mut kubeconfig = data(&spec.kubeconfig);
+    let mut credentials = Credentials {
+        ca: data(&spec.ca_data),
+        token: data(&spec.token_data),
+        cert: data(&spec.cert_data),
+        key: data(&spec.key_data),
+        ..Credentials::default()
+    };
+    if let Some(from) = spec.authentication_from.as_ref().filter(|_| kubeconfig.is_none() && !credentials.has_user()) {
+        if !shared.gates.cluster_authentication_from_secret {
+            return Err(invalid(needs_gate("spec.authenticationFrom", "ClusterAuthenticationFromSecret")));
+        }
+        kubeconfig = secret(shared, from.kubeconfig.as_ref()).await?;
+        if kubeconfig.is_none() {
+            credentials.ca = secret(shared, from.ca.as_ref()).await?.or(credentials.ca);
+            credentials.token = secret(shared, from.token.as_ref()).await?;
+            credentials.cert = secret(shared, from.cert.as_ref()).await?;
+            credentials.key = secret(shared, from.key.as_ref()).await?;
+        }
+    }
+    if let Some(kubeconfig) = kubeconfig {
+        return remote::parse_kubeconfig(&kubeconfig).map_err(invalid);
+    }
+    let Some(url) = spec.apiserver.as_deref().filter(|url| !url.is_empty()) else {
+        return Err(invalid("set spec.kubeconfig, or spec.apiserver with credentials"));
+    };
+    if !credentials.has_user() {
+        return Err(invalid("spec.apiserver needs tokenData, or certData and keyData, or authenticationFrom"));
+    }
+    // Clusterpedia does not verify the server without a CA. The condition `Validated` warns about it.
+    credentials.insecure = credentials.ca.is_none();
+    Endpoint::new(url, credentials).map_err(invalid)
+}
+
+async fn secret(shared: &Shared, source: Option<&SecretKey>) -> Result<Option<Vec<u8>>, Failure> {
+    let Some(SecretKey { name, key }) = source else { return Ok(None) };
+    // The name becomes part of a URL, which is requested with the catalog's own credentials.
+    if !remote::is_name(name) {
+        return Err(invalid("spec.authenticationFrom has an invalid Secret name"));
+    }
+    let (api, path) = (Api::<Secret>::namespaced(shared.local.clone(), &shared.namespace), &shared.namespace);
+    let found = match common_kube::request("local cluster", &format!("read the Secret {path}/{name}"), api.get(name)).await {
+        Ok(found) => found,
+        Err(error) if error.is_transient() => return Err(Failure::Undecided(error.to_string())),
+        Err(error) => return Err(invalid(error.to_string())),
+    };
+    match found.data.and_then(|mut data| data.remove(key)).filter(|value| !value.0.is_empty()) {
+        Some(value) => Ok(Some(value.0)),
+        None => Err(invalid(format!("the Secret {path}/{name} has no value for the key {key:?}"))),
+    }
+}
+
+fn selection(gates: Gates, spec: Spec, desired: &Desired) -> Result<Selection, String> {
+    let groups = [spec.sync_resources, desired.listed_resources()?].concat();
+    if spec.sync_all_custom_resources && !gates.allow_sync_all_custom_resources {
+        return Err(needs_gate("spec.syncAllCustomResources", "AllowSyncAllCustomResources"));
+    }
+    if groups.iter().any(|entry| entry.group == "*") && !gates.allow_sync_all_resources {
+        return Err(needs_gate("the group \"*\"", "AllowSyncAllResources"));
+    }
+    let selection =
+        Selection { groups, all_custom_resources: spec.sync_all_custom_resources, ignore_leases: gates.ignore_sync_lease };
+    selection.check_size()?;
+    Ok(selection)
+}
+
+fn needs_gate(subject: &str, gate: &str) -> String {
+    format!("{subject} needs a feature gate. Start the catalog with --feature-gates={gate}=true")
+}
+
+fn invalid(message: impl Into<String>) -> Failure {
+    Failure::Refused(Refusal { reason: "InvalidConfig", message: message.into() })
+}

@@ -1,0 +1,229 @@
+//! Derives the status of a PediaCluster from the state of its feed, and writes it.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use common_runtime::clock;
+use common_runtime::retry::Backoff;
+use kube::Api;
+use kube::api::{DynamicObject, Patch, PatchParams};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::settings::{Refusal, Settings};
+use super::spec::{Desired, pedia_clusters};
+use crate::feed::{Health, Phase, Progress, State};
+
+/// The shortest time between two updates, which also limits the writes that a flapping cluster causes in the local one.
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The verdict on one generation of the spec.
+#[derive(Clone, Debug)]
+pub struct Validation {
+    generation: Option<i64>,
+    verdict: Result<Server, Refusal>,
+}
+
+#[derive(Clone, Debug)]
+struct Server {
+    url: String,
+    is_verified: bool,
+}
+
+/// Writes the status of one PediaCluster when it changes.
+pub struct StatusWriter {
+    api: Api<DynamicObject>,
+    name: String,
+    written: Value,
+}
+
+/// The status, reason and message of a condition.
+type Condition = (&'static str, &'static str, String);
+
+impl Validation {
+    pub fn new(generation: Option<i64>, verdict: &Result<Settings, Refusal>) -> Validation {
+        let server = |settings: &Settings| Server {
+            url: settings.endpoint.url().to_owned(),
+            is_verified: settings.endpoint.is_verified(),
+        };
+        Validation { generation, verdict: verdict.as_ref().map(server).map_err(Refusal::clone) }
+    }
+}
+
+impl StatusWriter {
+    pub fn new(local: kube::Client, name: &str, desired: &Desired) -> StatusWriter {
+        let api = Api::all_with(local, &pedia_clusters());
+        StatusWriter { api, name: name.to_owned(), written: desired.status().clone() }
+    }
+
+    /// Keeps the status up to date.
+    pub async fn follow(
+        &mut self,
+        mut validation: watch::Receiver<Option<Validation>>,
+        mut state: watch::Receiver<State>,
+    ) -> Infallible {
+        let mut backoff = Backoff::exponential(WRITE_INTERVAL, Duration::from_secs(30));
+        loop {
+            let current = validation.borrow_and_update().clone();
+            let status = current.map(|current| render(&current, &state.borrow_and_update(), &self.written, &now()));
+            if let Some(status) = status.filter(|status| *status != self.written) {
+                match self.write(status).await {
+                    Ok(()) => backoff.reset(),
+                    Err(error) => warn!("{error}"),
+                }
+                sleep(backoff.next_pause()).await;
+                continue;
+            }
+            tokio::select! {
+                Ok(()) = validation.changed() => {}
+                Ok(()) = state.changed() => {}
+                else => pending().await,
+            }
+        }
+    }
+
+    /// Reports that the feed no longer runs.
+    pub async fn write_shutdown(&mut self, validation: Option<Validation>) {
+        let Some(validation) = validation.filter(|validation| validation.verdict.is_ok()) else { return };
+        let state = State { phase: Phase::Stopped("the controller has stopped".to_owned()), ..State::default() };
+        if let Err(error) = self.write(render(&validation, &state, &self.written, &now())).await {
+            warn!("{error}");
+        }
+    }
+
+    async fn write(&mut self, status: Value) -> Result<(), common_kube::Error> {
+        let (params, patch) = (PatchParams::default(), Patch::Merge(json!({ "status": status })));
+        let what = format!("update the status of the PediaCluster {}", self.name);
+        common_kube::request("local cluster", &what, self.api.patch_status(&self.name, &params, &patch)).await?;
+        self.written = status;
+        Ok(())
+    }
+}
+
+fn now() -> String {
+    common_text::moment(clock::now_ms())
+}
+
+/// Builds the status. Conditions that keep their value also keep their time from `previous`.
+fn render(validation: &Validation, state: &State, previous: &Value, now: &str) -> Value {
+    let mut conditions = vec![
+        ("Validated", validated(validation, state)),
+        ("SynchroRunning", running(validation, state)),
+        ("ClusterHealthy", healthy(&state.health)),
+    ];
+    let ready = match conditions.iter().find(|(_, (status, ..))| *status != "True") {
+        Some((kind, (status, reason, _))) => ("False", "NotReady", format!("{kind} is {status}: {reason}")),
+        None => ("True", "Ready", String::new()),
+    };
+    conditions.push(("Ready", ready));
+    let conditions = conditions.into_iter().map(|(kind, (status, reason, message))| {
+        let since = since(find(&previous["conditions"], "type", kind), status, now);
+        json!({
+            "type": kind, "status": status, "reason": reason, "message": message,
+            "observedGeneration": validation.generation.unwrap_or(0), "lastTransitionTime": since,
+        })
+    });
+    json!({
+        "apiserver": validation.verdict.as_ref().map_or("", |server| &server.url),
+        "version": state.version.as_deref().or(previous["version"].as_str()).unwrap_or(""),
+        "conditions": conditions.collect::<Vec<_>>(),
+        "syncResources": resources(state, &previous["syncResources"], now),
+    })
+}
+
+fn validated(validation: &Validation, state: &State) -> Condition {
+    match (&validation.verdict, &state.health) {
+        (Err(refusal), _) => ("False", refusal.reason, refusal.message.clone()),
+        (_, Health::Rejected(problem)) => ("False", "InvalidConfig", problem.clone()),
+        (Ok(Server { is_verified: false, .. }), _) => {
+            ("True", "Validated", "the API server's certificate is not verified. Add its CA to the spec".to_owned())
+        }
+        _ => ("True", "Validated", String::new()),
+    }
+}
+
+fn running(validation: &Validation, state: &State) -> Condition {
+    match &state.phase {
+        _ if validation.verdict.is_err() => ("False", "WaitInit", "the PediaCluster is invalid".to_owned()),
+        Phase::Waiting => ("False", "WaitInit", "waiting for the cluster to be healthy".to_owned()),
+        Phase::Failed(problem) => ("False", "InitialFailed", problem.clone()),
+        Phase::Stopped(problem) => ("False", "Shutdown", problem.clone()),
+        Phase::Running if state.is_filling() => ("False", "Pending", "reading the cluster's objects".to_owned()),
+        Phase::Running => ("True", "Running", state.gaps().into_iter().chain(state.unmatched()).collect::<Vec<_>>().join("; ")),
+    }
+}
+
+fn healthy(health: &Health) -> Condition {
+    match health {
+        Health::Unknown => ("Unknown", "MonitorStop", "the cluster is not being checked".to_owned()),
+        Health::Healthy => ("True", "Healthy", String::new()),
+        Health::Unhealthy(problem) => ("False", "Unhealthy", problem.clone()),
+        Health::NotReachable(problem) | Health::Rejected(problem) => ("False", "NotReachable", problem.clone()),
+    }
+}
+
+fn resources(state: &State, previous: &Value, now: &str) -> Value {
+    let mut groups = BTreeMap::<&str, Vec<Value>>::new();
+    for (name, resource) in &state.resources {
+        let (status, reason, message) = match (&state.phase, &resource.progress) {
+            (Phase::Running, Progress::Listing) => ("Pending", "", ""),
+            (Phase::Running, Progress::Watching) => ("Syncing", "", ""),
+            (Phase::Running, Progress::Failed(problem)) => ("Error", "ResourceWatchFailed", problem.as_str()),
+            _ => ("Stop", "Pause", ""),
+        };
+        let before = find(&find(previous, "group", &name.group)["resources"], "name", &name.resource);
+        let condition = json!({
+            "version": resource.version, "storageVersion": resource.version,
+            "status": status, "reason": reason, "message": message, "initialListPhase": status == "Pending",
+            "lastTransitionTime": since(&before["syncConditions"][0], status, now),
+        });
+        groups.entry(&name.group).or_default().push(json!({
+            "name": name.resource, "kind": resource.kind, "namespaced": resource.namespaced, "syncConditions": [condition],
+        }));
+    }
+    groups.into_iter().map(|(group, resources)| json!({ "group": group, "resources": resources })).collect()
+}
+
+fn find<'a>(list: &'a Value, key: &str, value: &str) -> &'a Value {
+    list.as_array().and_then(|list| list.iter().find(|entry| entry[key] == value)).unwrap_or(&Value::Null)
+}
+
+fn since<'a>(previous: &'a Value, status: &str, now: &'a str) -> &'a str {
+    previous["lastTransitionTime"].as_str().filter(|_| previous["status"] == status).unwrap_or(now)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn valid() -> Validation {
+        Validation { generation: Some(3), verdict: Ok(Server { url: "https://a".into(), is_verified: true }) }
+    }
+
+    fn column(status: &Value, key: &str) -> Vec<String> {
+        status["conditions"].as_array().unwrap().iter().map(|entry| entry[key].as_str().unwrap().into()).collect()
+    }
+
+    #[test]
+    fn only_conditions_that_change_get_a_new_time() {
+        let mut state = State { phase: Phase::Running, health: Health::Healthy, ..State::default() };
+        let first = render(&valid(), &state, &Value::Null, "t1");
+        assert_eq!(column(&first, "reason"), ["Validated", "Running", "Healthy", "Ready"]);
+        assert_eq!(render(&valid(), &state, &first, "t2"), first);
+        state.health = Health::Unhealthy("status 500".into());
+        let second = render(&valid(), &state, &first, "t2");
+        assert_eq!(column(&second, "reason"), ["Validated", "Running", "Unhealthy", "NotReady"]);
+        assert_eq!(column(&second, "lastTransitionTime"), ["t1", "t1", "t2", "t2"]);
+    }
+
+    #[test]
+    fn rejected_credentials_make_the_configuration_invalid() {
+        let state = State { health: Health::Rejected("401".into()), ..State::default() };
+        let status = render(&valid(), &state, &Value::Null, "t");
+        assert_eq!(column(&status, "reason"), ["InvalidConfig", "WaitInit", "NotReachable", "NotReady"]);
+    }
+}

@@ -1,0 +1,176 @@
+//! Watches the CRDs and APIServices of a cluster, so that new resources are found at once.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use common_runtime::retry::Backoff;
+use etcd_sync_catalog_core::kind::{GroupResource, Kind};
+use serde::Deserialize;
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
+
+use super::discovery::{SERVED_MAX, too_many, validate};
+use super::plan::Served;
+use crate::remote::{Error, Event, List, Remote};
+
+const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+const API_SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
+/// CRDs are large because of their schemas.
+const PAGE_SIZE: u32 = 100;
+
+/// The established custom resources of a cluster.
+#[derive(Default)]
+pub struct Definitions {
+    /// `None` until the first attempt to list them has ended. After a failure, `served` has the last known resources.
+    pub outcome: Option<Result<(), Error>>,
+    pub served: BTreeMap<GroupResource, Served>,
+}
+
+#[derive(Deserialize)]
+struct Crd {
+    spec: Spec,
+    status: Status,
+}
+
+#[derive(Deserialize)]
+struct Spec {
+    group: String,
+    scope: String,
+    names: Names,
+    versions: Vec<Version>,
+    conversion: Option<Conversion>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Names {
+    plural: String,
+    singular: Option<String>,
+    kind: String,
+    short_names: Option<Vec<String>>,
+    categories: Option<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+struct Version {
+    name: String,
+    served: bool,
+    storage: bool,
+}
+
+#[derive(Deserialize)]
+struct Conversion {
+    strategy: String,
+}
+
+#[derive(Deserialize)]
+struct Status {
+    conditions: Option<Vec<Condition>>,
+}
+
+#[derive(Deserialize)]
+struct Condition {
+    r#type: String,
+    status: String,
+}
+
+/// Keeps `definitions` up to date, and notifies `changed` of each change.
+pub async fn follow_crds(remote: &Remote, definitions: &watch::Sender<Definitions>, changed: &Notify) -> Infallible {
+    let mut backoff = backoff();
+    loop {
+        let Err(error) = read_crds(remote, definitions, changed, &mut backoff).await;
+        if error != Error::Status(410) {
+            definitions.send_modify(|definitions| {
+                // Without the permission, the known resources would never be corrected.
+                if error == Error::Status(403) {
+                    definitions.served.clear();
+                }
+                if definitions.outcome.replace(Err(error)).is_none_or(|outcome| outcome.is_ok()) {
+                    changed.notify_one();
+                }
+            });
+        }
+        sleep(backoff.next_pause()).await;
+    }
+}
+
+/// Notifies `changed` of each change of an APIService. After a failure, the periodic discovery finds the changes.
+pub async fn follow_api_services(remote: &Remote, changed: &Notify) -> Infallible {
+    let mut backoff = backoff();
+    loop {
+        let _: Result<Infallible, Error> = async {
+            let mut list = List::new(remote, API_SERVICES, PAGE_SIZE);
+            while list.next().await?.is_some() {}
+            let mut watch = list.watch();
+            loop {
+                changed.notify_one();
+                watch.next().await?;
+                backoff.reset();
+            }
+        }
+        .await;
+        sleep(backoff.next_pause()).await;
+    }
+}
+
+async fn read_crds(
+    remote: &Remote,
+    definitions: &watch::Sender<Definitions>,
+    changed: &Notify,
+    backoff: &mut Backoff,
+) -> Result<Infallible, Error> {
+    let (mut list, mut served) = (List::new(remote, CRDS, PAGE_SIZE), BTreeMap::new());
+    while let Some(object) = list.next().await? {
+        apply(&mut served, Event::Put(object))?;
+    }
+    definitions.send_replace(Definitions { outcome: Some(Ok(())), served });
+    changed.notify_one();
+    let mut watch = list.watch();
+    loop {
+        let (event, mut result) = (watch.next().await?, Ok(false));
+        definitions.send_modify(|definitions| result = apply(&mut definitions.served, event));
+        if result? {
+            changed.notify_one();
+        }
+        backoff.reset();
+    }
+}
+
+/// Returns whether the resources changed.
+fn apply(served: &mut BTreeMap<GroupResource, Served>, event: Event) -> Result<bool, Error> {
+    let (Event::Put(json) | Event::Delete(json)) = &event;
+    let Ok(crd) = serde_json::from_slice::<Crd>(json) else { return Ok(false) };
+    let resource = GroupResource::new(&crd.spec.group, &crd.spec.names.plural);
+    match crd.into_kind().filter(|_| matches!(event, Event::Put(_))) {
+        Some(_) if served.len() >= SERVED_MAX && !served.contains_key(&resource) => Err(too_many()),
+        Some(kind) => {
+            let new = Served { kind, is_custom: true };
+            Ok(served.insert(resource, new.clone()) != Some(new))
+        }
+        None => Ok(served.remove(&resource).is_some()),
+    }
+}
+
+impl Crd {
+    /// `None` if the resource is not served.
+    fn into_kind(self) -> Option<Kind> {
+        let Spec { group, scope, names, mut versions, conversion } = self.spec;
+        self.status.conditions?.iter().find(|one| one.r#type == "Established" && one.status == "True")?;
+        versions.sort_by_key(|version| !version.storage);
+        validate(Kind {
+            resource: GroupResource::new(&group, &names.plural),
+            kind: names.kind,
+            singular: names.singular.unwrap_or_default(),
+            namespaced: scope == "Namespaced",
+            versions: versions.into_iter().filter(|version| version.served).map(|version| version.name).collect(),
+            same_in_all_versions: conversion.is_none_or(|conversion| conversion.strategy == "None"),
+            short_names: names.short_names.unwrap_or_default(),
+            categories: names.categories.unwrap_or_default(),
+        })
+    }
+}
+
+fn backoff() -> Backoff {
+    Backoff::exponential(Duration::from_secs(1), Duration::from_secs(30))
+}

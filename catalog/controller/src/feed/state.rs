@@ -1,0 +1,103 @@
+//! The state of a running feed. The PediaCluster's status and the stored feed are both derived from it.
+
+use std::collections::BTreeMap;
+
+use etcd_sync_catalog_core::kind::GroupResource;
+
+/// The number of names in one message.
+const NAMES_SHOWN: usize = 3;
+
+/// The state of a feed.
+#[derive(Clone, Debug, Default)]
+pub struct State {
+    pub phase: Phase,
+    pub health: Health,
+    /// The cluster's Kubernetes version.
+    pub version: Option<String>,
+    /// The time of the last successful health check, in Unix milliseconds; 0 if there was none.
+    pub last_contact_ms: i64,
+    pub resources: BTreeMap<GroupResource, ResourceState>,
+    /// The reasons why some selected resources may be unknown.
+    pub discovery_problems: Vec<String>,
+    /// The selected names that the cluster does not serve.
+    pub not_served: Vec<String>,
+}
+
+/// The activity of a feed.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum Phase {
+    /// It waits for a healthy cluster and its discovery data.
+    #[default]
+    Waiting,
+    Running,
+    /// It failed, and will try again.
+    Failed(String),
+    /// A limit stopped it.
+    Stopped(String),
+}
+
+/// The result of the last health check.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum Health {
+    #[default]
+    Unknown,
+    Healthy,
+    /// The API server answers, but is not ready.
+    Unhealthy(String),
+    NotReachable(String),
+    /// The credentials or the CA are wrong.
+    Rejected(String),
+}
+
+/// The state of one selected resource.
+#[derive(Clone, Debug)]
+pub struct ResourceState {
+    pub kind: String,
+    pub namespaced: bool,
+    pub version: String,
+    pub progress: Progress,
+}
+
+/// The step that a resource has reached.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Progress {
+    Listing,
+    Watching,
+    Failed(String),
+}
+
+impl State {
+    /// Whether a resource has not been listed yet.
+    pub fn is_filling(&self) -> bool {
+        self.resources.values().any(|resource| resource.progress == Progress::Listing)
+    }
+
+    /// The reason why the rows do not follow the cluster.
+    pub fn problem(&self) -> Option<String> {
+        match (&self.phase, &self.health) {
+            (Phase::Stopped(problem), _) => Some(problem.clone()),
+            (_, Health::Unhealthy(problem)) => Some(format!("Unhealthy: {problem}")),
+            (_, Health::NotReachable(problem) | Health::Rejected(problem)) => Some(format!("NotReachable: {problem}")),
+            (Phase::Failed(problem), _) => Some(problem.clone()),
+            (Phase::Waiting, _) => Some("the catalog is connecting to the cluster".to_owned()),
+            (Phase::Running, _) => self.gaps(),
+        }
+    }
+
+    /// Describes the selected resources that cannot be read.
+    pub fn gaps(&self) -> Option<String> {
+        let failed = self.resources.iter().filter(|(_, resource)| matches!(resource.progress, Progress::Failed(_)));
+        let failed = names("cannot read", &failed.map(|(name, _)| name.to_string()).collect::<Vec<_>>());
+        let problems: Vec<_> = failed.into_iter().chain(self.discovery_problems.iter().take(NAMES_SHOWN).cloned()).collect();
+        (!problems.is_empty()).then(|| problems.join("; "))
+    }
+
+    /// Describes the selected names that match nothing.
+    pub fn unmatched(&self) -> Option<String> {
+        names("the cluster does not serve", &self.not_served)
+    }
+}
+
+fn names(prefix: &str, names: &[String]) -> Option<String> {
+    (!names.is_empty()).then(|| format!("{prefix} {}", common_text::first(names, names.len() as u64, NAMES_SHOWN)))
+}

@@ -1,0 +1,284 @@
+//! Collects the changes of all resources of one cluster, and commits them in batches.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use etcd_sync_catalog_core::feed::{Feed, FillProgress, Source};
+use etcd_sync_catalog_core::kind::{GroupResource, Kind};
+use etcd_sync_catalog_core::row::{Change, Position, Row};
+use etcd_sync_catalog_store::{BATCH_BYTES_MAX, BATCH_CHANGES_MAX, BATCH_TIME_MAX, Batch, Space, Sweep, Usage};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Mutex, Notify, watch};
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::plan::Target;
+use super::state::{Phase, State};
+use super::shared::{Shared, now_ms};
+use super::stop::Stop;
+
+/// Smaller than the store's limits, so that many clusters need little memory and no batch delays the pair's feeds for long.
+const CHANGES_MAX: usize = BATCH_CHANGES_MAX / 4;
+const BYTES_MAX: usize = BATCH_BYTES_MAX / 4;
+const ROWS_PER_READ: u32 = 100;
+
+/// The only writer of one cluster's rows. After an error it must be replaced, because the stored state may differ from its own.
+pub struct Writer<'a> {
+    shared: &'a Shared,
+    name: &'a str,
+    state: &'a watch::Sender<State>,
+    pending: Mutex<Pending>,
+    has_changes: Notify,
+}
+
+/// An order-independent digest of the versions of some rows.
+#[derive(Default, PartialEq)]
+pub struct Digest(u64);
+
+#[derive(Default)]
+struct Pending {
+    feed: Feed,
+    /// The form of the stored rows by resource name. It is saved in [`Feed::resume`].
+    forms: BTreeMap<String, Form>,
+    changes: Vec<Change>,
+    bytes: usize,
+    kinds: Vec<Kind>,
+    usage: Usage,
+    /// The last revision that was invented for an object without a numeric resource version.
+    substitute: i64,
+}
+
+/// The settings that decide the JSON of a row. If they change, rows are rewritten although their revision is the same.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+struct Form {
+    version: String,
+    redaction: String,
+}
+
+impl<'a> Writer<'a> {
+    /// Loads the stored feed, or prepares a new one.
+    pub async fn open(shared: &'a Shared, name: &'a str, state: &'a watch::Sender<State>) -> Result<Writer<'a>, Stop> {
+        let feed = match shared.store.feeds().await?.into_iter().find(|feed| feed.cluster == name) {
+            Some(feed) if feed.source != Source::Kubernetes => {
+                return Err(Stop::Failed("the name belongs to a cluster of the pair".to_owned()));
+            }
+            Some(feed) => feed,
+            None => {
+                // This tells the store that the feed starts over, in case the command `forget` deleted it.
+                shared.store.begin_fill(name, "", Some("/"), false).await?;
+                let fill = Some(FillProgress::default());
+                Feed { cluster: name.to_owned(), source: Source::Kubernetes, fill, ..Feed::default() }
+            }
+        };
+        let forms = BTreeMap::deserialize(&feed.resume["forms"]).unwrap_or_default();
+        let pending = Pending { feed, forms, usage: shared.store.usage(name).await?, ..Pending::default() };
+        let writer = Writer { shared, name, state, pending: Mutex::new(pending), has_changes: Notify::new() };
+        writer.delete_outdated_history().await?;
+        Ok(writer)
+    }
+
+    /// Commits pending changes after a short wait, and saves each change of the feed's state.
+    pub async fn keep_committing(&self) -> Result<Infallible, Stop> {
+        let mut state = self.state.subscribe();
+        loop {
+            state.mark_unchanged();
+            self.commit(&mut *self.pending.lock().await).await?;
+            tokio::select! {
+                () = self.has_changes.notified() => {}
+                _ = state.changed() => {}
+            }
+            sleep(BATCH_TIME_MAX).await;
+        }
+    }
+
+    /// Stores the discovery data of new targets.
+    pub async fn declare(&self, targets: &[Target]) -> Result<(), Stop> {
+        let pending = &mut *self.pending.lock().await;
+        for target in targets {
+            pending.forms.entry(target.kind.resource.to_string()).or_insert_with(|| self.form(target));
+            pending.kinds.push(target.kind.clone());
+        }
+        self.commit(pending).await
+    }
+
+    /// Deletes the rows and the history of each stored resource that `keep` refuses.
+    pub async fn retain(&self, keep: impl Fn(&GroupResource) -> bool) -> Result<(), Stop> {
+        let pending = &mut *self.pending.lock().await;
+        for resource in self.stored_resources().await?.iter().filter(|resource| !keep(resource)) {
+            self.commit(pending).await?;
+            self.shared.store.forget_resource(self.name, resource).await?;
+            pending.forms.remove(&resource.to_string());
+            pending.usage = self.shared.store.usage(self.name).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds the change that `decode` returns. It is called under the lock, so that at most one decoded object waits in memory.
+    /// A put is added to `digest`.
+    pub async fn push(&self, digest: Option<&mut Digest>, decode: impl FnOnce() -> Option<Change>) -> Result<(), Stop> {
+        let pending = &mut *self.pending.lock().await;
+        let Some(mut change) = decode() else { return Ok(()) };
+        let (revision, bytes) = match &mut change {
+            Change::Put(new) => (&mut new.row.revision, new.row.object.0.len()),
+            Change::Delete { revision, key } => (revision, key.len()),
+        };
+        *revision = pending.observe(*revision);
+        if let (Some(digest), Change::Put(new)) = (digest, &change) {
+            digest.add(&new.row);
+            pending.feed.fill.iter_mut().for_each(|fill| fill.done += 1);
+        }
+        pending.bytes += bytes;
+        pending.changes.push(change);
+        if pending.changes.len() >= CHANGES_MAX || pending.bytes >= BYTES_MAX {
+            return self.commit(pending).await;
+        }
+        self.has_changes.notify_one();
+        Ok(())
+    }
+
+    /// Starts to record the rows of a list.
+    pub async fn begin_list(&self, target: &Target) -> Result<(), Stop> {
+        let pending = &mut *self.pending.lock().await;
+        // Changes from before the list must not count as seen by it.
+        if !pending.changes.is_empty() {
+            self.commit(pending).await?;
+        }
+        let (from, until) = key_range(&target.kind.resource);
+        let rewrite = pending.forms.get(&target.kind.resource.to_string()) != Some(&self.form(target));
+        Ok(self.shared.store.begin_fill(self.name, &from, Some(&until), rewrite).await?)
+    }
+
+    /// Deletes the rows that a finished list did not have. Returns the digest of the resource's stored rows.
+    pub async fn end_list(&self, target: &Target, revision: Option<i64>) -> Result<Digest, Stop> {
+        let (store, resource) = (&self.shared.store, &target.kind.resource);
+        let (from, until) = key_range(resource);
+        {
+            let pending = &mut *self.pending.lock().await;
+            let began = Position { revision: pending.observe(revision.unwrap_or(0)), ..pending.feed.position };
+            self.commit(pending).await?;
+            store.sweep(Sweep { cluster: self.name, from: &from, until: Some(&until), began, now_ms: now_ms() }).await?;
+            pending.usage = store.usage(self.name).await?;
+        }
+        let (mut snapshot, mut digest, mut after) = (store.snapshot(self.name).await?, Digest::default(), from);
+        while after < until {
+            let rows = snapshot.rows_after(&after, ROWS_PER_READ).await?;
+            rows.iter().filter(|stored| stored.row.key < until).for_each(|stored| digest.add(&stored.row));
+            after = rows.last().map_or(&until, |last| &last.row.key).clone();
+        }
+        Ok(digest)
+    }
+
+    /// Records that a resource's rows have the current form. After a change of the redaction, its history is deleted.
+    pub async fn confirm_form(&self, target: &Target) -> Result<(), Stop> {
+        let (pending, resource, form) = (&mut *self.pending.lock().await, &target.kind.resource, self.form(target));
+        if pending.forms.get(&resource.to_string()).is_none_or(|old| old.redaction != form.redaction) {
+            self.shared.store.delete_history(self.name, Some(resource)).await?;
+        }
+        pending.forms.insert(resource.to_string(), form);
+        Ok(())
+    }
+
+    /// Starts a timeline, in which every change replaces the stored row whatever its revision.
+    pub async fn start_timeline(&self, resource: &GroupResource) -> Result<(), Stop> {
+        let pending = &mut *self.pending.lock().await;
+        self.commit(pending).await?;
+        pending.feed.position = Position { timeline: pending.feed.position.timeline + 1, revision: 0 };
+        pending.feed.timeline_reason = format!("the cluster lists older {resource} than the catalog has");
+        warn!(cluster = self.name, %resource, "the cluster was restored or replaced; starting a new timeline");
+        Ok(())
+    }
+
+    async fn commit(&self, pending: &mut Pending) -> Result<(), Stop> {
+        let store = &self.shared.store;
+        if !pending.changes.is_empty() && store.space() != Space::Enough {
+            return Err(Stop::NoSpace);
+        }
+        let is_filling = pending.describe(&self.state.borrow());
+        let Pending { feed, changes, kinds, .. } = &*pending;
+        store.apply(Batch { feed, changes, kinds, now_ms: now_ms() }).await?;
+        (pending.changes, pending.kinds, pending.bytes) = (Vec::new(), Vec::new(), 0);
+        if self.state.borrow().phase != Phase::Running {
+            return Ok(());
+        }
+        let usage = store.usage(self.name).await?;
+        let before = std::mem::replace(&mut pending.usage, usage);
+        let limits = &self.shared.limits;
+        for (unit, flag, now, before, limit) in [
+            ("objects", "--feed-max-rows", usage.rows, before.rows, limits.feed_max_rows),
+            ("bytes", "--feed-max-bytes", usage.bytes, before.bytes, limits.feed_max_bytes),
+        ] {
+            // A fill that adds nothing may continue, because its sweep can bring the cluster below the limit again.
+            if now > limit && (now > before || !is_filling) {
+                return Err(Stop::Limit(format!(
+                    "the feed stopped at {now} {unit}, because the limit is {limit}. Select fewer resources, or raise {flag}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the history that has values which are now redacted. This does not wait for a cluster that may be down.
+    async fn delete_outdated_history(&self) -> Result<(), Stop> {
+        let forms = self.pending.lock().await.forms.clone();
+        for resource in self.stored_resources().await? {
+            if self.shared.decoder.excludes(&resource) {
+                self.shared.store.forget_resource(self.name, &resource).await?;
+            } else if forms.get(&resource.to_string()).is_none_or(|form| form.redaction != self.redaction(&resource)) {
+                self.shared.store.delete_history(self.name, Some(&resource)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn stored_resources(&self) -> Result<Vec<GroupResource>, Stop> {
+        let kinds = self.shared.store.kinds().await?.into_iter();
+        Ok(kinds.filter(|(cluster, _)| cluster == self.name).map(|(_, kind)| kind.resource).collect())
+    }
+
+    fn form(&self, target: &Target) -> Form {
+        Form { version: target.version.clone(), redaction: self.redaction(&target.kind.resource) }
+    }
+
+    fn redaction(&self, resource: &GroupResource) -> String {
+        let mut fingerprints = self.shared.decoder.fingerprints();
+        ["*", &resource.to_string()].map(|name| fingerprints.remove(name).unwrap_or_default()).join("/")
+    }
+}
+
+impl Pending {
+    /// Advances the position. An aggregated API server need not use numbers; its changes get increasing substitutes.
+    fn observe(&mut self, revision: i64) -> i64 {
+        if revision > 0 {
+            self.feed.position.revision = self.feed.position.revision.max(revision);
+            return revision;
+        }
+        self.substitute = (self.substitute + 1).max(now_ms() * 1_000);
+        self.substitute
+    }
+
+    /// Copies the state into the stored feed. Returns whether a fill is running.
+    fn describe(&mut self, state: &State) -> bool {
+        self.feed.problem = state.problem();
+        self.feed.last_contact_ms = self.feed.last_contact_ms.max(state.last_contact_ms);
+        self.feed.resume = serde_json::json!({ "forms": self.forms });
+        if state.phase == Phase::Running {
+            self.feed.fill = state.is_filling().then(|| self.feed.fill.unwrap_or_default());
+        }
+        state.is_filling()
+    }
+}
+
+impl Digest {
+    fn add(&mut self, row: &Row) {
+        let mut hasher = DefaultHasher::new();
+        (&row.key, row.revision, &row.uid).hash(&mut hasher);
+        self.0 = self.0.wrapping_add(hasher.finish());
+    }
+}
+
+/// The first key of a resource, and the key after its last one.
+fn key_range(resource: &GroupResource) -> (String, String) {
+    let GroupResource { group, resource } = resource;
+    (format!("{group}/{resource}/"), format!("{group}/{resource}0"))
+}

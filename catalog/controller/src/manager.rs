@@ -1,0 +1,155 @@
+//! Watches PediaClusters and ClusterSyncResources, and keeps one task for each cluster.
+//!
+//! There is no finalizer, because it would block deletions on a standby and after an uninstallation. Instead, a stored feed
+//! without a PediaCluster gets a task that deletes its rows.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use common_runtime::Shutdown;
+use etcd_sync_catalog_core::feed::Source;
+use futures_util::{Stream, StreamExt};
+use kube::api::{ApiResource, DynamicObject};
+use kube::runtime::watcher::{self, Event};
+use kube::{Api, ResourceExt};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tracing::{info, warn};
+
+use crate::cluster::{self, Desired, Shared};
+
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+const ORPHAN_INTERVAL: Duration = Duration::from_secs(60);
+/// The time for the last status updates.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+type Objects = BTreeMap<String, Arc<DynamicObject>>;
+
+/// Runs the controller until `stop`. Dropping the future cancels all its tasks.
+pub async fn run(shared: &Arc<Shared>, mut stop: Shutdown) {
+    let mut cluster_updates = pin!(objects(&shared.local, cluster::pedia_clusters()));
+    let mut list_updates = pin!(objects(&shared.local, cluster::cluster_sync_resources()));
+    let (mut clusters, mut lists) = (None, None);
+    let mut tasks = Tasks { shared: shared.clone(), stop: stop.clone(), running: JoinSet::new(), inputs: BTreeMap::new() };
+    let mut orphans = interval(ORPHAN_INTERVAL);
+    orphans.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            biased;
+            () = stop.requested() => break,
+            Some(update) = list_updates.next() => lists = Some(update),
+            Some(update) = cluster_updates.next() => clusters = Some(update),
+            Some(Ok(name)) = tasks.running.join_next() => drop(tasks.inputs.remove(&name)),
+            _ = orphans.tick(), if clusters.is_some() => {
+                // A database that is down is reported by the feeds, and the next tick tries again.
+                let feeds = shared.feeds.store.feeds().await.unwrap_or_default();
+                for feed in feeds.iter().filter(|feed| feed.source == Source::Kubernetes) {
+                    tasks.start(&feed.cluster, || desired(clusters.as_ref(), lists.as_ref(), &feed.cluster));
+                }
+            }
+        }
+        let desired = |name: &str| desired(clusters.as_ref(), lists.as_ref(), name);
+        for (name, input) in &tasks.inputs {
+            let new = desired(name);
+            if *input.borrow() != new {
+                input.send_replace(new);
+            }
+        }
+        for name in clusters.iter().flat_map(Objects::keys) {
+            tasks.start(name, || desired(name));
+        }
+    }
+    let _ = timeout(STOP_TIMEOUT, async { while tasks.running.join_next().await.is_some() {} }).await;
+}
+
+struct Tasks {
+    shared: Arc<Shared>,
+    stop: Shutdown,
+    running: JoinSet<String>,
+    inputs: BTreeMap<String, watch::Sender<Option<Desired>>>,
+}
+
+impl Tasks {
+    /// Starts a cluster's task, unless it has one.
+    fn start(&mut self, name: &str, desired: impl FnOnce() -> Option<Desired>) {
+        if self.inputs.contains_key(name) {
+            return;
+        }
+        let (input, desired) = watch::channel(desired());
+        self.inputs.insert(name.to_owned(), input);
+        let (shared, name, stop) = (self.shared.clone(), name.to_owned(), self.stop.clone());
+        self.running.spawn(async move {
+            cluster::run(&shared, &name, desired, stop).await;
+            name
+        });
+    }
+}
+
+fn desired(clusters: Option<&Objects>, lists: Option<&Objects>, name: &str) -> Option<Desired> {
+    Some(Desired::new(clusters?.get(name)?.clone(), |list| lists.map(|lists| lists.get(list).cloned())))
+}
+
+/// Yields all objects of a resource after each complete list and each change. Objects that are being deleted are left out.
+fn objects(local: &kube::Client, resource: ApiResource) -> impl Stream<Item = Objects> + use<> {
+    let events = watcher::watcher(Api::<DynamicObject>::all_with(local.clone(), &resource), watcher::Config::default());
+    let (mut current, mut listed, mut logged) = (Objects::new(), Objects::new(), None);
+    events.filter_map(move |event| {
+        let is_failure = event.is_err();
+        let is_update = match event {
+            Ok(event) => {
+                logged.take_if(|_| !matches!(event, Event::Init));
+                apply(event, &mut current, &mut listed)
+            }
+            Err(error) => {
+                log(&resource.plural, &error, &mut logged);
+                false
+            }
+        };
+        let update = is_update.then(|| current.clone());
+        async move {
+            if is_failure {
+                sleep(RETRY_PAUSE).await;
+            }
+            update
+        }
+    })
+}
+
+/// Returns whether `current` is new.
+fn apply(event: Event<DynamicObject>, current: &mut Objects, listed: &mut Objects) -> bool {
+    let put = |objects: &mut Objects, mut object: DynamicObject| {
+        (object.metadata.managed_fields, object.metadata.annotations) = (None, None);
+        match object.metadata.deletion_timestamp {
+            Some(_) => objects.remove(&object.name_any()),
+            None => objects.insert(object.name_any(), Arc::new(object)),
+        };
+    };
+    let is_update = !matches!(event, Event::Init | Event::InitApply(_));
+    match event {
+        Event::Init => listed.clear(),
+        Event::InitApply(object) => put(listed, object),
+        Event::InitDone => *current = std::mem::take(listed),
+        Event::Apply(object) => put(current, object),
+        Event::Delete(object) => drop(current.remove(&object.name_any())),
+    }
+    is_update
+}
+
+fn log(plural: &str, error: &watcher::Error, logged: &mut Option<String>) {
+    use watcher::Error::{InitialListFailed, WatchError, WatchStartFailed};
+    let text = error.to_string();
+    match error {
+        _ if logged.as_ref() == Some(&text) => {}
+        WatchError(status) if status.code == 410 => {}
+        InitialListFailed(kube::Error::Api(status)) | WatchStartFailed(kube::Error::Api(status))
+            if status.code == 404 =>
+        {
+            info!("waiting for the CRD {plural}.cluster.clusterpedia.io to be installed");
+        }
+        _ => warn!("cannot watch {plural} in the local cluster: {text}"),
+    }
+    *logged = Some(text);
+}

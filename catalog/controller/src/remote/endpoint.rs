@@ -1,0 +1,150 @@
+//! The address and credentials of a PediaCluster. These types can hold only data, so no file is opened and no program is run.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use common_runtime::pem;
+use common_text::causes;
+use http::Uri;
+use kube::config::AuthInfo;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const URL_BYTES_MAX: usize = 2_048;
+
+/// An API server with its credentials.
+#[derive(Clone, PartialEq)]
+pub struct Endpoint {
+    url: String,
+    pub(super) credentials: Credentials,
+}
+
+/// Inline credentials and TLS settings. Certificates and keys are PEM.
+#[derive(Clone, Default, PartialEq)]
+pub struct Credentials {
+    pub ca: Option<Vec<u8>>,
+    pub insecure: bool,
+    pub server_name: Option<String>,
+    pub token: Option<Vec<u8>>,
+    pub cert: Option<Vec<u8>>,
+    pub key: Option<Vec<u8>>,
+    pub username: Option<String>,
+    pub password: Option<String>,
+    pub impersonation: Impersonation,
+}
+
+/// The user to impersonate, with the keys of a kubeconfig.
+#[derive(Clone, Default, PartialEq, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Impersonation {
+    r#as: Option<String>,
+    as_uid: Option<String>,
+    as_groups: Option<Vec<String>>,
+    as_user_extra: Option<HashMap<String, Vec<String>>>,
+}
+
+impl Credentials {
+    /// Whether there is a token, or a certificate with its key.
+    pub fn has_user(&self) -> bool {
+        self.token.is_some() || self.cert.is_some() && self.key.is_some()
+    }
+}
+
+impl Endpoint {
+    /// Validates the URL and the credentials. Errors quote neither.
+    pub fn new(url: &str, credentials: Credentials) -> Result<Endpoint, String> {
+        let url = if url.contains("://") { url.trim().to_owned() } else { format!("https://{}", url.trim()) };
+        let is_plain = url.len() <= URL_BYTES_MAX && !url.contains(['@', '?', '#']);
+        let parsed = url.parse::<Uri>().ok().filter(|uri| is_plain && uri.host().is_some_and(|host| !host.is_empty()));
+        match parsed.as_ref().map(Uri::scheme_str) {
+            Some(Some("https")) => {}
+            // Plain HTTP would expose the credentials, and would let a PediaCluster send requests to any local service.
+            Some(_) => return Err("the API server's URL must start with https://".to_owned()),
+            None => {
+                return Err("the API server's URL must look like https://10.0.0.1:6443, without a user or a query".into());
+            }
+        }
+        let endpoint = Endpoint { url: url.trim_end_matches('/').to_owned(), credentials };
+        endpoint.config()?;
+        Ok(endpoint)
+    }
+
+    /// The URL, which contains no credentials.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Whether the server's certificate is verified.
+    pub fn is_verified(&self) -> bool {
+        !self.credentials.insecure
+    }
+
+    /// Builds a client that uses no proxy, follows no redirect and accepts no compression.
+    pub(super) fn client(&self) -> Result<kube::Client, String> {
+        common_kube::client_from_config(self.config()?)
+            .map_err(|error| format!("the credentials cannot be used: {}", causes(&error)))
+    }
+
+    fn config(&self) -> Result<kube::Config, String> {
+        let Credentials { ca, insecure, server_name, token, cert, key, username, password, impersonation } =
+            self.credentials.clone();
+        let authorities = |ca: Vec<u8>| match pem::certificates(&String::from_utf8_lossy(&ca)) {
+            Ok(found) => Ok(found.iter().map(|certificate| certificate.to_vec()).collect()),
+            Err(error) => Err(format!("the CA data cannot be used: {}", causes(&error))),
+        };
+        let token = token.map(|token| String::from_utf8_lossy(&token).trim().to_owned());
+        if token.as_ref().is_some_and(|token| !token.bytes().all(|byte| byte.is_ascii_graphic())) {
+            return Err("the token has spaces or characters outside ASCII. Check its base64 encoding".to_owned());
+        }
+        if cert.is_some() != key.is_some() {
+            return Err("a client certificate and its key must be set together".to_owned());
+        }
+        let mut config = kube::Config::new(self.url.parse().map_err(|_| "the API server's URL is invalid")?);
+        config.root_cert = ca.map(authorities).transpose()?;
+        config.accept_invalid_certs = insecure;
+        config.tls_server_name = server_name;
+        config.connect_timeout = Some(CONNECT_TIMEOUT);
+        config.disable_compression = true;
+        config.auth_info = AuthInfo {
+            token: token.map(Into::into),
+            client_certificate_data: cert.map(|cert| STANDARD.encode(cert)),
+            client_key_data: key.map(|key| STANDARD.encode(key).into()),
+            username,
+            password: password.map(Into::into),
+            impersonate: impersonation.r#as,
+            impersonate_uid: impersonation.as_uid,
+            impersonate_groups: impersonation.as_groups,
+            impersonate_user_extra: impersonation.as_user_extra,
+            ..AuthInfo::default()
+        };
+        Ok(config)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_plain_https_urls_are_accepted() {
+        let url = |text| Endpoint::new(text, Credentials::default()).map(|endpoint| endpoint.url);
+        assert_eq!(url("[::1]:6443").unwrap(), "https://[::1]:6443");
+        assert_eq!(url("https://a.example/k8s/clusters/c1/").unwrap(), "https://a.example/k8s/clusters/c1");
+        for text in ["http://a.example", "unix:///a.sock", "https://u:s3cr3t@a", "https://a/?b", "https://a/#", "", "a b"] {
+            assert!(!url(text).unwrap_err().contains("s3cr3t"), "{text}");
+        }
+    }
+
+    #[test]
+    fn unusable_credentials_are_refused_without_quoting_them() {
+        let data = Some(b"s3cr3t\r\nHost: a".to_vec());
+        for credentials in [
+            Credentials { token: data.clone(), ..Credentials::default() },
+            Credentials { ca: data.clone(), ..Credentials::default() },
+            Credentials { key: data.clone(), ..Credentials::default() },
+        ] {
+            assert!(!Endpoint::new("a", credentials).err().unwrap().contains("s3cr3t"));
+        }
+    }
+}

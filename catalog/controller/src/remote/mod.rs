@@ -1,0 +1,83 @@
+//! Reads an untrusted API server. Every wait, buffer and rate has a limit, which kube's own list and watch calls lack.
+
+mod endpoint;
+mod error;
+mod kubeconfig;
+mod objects;
+mod quota;
+mod response;
+mod split;
+
+use std::time::Duration;
+
+use http::Request;
+use http::header::{ACCEPT, USER_AGENT};
+use kube::client::Body;
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+
+pub use self::endpoint::{Credentials, Endpoint};
+pub use self::error::Error;
+pub use self::kubeconfig::parse as parse_kubeconfig;
+pub use self::objects::{Event, List};
+use self::quota::Quota;
+use self::response::Response;
+
+/// The longest wait for a response's header, and for the next bytes of a list.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(15);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Each request counts as this many bytes in the rate limit, which allows 128 requests per second.
+const REQUEST_COST: usize = 64 << 10;
+
+/// A client of one PediaCluster.
+pub struct Remote {
+    client: kube::Client,
+    quota: Quota,
+}
+
+impl Remote {
+    /// Builds the client. Nothing is sent yet.
+    pub fn new(endpoint: &Endpoint) -> Result<Remote, String> {
+        Ok(Remote { client: endpoint.client()?, quota: Quota::default() })
+    }
+
+    /// Reads a small document for a health check. The rate limit does not apply, so that a busy feed does not make its cluster
+    /// look unreachable.
+    pub async fn probe(&self, path: &str) -> Result<Vec<u8>, Error> {
+        let quota = Quota::default();
+        within(PROBE_TIMEOUT, async { Response::new(self.send(path).await?, &quota, PROBE_TIMEOUT).bytes().await }).await
+    }
+
+    /// Reads a discovery document.
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
+        let bytes = within(DISCOVERY_TIMEOUT, async { self.open(path, DISCOVERY_TIMEOUT).await?.bytes().await }).await?;
+        serde_json::from_slice(&bytes).map_err(|_| Error::malformed())
+    }
+
+    async fn open(&self, target: &str, idle_timeout: Duration) -> Result<Response<'_>, Error> {
+        self.quota.throttle(REQUEST_COST).await;
+        Ok(Response::new(within(REQUEST_TIMEOUT, self.send(target)).await?, &self.quota, idle_timeout))
+    }
+
+    async fn send(&self, target: &str) -> Result<Body, Error> {
+        let request = Request::get(target).header(ACCEPT, "application/json").header(USER_AGENT, "etcd-sync-catalog");
+        let request = request.body(Body::empty()).map_err(|_| Error::malformed())?;
+        let response = self.client.send(request).await.map_err(|error| Error::transport(&error))?;
+        match response.status().as_u16() {
+            200 => Ok(response.into_body()),
+            status => Err(Error::Status(status)),
+        }
+    }
+}
+
+/// Whether a text is a DNS name, and so is safe as a segment of a URL or of a key.
+pub fn is_name(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
+    text.len() <= 253 && text.starts_with(|first: char| first.is_ascii_alphanumeric()) && text.bytes().all(is_allowed)
+}
+
+async fn within<T>(limit: Duration, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    let silent = |_| Error::Unreachable(format!("the API server did not answer within {}s", limit.as_secs()));
+    timeout(limit, request).await.map_err(silent)?
+}

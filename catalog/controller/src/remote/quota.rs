@@ -1,0 +1,88 @@
+//! The share of memory and processor time that one cluster may use.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep_until};
+
+/// The most bytes that all responses of one cluster buffer together.
+pub const BUFFERED_BYTES_MAX: usize = 32 << 20;
+const BYTES_PER_SECOND: f64 = (8 << 20) as f64;
+/// Input within this time's allowance is read without a pause.
+const BURST: Duration = Duration::from_millis(250);
+
+/// The limits that the requests to one cluster share.
+#[derive(Default)]
+pub struct Quota {
+    buffered: AtomicUsize,
+    /// The time at which the input so far is within the rate limit.
+    paid_until: Mutex<Option<Instant>>,
+}
+
+/// The bytes that one response buffers.
+pub struct Reservation<'a> {
+    quota: &'a Quota,
+    bytes: usize,
+}
+
+impl Quota {
+    /// Waits until `bytes` more are within the rate limit. It always lets other tasks run.
+    pub async fn throttle(&self, bytes: usize) {
+        let now = Instant::now();
+        let until = {
+            let mut paid_until = self.paid_until.lock().expect("no panic while the lock is held");
+            let from = paid_until.map_or(now, |until| until.max(now));
+            *paid_until.insert(from + Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND))
+        };
+        if until > now + BURST { sleep_until(until - BURST).await } else { yield_now().await }
+    }
+
+    /// An empty reservation.
+    pub fn reserve(&self) -> Reservation<'_> {
+        Reservation { quota: self, bytes: 0 }
+    }
+}
+
+impl Reservation<'_> {
+    /// Sets the size. Returns false if it grew and the cluster is now over its limit.
+    pub fn resize(&mut self, bytes: usize) -> bool {
+        let old = std::mem::replace(&mut self.bytes, bytes);
+        if bytes <= old {
+            self.quota.buffered.fetch_sub(old - bytes, Ordering::Relaxed);
+            return true;
+        }
+        self.quota.buffered.fetch_add(bytes - old, Ordering::Relaxed) + (bytes - old) <= BUFFERED_BYTES_MAX
+    }
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn responses_share_the_limit_and_release_their_part() {
+        let quota = Quota::default();
+        let (mut first, mut second) = (quota.reserve(), quota.reserve());
+        assert!(first.resize(BUFFERED_BYTES_MAX - 1) && second.resize(1));
+        assert!(!second.resize(2));
+        drop(first);
+        assert!(second.resize(BUFFERED_BYTES_MAX));
+    }
+
+    #[tokio::test]
+    async fn input_beyond_the_burst_waits() {
+        let (quota, start) = (Quota::default(), Instant::now());
+        for _ in 0..4 {
+            quota.throttle(1 << 20).await;
+        }
+        assert!(start.elapsed() >= Duration::from_millis(500) - BURST);
+    }
+}

@@ -1,0 +1,172 @@
+//! Reads the local cluster's role from etcd, and publishes it in the role ConfigMap.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use bytes::Bytes;
+use common_etcd::{Auth, Etcd, Labels, Options, TlsFiles, labels};
+use common_kube::role::{self, Observation};
+use common_text::causes;
+use etcd_sync_core::link::role::{DEMOTED, Role};
+use etcd_sync_core::link::state::ROLE;
+use futures_util::future::join;
+use jiff::Timestamp;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout_at};
+use tracing::{info, warn};
+
+use crate::args::{RoleArgs, RoleFrom};
+
+/// Reads are linearizable, so unlike a watch they cannot miss a change on an isolated member.
+const READ_INTERVAL: Duration = Duration::from_millis(250);
+/// The role is unknown after this time without a successful read.
+const UNKNOWN_AFTER: Duration = Duration::from_secs(10);
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+const LABELS: Labels =
+    labels!("local", flags = "--role-", program = "etcd-sync-catalog", permissions = "read access to /etcd-sync/");
+
+/// Tells whether the role allows writes to replicated objects. An unknown role does not.
+#[derive(Clone)]
+pub struct Permission(Option<watch::Receiver<Option<Observation>>>);
+
+/// The etcd that the flags select; `None` for a cluster without a pair.
+pub fn source(args: &RoleArgs, standby: Option<Etcd>) -> Result<Option<Etcd>, String> {
+    let tls = TlsFiles { ca: args.role_cacert.clone(), cert: args.role_cert.clone(), key: args.role_key.clone() };
+    let has_tls = tls.ca.is_some() || tls.cert.is_some() || tls.key.is_some();
+    let auth = match (args.role_user.clone(), args.role_password_file.clone()) {
+        (Some(user), Some(password_file)) => Some(Auth { user, password_file }),
+        (None, None) => None,
+        _ => return Err("set --role-user and --role-password-file together".to_owned()),
+    };
+    match (args.role_from, args.role_endpoints.is_empty()) {
+        (Some(RoleFrom::None), _) => Ok(None),
+        (_, false) => {
+            let options = Options {
+                tls: has_tls.then_some(tls),
+                auth,
+                server_name: args.role_server_name.clone(),
+                probe_key: Bytes::from_static(ROLE),
+                ..Options::new(&LABELS, args.role_endpoints.clone())
+            };
+            Etcd::new(options).map(Some).map_err(|error| causes(&error))
+        }
+        _ if has_tls || auth.is_some() => Err("the --role-* credentials need --role-endpoints".to_owned()),
+        (Some(RoleFrom::Etcd), true) if standby.is_none() => {
+            Err("--role-from=etcd needs the local cluster's etcd: set --role-endpoints".to_owned())
+        }
+        _ => Ok(standby),
+    }
+}
+
+/// Returns the permission, and the future that updates it and the ConfigMap. Without an etcd, writes are always allowed and
+/// nothing is published.
+pub fn follow(
+    etcd: Option<Etcd>,
+    local: kube::Client,
+    namespace: String,
+) -> (Permission, impl Future<Output = Infallible>) {
+    let (sender, receiver) = watch::channel(None);
+    let permission = Permission(etcd.is_some().then(|| receiver.clone()));
+    (permission, async move {
+        let Some(etcd) = etcd else { return pending().await };
+        join(read(&etcd, &sender), publish(local, &namespace, receiver)).await.0
+    })
+}
+
+impl Permission {
+    /// Waits until writes are allowed.
+    pub async fn granted(&mut self) {
+        self.wait_for(true).await;
+    }
+
+    /// Waits until writes are not allowed.
+    pub async fn revoked(&mut self) {
+        self.wait_for(false).await;
+    }
+
+    async fn wait_for(&mut self, wanted: bool) {
+        let allows = |seen: &Option<Observation>| seen.as_ref().is_some_and(|seen| seen.allows_writes(Timestamp::now()));
+        let reached = match &mut self.0 {
+            Some(receiver) => receiver.wait_for(|seen| allows(seen) == wanted).await.is_ok(),
+            None => wanted,
+        };
+        if !reached {
+            pending().await
+        }
+    }
+}
+
+async fn read(etcd: &Etcd, latest: &watch::Sender<Option<Observation>>) -> Infallible {
+    let mut is_failing = false;
+    loop {
+        let deadline = Instant::now() + UNKNOWN_AFTER;
+        let mut problem = "no answer".to_owned();
+        let attempts = async {
+            loop {
+                let observed_at = Timestamp::now();
+                match etcd.get(ROLE).await {
+                    Ok((found, _)) => return Observation { role: name(Role::of_key(found.as_ref())), observed_at },
+                    Err(error) => problem = causes(&error),
+                }
+                sleep(READ_INTERVAL).await;
+            }
+        };
+        let seen = timeout_at(deadline, attempts).await.ok();
+        match &seen {
+            Some(seen) if latest.borrow().as_ref().is_none_or(|last| last.role != seen.role) => {
+                info!(role = ?seen.role, "read the local cluster's role");
+            }
+            None if !is_failing => {
+                warn!("cannot read the local cluster's role, so the PediaCluster controller does not run: {problem}");
+            }
+            _ => {}
+        }
+        is_failing = seen.is_none();
+        latest.send_replace(seen);
+        sleep(READ_INTERVAL).await;
+    }
+}
+
+/// Every replica publishes, so that a promotion does not wait for an election. Only a new observation is published, so a replica
+/// that cannot reach etcd leaves the ConfigMap to the others, or lets it age.
+async fn publish(local: kube::Client, namespace: &str, mut latest: watch::Receiver<Option<Observation>>) -> Infallible {
+    let what = format!("write the ConfigMap {namespace}/{}", role::NAME);
+    let (mut published, mut warned): (Option<(Observation, Instant)>, _) = (None, None);
+    loop {
+        let is_due = |seen: &Observation| match &published {
+            Some((last, at)) => seen.role != last.role || seen != last && at.elapsed() >= PUBLISH_INTERVAL,
+            None => true,
+        };
+        if latest.wait_for(|seen| seen.as_ref().is_some_and(is_due)).await.is_err() {
+            return pending().await;
+        }
+        let write = role::publish(local.clone(), namespace, || latest.borrow().clone());
+        match common_kube::request("local cluster", &what, write).await {
+            Ok(seen) => (published, warned) = (seen.map(|seen| (seen, Instant::now())), None),
+            Err(error) if error.status() == Some(409) => sleep(READ_INTERVAL).await,
+            Err(error) => {
+                let text = error.to_string();
+                if warned.replace(text.clone()).as_ref() != Some(&text) {
+                    warn!("{text}");
+                }
+                // The write may have been applied.
+                published = None;
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+}
+
+fn name(role: Role) -> String {
+    match role {
+        Role::None => "none".to_owned(),
+        Role::Standby => "standby".to_owned(),
+        Role::Primary => "primary".to_owned(),
+        Role::Demoted { token } => format!("{DEMOTED}{token}"),
+        // The value itself could be `none`, which would allow writes.
+        Role::Other(_) => "unknown".to_owned(),
+    }
+}

@@ -1,0 +1,204 @@
+//! Leader election with a Lease, compatible with client-go's.
+//!
+//! Clocks of different hosts are never compared: a candidate takes the Lease after it has seen no change for the lease duration,
+//! and the leader gives up after the shorter renew deadline.
+
+use std::time::Duration;
+
+use common_runtime::retry::jitter;
+use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{ObjectMeta, PostParams};
+use kube::{Api, Client};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tracing::{info, warn};
+
+use crate::error::{Error, request};
+
+/// A process that ends does not wait longer for an API server.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The Lease and the timing of an election.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The Lease's namespace.
+    pub namespace: String,
+    /// The Lease's name.
+    pub name: String,
+    /// This candidate's name. No other process may have it.
+    pub identity: String,
+    /// The time after which others take a Lease that is not renewed.
+    pub lease_duration: Duration,
+    /// The time for which the leader continues without a renewal. It must be shorter than `lease_duration`.
+    pub renew_deadline: Duration,
+    /// The pause between attempts. It must be shorter than `renew_deadline`.
+    pub retry_period: Duration,
+}
+
+/// A candidate in an election.
+#[derive(Clone)]
+pub struct Election {
+    api: Api<Lease>,
+    settings: Settings,
+}
+
+/// Renews the Lease until it is lost, released or dropped.
+pub struct Leadership {
+    election: Election,
+    renewal: JoinSet<()>,
+}
+
+/// A Lease's content, and the time at which this candidate first saw it.
+type Seen = Option<(LeaseSpec, Instant)>;
+
+impl Election {
+    /// Prepares a candidate. Nothing is sent yet.
+    pub fn new(client: Client, settings: Settings) -> Election {
+        Election { api: Api::namespaced(client, &settings.namespace), settings }
+    }
+
+    /// Whether the API server reports that the Lease's namespace does not exist. This needs only the permission to create Leases.
+    pub async fn lacks_namespace(&self) -> bool {
+        let (dry_run, lease) = (PostParams { dry_run: true, field_manager: None }, self.new_lease());
+        let result = self.request("create", self.api.create(&dry_run, &lease)).await;
+        result.is_err_and(|error| error.status() == Some(404))
+    }
+
+    /// Waits until this candidate is the leader. Failures are logged once and retried.
+    pub async fn acquire(&self) -> Leadership {
+        let (mut seen, mut warned) = (None, None);
+        loop {
+            let started = Instant::now();
+            match self.try_hold(&mut seen).await {
+                Ok(true) if started.elapsed() < self.settings.renew_deadline => {
+                    info!(lease = self.settings.name, identity = self.settings.identity, "became the leader");
+                    let mut renewal = JoinSet::new();
+                    renewal.spawn(self.clone().renew(started));
+                    return Leadership { election: self.clone(), renewal };
+                }
+                Ok(_) => warned = None,
+                Err(error) if error.status() == Some(409) => {}
+                Err(error) => warn_once(&mut warned, &error),
+            }
+            sleep(jitter(self.settings.retry_period)).await;
+        }
+    }
+
+    /// Returns when the leadership is lost. Deadlines count from the start of a request, which precedes its effect.
+    async fn renew(self, mut renewed: Instant) {
+        let mut warned = None;
+        loop {
+            let deadline = renewed + self.settings.renew_deadline;
+            let attempt = async {
+                sleep(self.settings.retry_period).await;
+                // Without an earlier observation, a Lease of another holder never counts as expired.
+                (Instant::now(), self.try_hold(&mut None).await)
+            };
+            match timeout_at(deadline, attempt).await {
+                Ok((started, Ok(true))) => (renewed, warned) = (started, None),
+                Ok((_, Err(error))) => warn_once(&mut warned, &error),
+                Ok((_, Ok(false))) | Err(_) => return,
+            }
+        }
+    }
+
+    /// Takes or renews the Lease, unless another candidate holds it.
+    async fn try_hold(&self, seen: &mut Seen) -> Result<bool, Error> {
+        let Settings { name, identity, lease_duration, .. } = &self.settings;
+        let (found, params) = (self.request("read", self.api.get_opt(name)).await?, PostParams::default());
+        if let Some(spec) = found.as_ref().and_then(|lease| lease.spec.as_ref())
+            && seen.as_ref().is_none_or(|(earlier, _)| earlier != spec)
+        {
+            *seen = Some((spec.clone(), Instant::now()));
+        }
+        // The holder of a deleted Lease may still be running, so the last observation applies to that case too.
+        if seen.as_ref().is_some_and(|(spec, since)| is_held_by_other(spec, identity, since.elapsed())) {
+            return Ok(false);
+        }
+        let mut lease = found.clone().unwrap_or_else(|| self.new_lease());
+        let (spec, now) = (lease.spec.get_or_insert_default(), MicroTime(Timestamp::now()));
+        if spec.holder_identity.as_ref() != Some(identity) {
+            spec.holder_identity = Some(identity.clone());
+            spec.acquire_time = Some(now.clone());
+            spec.lease_transitions = Some(spec.lease_transitions.map_or(0, |count| count.saturating_add(1)));
+        }
+        spec.renew_time = Some(now);
+        spec.lease_duration_seconds = Some(lease_duration.as_secs_f64().ceil() as i32);
+        match found {
+            Some(_) => self.request("update", self.api.replace(name, &params, &lease)).await?,
+            None => self.request("create", self.api.create(&params, &lease)).await?,
+        };
+        Ok(true)
+    }
+
+    fn new_lease(&self) -> Lease {
+        Lease { metadata: ObjectMeta { name: Some(self.settings.name.clone()), ..ObjectMeta::default() }, spec: None }
+    }
+
+    async fn request<T>(&self, verb: &str, response: impl Future<Output = Result<T, kube::Error>>) -> Result<T, Error> {
+        let Settings { namespace, name, .. } = &self.settings;
+        request("leader election", &format!("{verb} the Lease {namespace}/{name}"), response).await
+    }
+}
+
+impl Leadership {
+    /// Waits until the Lease could not be renewed in time, or has another holder. The leader's work must then stop at once.
+    pub async fn lost(&mut self) {
+        self.renewal.join_next().await;
+    }
+
+    /// Lets another candidate take over without waiting. Call this after the leader's work has stopped.
+    pub async fn release(mut self) {
+        self.renewal.shutdown().await;
+        let Election { api, settings } = &self.election;
+        let release = async {
+            loop {
+                let mut lease = api.get(&settings.name).await?;
+                let spec = lease.spec.get_or_insert_default();
+                if spec.holder_identity.take_if(|holder| *holder == settings.identity).is_none() {
+                    return Ok(());
+                }
+                match api.replace(&settings.name, &PostParams::default(), &lease).await {
+                    // The last renewal was still in flight.
+                    Err(kube::Error::Api(status)) if status.code == 409 => {}
+                    result => return result.map(drop),
+                }
+            }
+        };
+        if !matches!(timeout(RELEASE_TIMEOUT, release).await, Ok(Ok(()))) {
+            warn!(lease = settings.name, "cannot release the Lease; another replica takes it after it expires");
+        }
+    }
+}
+
+fn is_held_by_other(spec: &LeaseSpec, identity: &str, unchanged_for: Duration) -> bool {
+    let duration = Duration::from_secs(spec.lease_duration_seconds.unwrap_or(0).max(0).unsigned_abs().into());
+    spec.holder_identity.as_ref().is_some_and(|holder| !holder.is_empty() && holder != identity)
+        && unchanged_for < duration
+}
+
+fn warn_once(last: &mut Option<String>, error: &Error) {
+    let text = error.to_string();
+    if last.as_ref() != Some(&text) {
+        warn!("{text}");
+        *last = Some(text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_is_free_without_a_holder_or_after_its_own_duration() {
+        let held = |holder: Option<&str>, seconds| {
+            let holder_identity = holder.map(String::from);
+            let spec = LeaseSpec { holder_identity, lease_duration_seconds: Some(15), ..LeaseSpec::default() };
+            is_held_by_other(&spec, "a", Duration::from_secs(seconds))
+        };
+        assert!(held(Some("b"), 14));
+        assert!(!held(Some("b"), 15) && !held(Some("a"), 0) && !held(Some(""), 0) && !held(None, 0));
+    }
+}
