@@ -1,16 +1,128 @@
 //! The command `kubeconfig`.
 
+mod existing;
+
+use std::io::Write;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use common_runtime::pem;
+use etcd_sync_catalog_api::RESOURCES_PATH;
+use etcd_sync_catalog_store::{Access, Store};
+use serde_json::{Value, json};
 
-use super::Common;
+use self::existing::{Connection, Existing};
+use super::{Common, Output};
+
+/// The name of the entry that searches all clusters.
+const ALL_CLUSTERS: &str = "clusterpedia";
 
 /// Print kubectl entries for the catalog
+///
+/// The output has a cluster entry for `clusterpedia`, which searches all clusters, and one for each cluster and alias. It
+/// has no credentials: kubectl uses those of your current context. Save it, and add the file to KUBECONFIG:
+///
+/// export KUBECONFIG=catalog.yaml:$HOME/.kube/config
 #[derive(Clone, Debug, clap::Args)]
-pub struct Args {}
+pub struct Args {
+    /// Clusters to print entries for. The default is all in the database
+    #[arg(value_name = "CLUSTER")]
+    clusters: Vec<String>,
+
+    /// Kubeconfig whose current context is the cluster with the APIService. The default is that of kubectl
+    #[arg(long, value_name = "FILE")]
+    kubeconfig: Option<PathBuf>,
+
+    /// Connect to the catalog itself instead of the APIService. Without a URL, to https://localhost:8443
+    #[arg(long, value_name = "URL", num_args = 0..=1, default_missing_value = "https://localhost:8443", value_parser = parse_url)]
+    service: Option<String>,
+
+    /// CA of the catalog's certificate, for --service
+    #[arg(long, value_name = "FILE", requires = "service")]
+    certificate_authority: Option<PathBuf>,
+
+    /// Make kubectl accept any certificate of --service, such as the default self-signed one
+    #[arg(long, requires = "service", conflicts_with = "certificate_authority")]
+    insecure_skip_tls_verify: bool,
+
+    /// Text to put before each entry's name, if your kubeconfig already uses these names
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    name_prefix: String,
+}
 
 /// Runs the command.
-pub async fn run(_args: Args, _common: Common) -> Result<ExitCode> {
-    todo!()
+pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
+    let existing = Existing::read(args.kubeconfig.as_deref())?;
+    let connection = match &args.service {
+        Some(url) => direct(url, &args)?,
+        None => existing.current().context("use --kubeconfig, or --service to connect to the catalog itself")?,
+    };
+    let clusters = if args.clusters.is_empty() { stored_clusters(&common).await? } else { args.clusters };
+    let server = connection.get("server").and_then(Value::as_str).unwrap_or_default().trim_end_matches('/');
+    // The current context can already be an entry of an earlier run.
+    let base = format!("{}{RESOURCES_PATH}", server.split(RESOURCES_PATH).next().unwrap_or(server));
+    let mut servers = vec![(ALL_CLUSTERS, base.clone())];
+    for name in &clusters {
+        let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+        ensure!(
+            is_plain && !name.is_empty(),
+            "{name:?} is not a cluster's name: use letters, digits, '-', '.' and '_'"
+        );
+        if servers.iter().all(|(taken, _)| taken != name) {
+            servers.push((name, format!("{base}/clusters/{name}")));
+        }
+    }
+    let mut entries = Vec::new();
+    for (name, server) in servers {
+        let (name, mut cluster) = (format!("{}{name}", args.name_prefix), connection.clone());
+        if existing.server_of(&name).is_some_and(|other| !other.contains(RESOURCES_PATH)) {
+            eprintln!(
+                "Warning: your kubeconfig already has a cluster {name:?}, and kubectl uses the first entry of that \
+                 name in KUBECONFIG. Use --name-prefix to keep both."
+            );
+        }
+        cluster.insert("server".to_owned(), server.into());
+        entries.push(json!({"name": name, "cluster": cluster}));
+    }
+    let document = json!({"apiVersion": "v1", "kind": "Config", "clusters": entries});
+    let text = match common.output {
+        Output::Json => format!("{document:#}\n"),
+        Output::Table | Output::Yaml => serde_saphyr::to_string(&document)?,
+    };
+    std::io::stdout().write_all(text.as_bytes()).context("cannot write the output")?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn stored_clusters(common: &Common) -> Result<Vec<String>> {
+    let store = Store::open(&common.storage, Access::Read).await;
+    let feeds =
+        store.context("cannot list the clusters; without the database, name them as arguments")?.feeds().await?;
+    let aliases = feeds.iter().filter_map(|feed| Some(feed.alias?.name().to_owned()));
+    Ok(feeds.iter().map(|feed| feed.cluster.clone()).chain(aliases).collect())
+}
+
+/// The connection to the catalog's own port.
+fn direct(url: &str, args: &Args) -> Result<Connection> {
+    let mut connection = Connection::from_iter([("server".to_owned(), url.into())]);
+    if let Some(file) = &args.certificate_authority {
+        let unusable = || format!("cannot use --certificate-authority {}", file.display());
+        // Only the certificates are printed, as the file can also hold a key.
+        let certificates = pem::certificates(&pem::read(file).with_context(unusable)?).with_context(unusable)?;
+        let block = |der| format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", STANDARD.encode(der));
+        let text: String = certificates.iter().map(block).collect();
+        connection.insert("certificate-authority-data".to_owned(), STANDARD.encode(text).into());
+    } else if args.insecure_skip_tls_verify {
+        connection.insert("insecure-skip-tls-verify".to_owned(), true.into());
+    } else {
+        eprintln!("Note: kubectl will trust only the system's CAs. Use --certificate-authority for another one.");
+    }
+    Ok(connection)
+}
+
+fn parse_url(text: &str) -> Result<String, String> {
+    let host = text.strip_prefix("https://").filter(|rest| !rest.is_empty() && !rest.contains(['?', '#', ' ', '@']));
+    host.map(|_| text.to_owned()).ok_or_else(|| "expected https://HOST:PORT".to_owned())
 }
