@@ -21,17 +21,21 @@ rules:
 - level: None
 "#;
 
+/// The name in the front proxy's certificate, and of its files.
+pub(super) const FRONT_PROXY: &str = "front-proxy";
+
 /// Where everything lies.
 #[derive(Debug)]
 pub(super) struct Files {
     pub folder: PathBuf,
+    pub authority: Authority,
 }
 
 impl Files {
     /// Writes all but the kubeconfigs into `folder`, which must exist.
     pub fn create(folder: &Path, options: &PlaneOptions) -> Result<Files> {
-        let files = Files { folder: folder.to_owned() };
-        let authority = Authority::create(&files.path("ca.crt"))?;
+        let files = Files { folder: folder.to_owned(), authority: Authority::create(&folder.join("ca.crt"))? };
+        let authority = &files.authority;
         authority.write_key(&files.path("ca.key"))?;
         let server = (files.path("server.crt"), files.path("server.key"));
         authority.issue_at(&options.addresses, "kube-apiserver", None, &server.0, &server.1)?;
@@ -40,6 +44,17 @@ impl Files {
         {
             let (cert, key) = (files.path(&format!("{name}.crt")), files.path(&format!("{name}.key")));
             authority.issue(user, group, &cert, &key)?;
+        }
+        if options.aggregation {
+            let authority = Authority::create(&files.path("front-proxy-ca.crt"))?;
+            for name in [FRONT_PROXY, "other-proxy"] {
+                authority.issue(
+                    name,
+                    None,
+                    &files.path(&format!("{name}.crt")),
+                    &files.path(&format!("{name}.key")),
+                )?;
+            }
         }
         signing_key(&files.path("tokens.key"), &files.path("tokens.pub"))?;
         files.write("audit.yaml", AUDIT_POLICY)?;

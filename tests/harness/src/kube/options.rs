@@ -23,6 +23,8 @@ pub struct PlaneOptions {
     pub etcd_prefix: String,
     /// Whether kube-controller-manager runs from the start.
     pub controllers: bool,
+    /// Whether the API server has a front proxy's certificate, which extension API servers need.
+    pub aggregation: bool,
     /// Flags of kube-apiserver added last, so that they win.
     pub apiserver_args: Vec<String>,
     /// Flags of kube-controller-manager added last.
@@ -40,6 +42,7 @@ impl Default for PlaneOptions {
             feature_gates: String::new(),
             etcd_prefix: "/registry".to_owned(),
             controllers: true,
+            aggregation: false,
             apiserver_args: Vec::new(),
             controller_args: Vec::new(),
         }

@@ -7,11 +7,12 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use serde_json::json;
 use tempfile::TempDir;
 
 use super::api::Api;
 use super::audit::{self, AuditEvent};
-use super::files::Files;
+use super::files::{FRONT_PROXY, Files};
 use super::options::PlaneOptions;
 use crate::compare::await_until;
 use crate::etcd::Cluster;
@@ -176,6 +177,41 @@ impl ControlPlane {
         self.files.path("admin.kubeconfig")
     }
 
+    /// The files of a certificate and its key: `admin`, `server`, or a user from [`ControlPlane::issue_client`]. With
+    /// aggregation also `front-proxy`, and `other-proxy`, which has the same CA but is not an allowed name.
+    pub fn certificate(&self, name: &str) -> (PathBuf, PathBuf) {
+        (self.files.path(&format!("{name}.crt")), self.files.path(&format!("{name}.key")))
+    }
+
+    /// Issues a client certificate that its API server accepts, and returns the files of the certificate and the key.
+    pub fn issue_client(&self, user: &str, group: Option<&str>) -> Result<(PathBuf, PathBuf)> {
+        let (cert, key) = self.certificate(user);
+        self.files.authority.issue(user, group, &cert, &key)?;
+        Ok((cert, key))
+    }
+
+    /// Registers the server at a port of this host for an API group, and waits until the API server forwards requests to
+    /// it. That needs [`PlaneOptions::aggregation`].
+    pub async fn aggregate(&self, group: &str, version: &str, port: u16) -> Result<()> {
+        let name = group.replace('.', "-");
+        // Endpoints cannot have loopback addresses.
+        let spec = json!({"type": "ExternalName", "externalName": "localhost"});
+        let metadata = json!({"namespace": "default", "name": name});
+        self.api.create(&json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})).await?;
+        let spec = json!({
+            "group": group, "version": version, "groupPriorityMinimum": 1000, "versionPriority": 100,
+            "service": {"namespace": "default", "name": name, "port": port}, "insecureSkipTLSVerify": true,
+        });
+        let metadata = json!({"name": format!("{version}.{group}")});
+        let service = json!({"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": metadata, "spec": spec});
+        self.api.create(&service).await?;
+        await_until("the APIService is available", START_TIMEOUT, || async {
+            let answer = self.api.request("GET", &format!("/apis/{group}/{version}"), None).await?;
+            Ok((answer.status != 200).then(|| format!("{}: {}", answer.status, answer.text())))
+        })
+        .await
+    }
+
     /// Runs kubectl as admin and returns its standard output.
     pub async fn kubectl(&self, args: &[&str]) -> Result<String> {
         let mut command = tokio::process::Command::new(self.options.version.program("kubectl")?);
@@ -231,6 +267,17 @@ impl ControlPlane {
         ]);
         if options.encryption.is_some() {
             args.push(format!("--encryption-provider-config={}", files.text("encryption.yaml")));
+        }
+        if options.aggregation {
+            args.extend([
+                format!("--requestheader-client-ca-file={}", files.text("front-proxy-ca.crt")),
+                format!("--requestheader-allowed-names={FRONT_PROXY}"),
+                "--requestheader-username-headers=X-Remote-User".to_owned(),
+                "--requestheader-group-headers=X-Remote-Group".to_owned(),
+                "--requestheader-extra-headers-prefix=X-Remote-Extra-".to_owned(),
+                format!("--proxy-client-cert-file={}", files.text(&format!("{FRONT_PROXY}.crt"))),
+                format!("--proxy-client-key-file={}", files.text(&format!("{FRONT_PROXY}.key"))),
+            ]);
         }
         if !options.feature_gates.is_empty() {
             args.push(format!("--feature-gates={}", options.feature_gates));
