@@ -104,7 +104,7 @@ pub struct FillProgress {
     pub total: u64,
 }
 
-/// A copy of the synchronizer's record in a standby. It holds no objects.
+/// A copy of the synchronizer's record in a standby. It holds no objects, and no hashes of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct LinkRecord {
@@ -117,14 +117,16 @@ pub struct LinkRecord {
 impl Feed {
     /// The reason why the rows may differ from the cluster's objects; `None` if they are current.
     pub fn not_ready(&self, now_ms: i64) -> Option<String> {
-        if let Some(problem) = &self.problem {
+        if self.source == Source::Mirror {
+            let known = if self.fill.is_some() { "some of the standby's copies" } else { "the standby's copies" };
+            let cause = self.problem.as_ref().map(|problem| format!("; {problem}")).unwrap_or_default();
+            Some(format!("only {known} are known, without pods, nodes, events and Leases{cause}"))
+        } else if let Some(problem) = &self.problem {
             Some(problem.clone())
         } else if now_ms - self.last_contact_ms > STALE_AFTER_MS {
             Some("the catalog has no contact with the cluster".to_owned())
         } else if self.fill.is_some() {
             Some("the catalog is still reading the cluster".to_owned())
-        } else if self.source == Source::Mirror {
-            Some("only the standby's copies are known, without pods, nodes, events and Leases".to_owned())
         } else {
             None
         }

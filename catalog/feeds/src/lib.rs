@@ -1,5 +1,23 @@
-//! The feeds that copy the objects of a pair's clusters from their etcd into the catalog.
+//! The feeds that copy the objects of a pair's clusters from their etcd into the catalog. They never write to etcd.
 
 mod args;
+mod check;
+mod connect;
+mod decryption;
+mod error;
+mod follower;
+mod lag;
+mod link;
+mod mirror;
+mod pair;
+mod resume;
+mod rows;
+mod scan;
+mod session;
+mod site;
+mod writer;
 
 pub use args::PairArgs;
+pub use check::{CheckReport, Difference, DifferenceType};
+pub use error::Error;
+pub use pair::Pair;

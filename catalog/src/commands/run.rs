@@ -3,10 +3,13 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use common_runtime::Shutdown;
 use etcd_sync_catalog_api::ServerArgs;
-use etcd_sync_catalog_controller::ControllerArgs;
-use etcd_sync_catalog_feeds::PairArgs;
-use etcd_sync_catalog_store::WriteArgs;
+use etcd_sync_catalog_controller::{Context, ControllerArgs, Gates};
+use etcd_sync_catalog_core::decode::Options;
+use etcd_sync_catalog_feeds::{Pair, PairArgs};
+use etcd_sync_catalog_store::{Access, Store, WriteArgs};
+use futures_util::{FutureExt, TryFutureExt};
 
 use super::Common;
 use super::component::ComponentArgs;
@@ -28,6 +31,36 @@ pub struct Args {
 }
 
 /// Runs the command.
-pub async fn run(_args: Args, _common: Common) -> Result<ExitCode> {
-    todo!()
+pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
+    let Args { pair, write, mut server, component, controller } = args;
+    let shutdown = Shutdown::on_signals()?;
+    let gates = component.gates();
+    server.remaining_item_count = gates.remaining_item_count;
+    let decoder = Options { keep_managed_fields: !gates.prune_managed_fields, ..write.decoder_options() };
+    let pair = Pair::new(pair)?;
+    pair.validate(&decoder)?;
+    let local = component.local().await?;
+    let store = Store::open(&common.storage, Access::Write(&write)).await?;
+
+    let context = Context {
+        local: local.clone(),
+        standby: pair.standby()?,
+        pair_names: pair.names(),
+        store: store.clone(),
+        decoder: decoder.clone(),
+        gates: Gates {
+            allow_sync_all_custom_resources: gates.allow_sync_all_custom_resources,
+            allow_sync_all_resources: gates.allow_sync_all_resources,
+            ignore_sync_lease: gates.ignore_sync_lease,
+            cluster_authentication_from_secret: gates.cluster_authentication_from_secret,
+        },
+    };
+    let as_leader = async |term: Shutdown| {
+        let maintenance = store.maintain(term.clone()).map(Ok);
+        tokio::try_join!(pair.run(&store, &decoder, term), maintenance).map(drop)
+    };
+    let writing = etcd_sync_catalog_controller::run(&controller, context, shutdown.clone(), as_leader);
+    let serving = etcd_sync_catalog_api::serve(&server, local, store.clone(), shutdown);
+    tokio::try_join!(writing.err_into::<anyhow::Error>(), serving.err_into())?;
+    Ok(ExitCode::SUCCESS)
 }

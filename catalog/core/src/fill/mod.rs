@@ -1,1 +1,12 @@
-//! The order in which a fill writes pages and watched changes.
+//! The decisions of an etcd feed: the order in which it writes pages and watched changes, and whether a cluster and its
+//! history are the ones that it has followed.
+
+mod history;
+mod identity;
+mod layout;
+mod sequencer;
+
+pub use history::{Evidence, EvidenceTracker, HistoryMatch, Observation};
+pub use identity::Identity;
+pub use layout::{Layout, ObjectPlace, row_key};
+pub use sequencer::{Diverged, Sequencer, Step};

@@ -1,0 +1,227 @@
+//! Whether a cluster's etcd continues the history that a feed has followed. The evidence is the synchronizer's.
+
+use common_etcd_core::kv::{KeyValue, Revision};
+use etcd_sync_core::link::band::BandMark;
+use etcd_sync_core::link::history::{
+    Contradiction, HistoryRecord, RaftMark, Recent, Sightings, Verdict, Witness, content_hash, judge, survivors,
+};
+use serde::{Deserialize, Serialize};
+
+/// The stored evidence of a history, exact at the feed's position.
+///
+/// A hash would let a reader of the database guess a redacted value. Such values are therefore recorded as empty, and only
+/// their revisions are compared.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evidence {
+    /// The cluster ID, the Raft position and recent keys.
+    pub record: HistoryRecord,
+    /// The newest known change.
+    pub witness: Option<Witness>,
+}
+
+/// The answers of a cluster about the [`Evidence`].
+#[derive(Clone, Debug, Default)]
+pub struct Observation {
+    /// The etcd cluster ID, in hexadecimal.
+    pub cluster_id: String,
+    /// The newest revision.
+    pub revision: Revision,
+    /// A contradiction between the Raft log and the record.
+    pub contradiction: Option<Contradiction>,
+    /// Whether the witness is at its revision; `None` if that revision cannot be read.
+    pub witness_found: Option<bool>,
+    /// The current state of the recorded keys.
+    pub sightings: Sightings,
+}
+
+/// The result of [`Evidence::compare`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HistoryMatch {
+    /// The feed can resume.
+    Same,
+    /// Only the history up to this revision is proved. Newer rows must be compared with etcd, and a fill is needed.
+    SameUpTo(Revision),
+    /// The cluster was restored as `etcd-sync revisions --prepare` announced.
+    Band,
+    /// The history is different or unknown, for this reason.
+    Different(String),
+}
+
+/// Keeps the evidence current while a feed runs.
+#[derive(Clone, Debug, Default)]
+pub struct EvidenceTracker {
+    recent: Recent,
+    witness: Option<Witness>,
+    /// The furthest known position of the Raft log.
+    pub raft: Option<RaftMark>,
+}
+
+impl Evidence {
+    /// Classifies the cluster's history. `band` is the last announcement of a revision bump.
+    pub fn compare(&self, found: &Observation, band: Option<&BandMark>, now_ms: u64) -> HistoryMatch {
+        let followed = self.record.revision;
+        if band.is_some_and(|band| band.explains(found.revision, now_ms) && !band.explains(followed, now_ms)) {
+            return HistoryMatch::Band;
+        }
+        let reason = if found.cluster_id != self.record.primary {
+            format!("its etcd cluster ID changed from {} to {}", self.record.primary, found.cluster_id)
+        } else if found.revision < followed {
+            Contradiction::RevisionBack { now: found.revision, seen: followed }.to_string()
+        } else if let Some(contradiction) = found.contradiction {
+            contradiction.to_string()
+        } else {
+            match (judge(&self.record, &self.comparable(&found.sightings)), found.witness_found) {
+                (Verdict::Another(reason), _) => reason.escape_debug().to_string(),
+                (_, Some(false)) => "the last change that the catalog received is not in its history".to_owned(),
+                (_, Some(true)) => return HistoryMatch::Same,
+                (Verdict::Same { revision, .. }, None) => return HistoryMatch::SameUpTo(revision),
+                // No key was ever read, so there is nothing to prove.
+                _ if self.witness.is_none() && self.record.keys().next().is_none() => return HistoryMatch::SameUpTo(0),
+                (Verdict::Neither, None) => "nothing proves that it has the same history as before".to_owned(),
+            }
+        };
+        HistoryMatch::Different(reason)
+    }
+
+    /// The revision after which a resumed watch starts. It is before the position if the followed history had no change in
+    /// between, so that a change there reveals another history.
+    pub fn watch_after(&self) -> Revision {
+        self.witness.as_ref().filter(|witness| witness.last).map_or(self.record.revision, |witness| witness.revision)
+    }
+
+    /// Ignores the values that were recorded as empty.
+    fn comparable(&self, sightings: &Sightings) -> Sightings {
+        let (mut sightings, empty) = (sightings.clone(), content_hash(b""));
+        for entry in self.record.changed.iter().filter(|entry| entry.hash == empty) {
+            if let Some(Some(found)) = sightings.get_mut(&entry.key) {
+                found.hash.clone_from(&empty);
+            }
+        }
+        sightings
+    }
+}
+
+impl EvidenceTracker {
+    /// Continues from stored evidence.
+    pub fn resume(evidence: &Evidence, now_ms: u64) -> EvidenceTracker {
+        let Evidence { record, witness } = evidence.clone();
+        let recent = Recent::resume(record.changed, record.created, now_ms);
+        EvidenceTracker { recent, witness, raft: record.primary_raft }
+    }
+
+    /// Continues after a compaction has hidden some changes, with the keys that those have not touched.
+    pub fn after_gap(evidence: &Evidence, sightings: &Sightings, now_ms: u64) -> EvidenceTracker {
+        let (changed, created) = survivors(&evidence.record, &evidence.comparable(sightings));
+        let recent = Recent::resume(changed, created, now_ms);
+        EvidenceTracker { recent, witness: None, raft: evidence.record.primary_raft }
+    }
+
+    /// Takes a watched put. Pass an empty value if no hash of it may be stored.
+    pub fn on_put(&mut self, kv: &KeyValue, now_ms: u64) {
+        self.recent.update_put(kv, 0, now_ms);
+        self.replace_witness(witness_of(kv, true));
+    }
+
+    /// Takes a watched deletion.
+    pub fn on_delete(&mut self, key: &[u8], revision: Revision) {
+        self.recent.update_delete(key, revision);
+        self.replace_witness(Witness::new(key, revision, None, true));
+    }
+
+    /// Takes a page of a fill, with empty values as in [`EvidenceTracker::on_put`].
+    pub fn on_page(&mut self, kvs: &[KeyValue]) {
+        self.recent.offer_page(kvs.iter());
+        let known = self.witness.as_ref().map_or(0, |witness| witness.revision);
+        if let Some(newest) = kvs.iter().max_by_key(|kv| kv.mod_revision).filter(|kv| kv.mod_revision > known) {
+            self.replace_witness(witness_of(newest, false));
+        }
+    }
+
+    /// The evidence to store with the rows at `revision`.
+    pub fn evidence(&self, cluster_id: &str, revision: Revision, now_ms: u64) -> Evidence {
+        let (changed, created) = self.recent.lists(revision);
+        let record = HistoryRecord {
+            format: HistoryRecord::FORMAT,
+            primary: cluster_id.to_owned(),
+            primary_raft: self.raft,
+            standby_raft: None,
+            revision,
+            consistent: revision,
+            changed,
+            created,
+            at_ms: now_ms,
+        };
+        Evidence { record, witness: self.witness.clone() }
+    }
+
+    /// Keeps the old witness if the new key cannot be one, but no longer as the last change.
+    fn replace_witness(&mut self, new: Option<Witness>) {
+        self.witness = new.or_else(|| self.witness.take().map(|old| Witness { last: false, ..old }));
+    }
+}
+
+fn witness_of(kv: &KeyValue, last: bool) -> Option<Witness> {
+    let witness = Witness::new(&kv.key, kv.mod_revision, Some(&kv.value), last)?;
+    Some(Witness { hash: witness.hash.filter(|_| !kv.value.is_empty()), ..witness })
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_sync_core::link::band::BAND;
+    use etcd_sync_core::link::history::Found;
+
+    use super::*;
+
+    fn kv(key: &str, value: &str, revision: Revision) -> KeyValue {
+        let (key, value) = (key.to_owned().into(), value.to_owned().into());
+        KeyValue { key, value, create_revision: revision, mod_revision: revision, lease: 0 }
+    }
+
+    /// Followed up to revision 30. The value of `secret` was withheld.
+    fn evidence() -> Evidence {
+        let mut tracker = EvidenceTracker::default();
+        tracker.on_page(&[kv("plain", "one", 10), kv("secret", "", 11)]);
+        tracker.on_delete(b"gone", 20);
+        tracker.evidence("c1", 30, 0)
+    }
+
+    fn observation(kvs: &[KeyValue], witness_found: Option<bool>) -> Observation {
+        let sighting = |kv: &KeyValue| (String::from_utf8_lossy(&kv.key).into_owned(), Some(Found::of(kv)));
+        let sightings = kvs.iter().map(sighting).collect();
+        Observation { cluster_id: "c1".into(), revision: 40, contradiction: None, witness_found, sightings }
+    }
+
+    #[test]
+    fn unchanged_keys_prove_the_history_as_far_as_they_reach() {
+        let kvs = [kv("plain", "one", 10), kv("secret", "password", 11)];
+        assert_eq!(evidence().compare(&observation(&kvs, Some(true)), None, 0), HistoryMatch::Same);
+        assert_eq!(evidence().compare(&observation(&kvs, None), None, 0), HistoryMatch::SameUpTo(11));
+        assert_eq!(evidence().watch_after(), 20);
+    }
+
+    #[test]
+    fn any_contradiction_or_a_lack_of_proof_is_a_different_history() {
+        let same = observation(&[kv("plain", "one", 10)], Some(true));
+        for found in [
+            Observation { cluster_id: "c2".into(), ..same.clone() },
+            Observation { revision: 29, ..same.clone() },
+            Observation { contradiction: Some(Contradiction::IndexBack { now: 1, seen: 2 }), ..same.clone() },
+            Observation { witness_found: Some(false), ..same },
+            observation(&[kv("plain", "other", 10)], Some(true)),
+            observation(&[], None),
+        ] {
+            assert!(matches!(evidence().compare(&found, None, 0), HistoryMatch::Different(_)), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn a_band_marker_explains_one_restore() {
+        let band = BandMark { format: 1, revision: 25, bump: BAND, at_ms: 0 };
+        let found = Observation { revision: BAND + 30, ..observation(&[], None) };
+        assert_eq!(evidence().compare(&found, Some(&band), 0), HistoryMatch::Band);
+        let mut in_band = evidence();
+        in_band.record.revision = BAND + 50;
+        assert!(matches!(in_band.compare(&found, Some(&band), 0), HistoryMatch::Different(_)));
+        assert!(matches!(evidence().compare(&found, Some(&band), 2 * 3_600_000), HistoryMatch::Different(_)));
+    }
+}

@@ -1,0 +1,231 @@
+//! Merges the pages of a fill with a watch.
+//!
+//! Pages are read at the newest revision, so no compaction can stop a fill. A page read at revision P is written when the
+//! changes up to exactly P are written. It therefore cannot restore a deleted object.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use common_etcd_core::kv::{Event, KeyRange, KeyValue, Revision};
+use common_etcd_core::pager::{Backlog, Pager, PagerOptions, RangePage, ReadId};
+use common_etcd_core::request::{Page, ReadRange};
+
+use super::layout::{Layout, row_key};
+use crate::feed::FillProgress;
+
+/// The state machine. The caller passes in the watch's messages and the responses to [`Sequencer::next_read`], and
+/// performs each [`Step`] in order.
+#[derive(Debug)]
+pub struct Sequencer {
+    layout: Layout,
+    /// The changes up to this revision were returned as steps.
+    applied: Revision,
+    /// The watch has delivered the changes up to this revision.
+    received: Revision,
+    queue: VecDeque<Event>,
+    fill: Option<Fill>,
+    steps: VecDeque<Step>,
+}
+
+/// A write to the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Apply these changes, and move the position.
+    Changes {
+        /// Whole revisions, in order. There may be none.
+        events: Vec<Event>,
+        /// The new position.
+        revision: Revision,
+    },
+    /// Write these keys, which have exactly these values at the position.
+    Page(Vec<KeyValue>),
+    /// Delete the rows in a range that the fill has not written.
+    Sweep {
+        /// The first key.
+        from: String,
+        /// The key after the last one; `None` for no end.
+        until: Option<String>,
+    },
+    /// The fill is complete.
+    Filled,
+}
+
+/// A response that the followed history cannot have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("it answered with revision {found}, although the catalog had followed it up to revision {followed}")]
+pub struct Diverged {
+    found: Revision,
+    followed: Revision,
+}
+
+#[derive(Debug)]
+struct Fill {
+    pager: Pager,
+    read: Read,
+    unread: Vec<KeyRange>,
+    /// Cut at the start of each resource that was seen.
+    unswept: Vec<KeyRange>,
+    keys_read: u64,
+}
+
+#[derive(Debug)]
+enum Read {
+    Idle,
+    /// The page's revision is still unknown, so no change may be applied.
+    InFlight(ReadId),
+    /// The page waits for the watch.
+    Arrived(RangePage),
+}
+
+impl Sequencer {
+    /// Follows a cluster whose rows are complete at `revision`.
+    pub fn new(layout: Layout, revision: Revision) -> Sequencer {
+        let (queue, steps) = (VecDeque::new(), VecDeque::new());
+        Sequencer { layout, applied: revision, received: revision, queue, fill: None, steps }
+    }
+
+    /// Follows a cluster from `revision` on, and reads all its objects in pages of about `page_bytes`.
+    pub fn with_fill(layout: Layout, revision: Revision, page_bytes: usize) -> Sequencer {
+        let (crds, unread) = (layout.crd_ranges(), layout.object_ranges());
+        let others = unread.iter().flat_map(|range| range.without(&crds));
+        let ranges: Vec<KeyRange> = crds.iter().cloned().chain(others).collect();
+        let options = PagerOptions { ordered_ranges: crds.len(), page_bytes_max: page_bytes, ..Default::default() };
+        // Rows outside the ranges are swept too: the prefixes or the link may have changed.
+        let unswept = vec![KeyRange { start: Bytes::new(), end: Bytes::new() }];
+        let fill = Fill { pager: Pager::new(&ranges, options), read: Read::Idle, unread, unswept, keys_read: 0 };
+        Sequencer { fill: Some(fill), ..Sequencer::new(layout, revision) }
+    }
+
+    /// Whether to take another message from the watch. Otherwise, a message already waits for a page.
+    pub fn wants_events(&self) -> bool {
+        self.queue.front().is_none_or(|event| event.revision() > self.received)
+    }
+
+    /// Takes changes from the watch. Unless they are `complete`, their last revision continues in the next message.
+    pub fn on_events(&mut self, mut events: Vec<Event>, complete: bool) -> Result<(), Diverged> {
+        let reached = events.last().map_or(0, |event| event.revision() - Revision::from(!complete));
+        events.retain(|event| self.layout.watches(event.key()));
+        if let Some(event) = events.first().filter(|event| event.revision() <= self.applied) {
+            return Err(Diverged { found: event.revision(), followed: self.applied });
+        }
+        self.queue.extend(events);
+        self.on_progress(reached);
+        Ok(())
+    }
+
+    /// Takes the watch's notice that it has delivered everything up to a revision.
+    pub fn on_progress(&mut self, revision: Revision) {
+        self.received = self.received.max(revision);
+    }
+
+    /// Whether the fill is ready for its next read.
+    pub fn wants_page(&self) -> bool {
+        self.fill.as_ref().is_some_and(|fill| matches!(fill.read, Read::Idle))
+    }
+
+    /// The read to send now. Changes are held back until its response or failure is passed in.
+    pub fn next_read(&mut self) -> Option<ReadRange> {
+        let fill = self.fill.as_mut().filter(|fill| matches!(fill.read, Read::Idle))?;
+        let (id, request) = fill.pager.next_read(Backlog::default())?;
+        fill.read = Read::InFlight(id);
+        Some(request)
+    }
+
+    /// Takes the response to the read, which arrived after `took_ms`.
+    pub fn on_page(&mut self, page: Page, took_ms: u64) -> Result<(), Diverged> {
+        if page.revision < self.applied {
+            return Err(Diverged { found: page.revision, followed: self.applied });
+        }
+        self.finish_read(|pager, id| pager.on_response(id, page, took_ms));
+        Ok(())
+    }
+
+    /// Repeats the read with fewer keys, because its response was too large.
+    pub fn on_too_large(&mut self) {
+        self.finish_read(|pager, id| {
+            pager.on_too_large(id);
+            None
+        });
+    }
+
+    /// Repeats the read with fewer keys, because its response took too long.
+    pub fn on_timeout(&mut self) {
+        self.finish_read(|pager, id| {
+            pager.on_timeout(id);
+            None
+        });
+    }
+
+    /// The progress of the unfinished fill.
+    pub fn progress(&self) -> Option<FillProgress> {
+        let fill = self.fill.as_ref()?;
+        Some(FillProgress { done: fill.keys_read, total: fill.pager.expected_keys().max(fill.keys_read) })
+    }
+
+    /// The next write, if one is due.
+    pub fn next_step(&mut self) -> Option<Step> {
+        if self.steps.is_empty() {
+            self.release_changes();
+            self.release_page();
+        }
+        self.steps.pop_front()
+    }
+
+    fn finish_read(&mut self, finish: impl FnOnce(&mut Pager, ReadId) -> Option<RangePage>) {
+        if let Some(fill) = &mut self.fill
+            && let Read::InFlight(id) = fill.read
+        {
+            fill.read = finish(&mut fill.pager, id).map_or(Read::Idle, Read::Arrived);
+        }
+    }
+
+    fn release_changes(&mut self) {
+        let revision = match self.fill.as_ref().map(|fill| &fill.read) {
+            None | Some(Read::Idle) => self.received,
+            Some(Read::InFlight(_)) => self.applied,
+            Some(Read::Arrived(page)) => self.received.min(page.revision),
+        };
+        if revision > self.applied {
+            self.applied = revision;
+            let count = self.queue.partition_point(|event| event.revision() <= revision);
+            self.steps.push_back(Step::Changes { events: self.queue.drain(..count).collect(), revision });
+        }
+    }
+
+    fn release_page(&mut self) {
+        let Some(fill) = &mut self.fill else { return };
+        match std::mem::replace(&mut fill.read, Read::Idle) {
+            Read::Arrived(page) if page.revision == self.applied => {
+                let sweeps = fill.finish_page(&page, &self.layout);
+                self.steps.push_back(Step::Page(page.kvs));
+                self.steps.extend(sweeps.iter().map(sweep));
+            }
+            other => fill.read = other,
+        }
+        // The pager drops ranges that it has counted as empty, so some may never come as a page.
+        if matches!(fill.read, Read::Idle) && fill.pager.is_finished() {
+            self.steps.extend(fill.unswept.iter().map(sweep).chain([Step::Filled]));
+            self.fill = None;
+        }
+    }
+}
+
+impl Fill {
+    /// Returns the ranges whose keys are all read with this page.
+    fn finish_page(&mut self, page: &RangePage, layout: &Layout) -> Vec<KeyRange> {
+        self.keys_read += page.kvs.len() as u64;
+        self.unread = self.unread.iter().flat_map(|range| range.without(std::slice::from_ref(&page.range))).collect();
+        let ends = page.kvs.first().into_iter().chain(page.kvs.last());
+        let cuts: BTreeSet<Bytes> = ends.filter_map(|kv| layout.directory(&kv.key)).collect();
+        let overlap = |a: &KeyRange, b: &KeyRange| a.contains(&b.start) || b.contains(&a.start);
+        let parts = self.unswept.iter().flat_map(|range| range.cut(&cuts));
+        let (unswept, finished) = parts.partition(|part| self.unread.iter().any(|unread| overlap(part, unread)));
+        self.unswept = unswept;
+        finished
+    }
+}
+
+fn sweep(range: &KeyRange) -> Step {
+    let until = (!range.end.is_empty()).then(|| row_key(&range.end).into_owned());
+    Step::Sweep { from: row_key(&range.start).into_owned(), until }
+}

@@ -1,0 +1,193 @@
+//! The reads that precede a session: the cluster's identity, its history and the link's record.
+
+use std::time::Duration;
+
+use common_etcd::{Error, Etcd};
+use common_etcd_core::kv::{KeyValue, Revision};
+use common_etcd_core::request::ReadRange;
+use common_runtime::clock::now_ms;
+use etcd_sync_catalog_core::feed::{Feed, LinkRecord};
+use etcd_sync_catalog_core::fill::{Evidence, HistoryMatch, Identity, Observation, row_key};
+use etcd_sync_catalog_core::query::{Query, Start, Waiting};
+use etcd_sync_catalog_core::row::Position;
+use etcd_sync_catalog_store::Store;
+use etcd_sync_core::link::band::BandMark;
+use etcd_sync_core::link::history::{Contradiction, RaftMark, Sightings};
+use etcd_sync_core::link::state::{IDENTITY, cluster_id_text};
+use etcd_sync_core::scope::content::NAMESPACES;
+use etcd_sync_store::link::pace::Work;
+use etcd_sync_store::link::record::{ask_witness, sight};
+use futures_util::future::try_join_all;
+
+use crate::error::{Interruption, OtherCluster};
+use crate::link;
+use crate::resume::Resume;
+use crate::rows::{RowBuilder, same_content};
+use crate::site::Site;
+
+/// A member that has just received a snapshot reports a stale Raft index, so a contradiction is read again.
+const RAFT_READINGS: usize = 3;
+const RAFT_PAUSE: Duration = Duration::from_millis(300);
+
+/// The rows that are compared with etcd at once.
+const COMPARED_AT_ONCE: u32 = 64;
+
+/// Longer identifiers are cut, because they appear in messages.
+const IDENTIFIER_CHARS_MAX: usize = 64;
+
+/// The facts about a cluster that answers.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub etcd: Etcd,
+    pub identity: Identity,
+    /// The newest revision.
+    pub head: Revision,
+    /// `None` if the feed has never followed the cluster.
+    pub history: Option<HistoryMatch>,
+    /// Whether the changes after the feed's position are compacted.
+    pub has_gap: bool,
+    pub sightings: Sightings,
+    pub raft: Option<RaftMark>,
+    /// The link's record at `head`.
+    pub link: LinkRecord,
+    pub band: Option<BandMark>,
+}
+
+/// Reads the facts. It fails if the endpoints lead to another cluster than before.
+pub(crate) async fn connect(
+    site: &Site,
+    store: &Store,
+    feed: &Feed,
+    resume: &Resume,
+    rows: &mut RowBuilder,
+) -> Result<Connection, Interruption> {
+    // A client refuses a new cluster ID, which a restore can cause.
+    let etcd = site.etcd.renewed()?;
+    let (identity, head) = identify(site, &etcd, rows).await?;
+    check_identity(site, resume, &identity)?;
+
+    let known = feed.link.clone().filter(|record| record.link == site.link);
+    let mut link = known.unwrap_or_else(|| LinkRecord { link: site.link.clone(), ..LinkRecord::default() });
+    link::read(site, &etcd, head, &mut link).await?;
+    let band = etcd.get(&site.keys.band).await?.0.and_then(|kv| BandMark::decode(&kv.value).ok());
+    let band = band.or_else(|| resume.band.clone());
+    let (raft, contradiction) = read_raft(&etcd, resume.evidence.as_ref()).await?;
+
+    let (mut history, mut has_gap, mut sightings) = (None, false, Sightings::new());
+    if let Some(evidence) = &resume.evidence {
+        let witness_found = match &evidence.witness {
+            Some(witness) => ask_witness(&etcd, witness).await?,
+            None => None,
+        };
+        let cluster_id = identity.cluster_id.clone();
+        let sighted = sight(&etcd, &evidence.record).await?;
+        let found = Observation { cluster_id, revision: head, contradiction, witness_found, sightings: sighted };
+        let mut result = evidence.compare(&found, band.as_ref(), now_ms());
+        if let HistoryMatch::SameUpTo(proved) = result
+            && let Some(key) = find_foreign_row(site, store, &etcd, feed, resume, rows, proved).await?
+        {
+            result = HistoryMatch::Different(format!("{} has another past than the stored one", key.escape_debug()));
+        }
+        (history, has_gap, sightings) = (Some(result), is_compacted(site, &etcd, feed).await?, found.sightings);
+    }
+    Ok(Connection { etcd, identity, head, history, has_gap, sightings, raft, link, band })
+}
+
+/// Reads a cluster's identity and newest revision.
+pub(crate) async fn identify(site: &Site, etcd: &Etcd, rows: &mut RowBuilder) -> Result<(Identity, Revision), Error> {
+    let header = etcd.identity().await?;
+    let mut identity = Identity { cluster_id: cluster_id_text(header.cluster_id), ..Identity::default() };
+    for key in identity_keys(site) {
+        if let (Some(kv), _) = etcd.get(&key).await? {
+            rows.decryption.prepare([&kv].into_iter()).await;
+            update_identity(&mut identity, &kv, rows);
+        }
+    }
+    Ok((identity, header.revision))
+}
+
+/// Fails if a cluster has none of the recorded identifiers.
+pub(crate) fn check_identity(site: &Site, resume: &Resume, found: &Identity) -> Result<(), Box<OtherCluster>> {
+    let Some(known) = resume.identity.clone().filter(|known| !known.matches(found)) else { return Ok(()) };
+    Err(Box::new(OtherCluster { name: site.name.clone(), side: site.side.name(), known, found: found.clone() }))
+}
+
+/// The keys that identify a cluster.
+pub(crate) fn identity_keys(site: &Site) -> Vec<Vec<u8>> {
+    let namespace = site.scope.kubernetes_prefixes().take(1).map(|prefix| format!("{prefix}{NAMESPACES}kube-system"));
+    namespace.map(String::into_bytes).chain([IDENTITY.to_vec()]).collect()
+}
+
+/// Takes the value of one of the [`identity_keys`].
+pub(crate) fn update_identity(identity: &mut Identity, kv: &KeyValue, rows: &mut RowBuilder) {
+    let identifier = |text: &[u8]| {
+        Some(row_key(text).chars().take(IDENTIFIER_CHARS_MAX).collect::<String>()).filter(|text| !text.is_empty())
+    };
+    if kv.key == IDENTITY {
+        identity.sync_id = identifier(&kv.value);
+    } else if let Some(header) = rows.decryption.decrypt(&kv.key, kv).ok().and_then(|v| common_object::header(&v).ok())
+    {
+        identity.kube_system_uid = identifier(header.uid.as_bytes());
+    }
+}
+
+/// Reads the position of the Raft log, and compares it with the recorded one.
+async fn read_raft(
+    etcd: &Etcd,
+    evidence: Option<&Evidence>,
+) -> Result<(Option<RaftMark>, Option<Contradiction>), Error> {
+    let known = evidence.and_then(|evidence| evidence.record.primary_raft);
+    let mut result = (None, None);
+    for _ in 0..RAFT_READINGS {
+        let Some(reading) = etcd.raft_reading().await? else { break };
+        result = (Some(RaftMark::of(&reading)), known.and_then(|mark| mark.contradiction(&reading)));
+        if matches!(result.1, None | Some(Contradiction::RevisionBack { .. })) {
+            break;
+        }
+        tokio::time::sleep(RAFT_PAUSE).await;
+    }
+    Ok(result)
+}
+
+async fn is_compacted(site: &Site, etcd: &Etcd, feed: &Feed) -> Result<bool, Error> {
+    match etcd.read(ReadRange::single(site.keys.role.clone(), true, feed.position.revision)).await {
+        Ok(_) => Ok(false),
+        Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
+/// Finds a row after the proved revision that etcd cannot have had. A fill in the same timeline would not replace it.
+async fn find_foreign_row(
+    site: &Site,
+    store: &Store,
+    etcd: &Etcd,
+    feed: &Feed,
+    resume: &Resume,
+    rows: &mut RowBuilder,
+    proved: Revision,
+) -> Result<Option<String>, Interruption> {
+    let changed_after = Some(Position { revision: proved, ..feed.position });
+    let query =
+        Query { clusters: vec![site.name.clone()], changed_after, waiting: Waiting::Include, ..Query::default() };
+    let mut start = Start::First;
+    loop {
+        let page = store.page(&query, &start, COMPARED_AT_ONCE).await?;
+        let reads: Vec<_> = page.rows.iter().map(|stored| etcd.get(stored.row.key.as_bytes())).collect();
+        let mut work = Work::default();
+        for (stored, (found, _)) in page.rows.iter().zip(try_join_all(reads).await?) {
+            work = work + Work::far(found.as_slice());
+            let Some(kv) = found.filter(|kv| kv.mod_revision <= stored.row.revision) else { continue };
+            rows.decryption.prepare([&kv].into_iter()).await;
+            // A pending rewrite replaces the content anyway.
+            let decoded = rows.build(site, &kv).filter(|_| !resume.rewrite);
+            let differs = decoded.and_then(|decoded| same_content(&decoded.row.row, &stored.row)) == Some(false);
+            if kv.mod_revision < stored.row.revision || differs {
+                return Ok(Some(stored.row.key.clone()));
+            }
+        }
+        let Some(cursor) = page.next else { return Ok(None) };
+        start = Start::After(cursor);
+        site.throttle(work).await;
+    }
+}

@@ -1,0 +1,87 @@
+//! The keys for encrypted values, which can change while a feed runs.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use common_etcd_core::kv::KeyValue;
+use common_kms::Encryption;
+use common_object::encryption::Undecryptable;
+use tracing::{info, warn};
+
+use crate::error::Error;
+
+/// The pause before a failed KMS plugin is tried again.
+const KMS_RETRY: Duration = Duration::from_secs(6);
+
+/// The current content of `--encryption-config`.
+#[derive(Clone, Debug)]
+pub(crate) struct Decryption {
+    file: Option<PathBuf>,
+    encryption: Encryption,
+    /// The last error of reading the file, so that it is logged once.
+    file_error: Option<String>,
+    /// A value whose key a KMS plugin did not unwrap, and the time of the last attempt.
+    kms_failure: Option<(KeyValue, Instant)>,
+}
+
+impl Decryption {
+    pub fn load(file: Option<PathBuf>) -> Result<Decryption, Error> {
+        common_kms::warn_if_world_readable(file.as_deref());
+        let encryption = Encryption::load(file.as_deref()).map_err(|error| Error::Encryption(error.to_string()))?;
+        Ok(Decryption { file, encryption, file_error: None, kms_failure: None })
+    }
+
+    pub fn is_configured(&self) -> bool {
+        self.file.is_some()
+    }
+
+    /// Asks the KMS plugins for the keys of these values, if any are needed.
+    pub async fn prepare<'a>(&self, values: impl Iterator<Item = &'a KeyValue> + Send) {
+        let needed = values.filter(|kv| self.encryption.needs_kms(std::iter::once(*kv)));
+        let needed: Vec<KeyValue> = needed.cloned().collect();
+        if !needed.is_empty() {
+            self.encryption.unwrap_keys(&needed).await;
+        }
+    }
+
+    /// Decrypts a value that the API server stored at `live_key`.
+    pub fn decrypt(&mut self, live_key: &[u8], kv: &KeyValue) -> Result<Bytes, String> {
+        self.encryption.keyring.decrypt(live_key, &kv.value).map_err(|error| {
+            if matches!(error, Undecryptable::NeedsKms(_)) && self.kms_failure.is_none() {
+                // A copy, because the value is a slice of a whole page.
+                let sample = KeyValue { key: Bytes::new(), value: Bytes::copy_from_slice(&kv.value), ..*kv };
+                self.kms_failure = Some((sample, Instant::now()));
+            }
+            error.to_string()
+        })
+    }
+
+    /// Reads the file again and retries a failed KMS plugin. Returns whether more values may now be decryptable.
+    pub async fn refresh(&mut self) -> bool {
+        let is_new = self.reload();
+        let Some((sample, tried)) = self.kms_failure.as_mut().filter(|(_, tried)| tried.elapsed() >= KMS_RETRY) else {
+            return is_new;
+        };
+        self.encryption.unwrap_keys(std::slice::from_ref(sample)).await;
+        *tried = Instant::now();
+        let has_recovered = !self.encryption.needs_kms(std::iter::once(&*sample));
+        if has_recovered {
+            self.kms_failure = None;
+        }
+        is_new || has_recovered
+    }
+
+    fn reload(&mut self) -> bool {
+        let renewed = self.encryption.renewed(self.file.as_deref());
+        let error = renewed.as_ref().err().map(ToString::to_string);
+        if let Some(error) = error.as_ref().filter(|_| error != self.file_error) {
+            warn!("the previous encryption keys stay in use: {error}");
+        }
+        self.file_error = error;
+        let Ok(Some(encryption)) = renewed else { return false };
+        info!("loaded the changed encryption configuration");
+        self.encryption = encryption;
+        true
+    }
+}

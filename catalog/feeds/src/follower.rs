@@ -1,0 +1,255 @@
+//! The life of one feed: it loads its state, connects, runs a session, and starts over after every interruption.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::time::Duration;
+
+use common_etcd::WatchError;
+use common_runtime::Shutdown;
+use common_runtime::clock::now_ms;
+use common_runtime::retry::Backoff;
+use etcd_sync_catalog_core::feed::{Source, TimelineStart};
+use etcd_sync_catalog_core::fill::{EvidenceTracker, HistoryMatch};
+use etcd_sync_catalog_core::row::Position;
+use etcd_sync_catalog_store::{Error as StoreError, Space, Store};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tracing::{error, info, warn};
+
+use crate::connect::{Connection, connect};
+use crate::decryption::Decryption;
+use crate::error::Interruption;
+use crate::mirror::Mirror;
+use crate::rows::RowBuilder;
+use crate::session::{self, Plan, TICK};
+use crate::site::{SILENCE_MAX, Site};
+use crate::writer::{Writer, now};
+use crate::{lag, link};
+
+const RETRY_FIRST: Duration = Duration::from_millis(200);
+const RETRY_MAX: Duration = Duration::from_secs(3);
+
+/// The reason of a timeline that `etcd-sync revisions --prepare` announced.
+const BAND_REASON: &str = "band";
+
+/// The feed of one cluster of the pair.
+pub(crate) struct Follower {
+    site: Site,
+    store: Store,
+    rows: RowBuilder,
+    mirror: Mirror,
+    /// Whether the local cluster is the primary. The local feed sets it, and both feeds read it.
+    promoted: watch::Sender<bool>,
+    /// Proof of another history that a session has found.
+    divergence: Option<String>,
+    backoff: Backoff,
+    /// The last interruption that was logged.
+    logged: Option<String>,
+}
+
+impl Follower {
+    pub fn new(site: Site, store: Store, decryption: Decryption, promoted: watch::Sender<bool>) -> Follower {
+        let (rows, backoff) = (RowBuilder::new(decryption), Backoff::exponential(RETRY_FIRST, RETRY_MAX));
+        Follower { site, store, rows, mirror: Mirror::default(), promoted, divergence: None, backoff, logged: None }
+    }
+
+    /// Runs until the shutdown. Changes that are not committed by then are read again after a restart.
+    pub async fn run(mut self, mut shutdown: Shutdown) {
+        let mut writer = None;
+        tokio::select! {
+            never = self.follow_forever(&mut writer) => match never {},
+            () = shutdown.requested() => {}
+        }
+        if let Some(writer) = &mut writer
+            && let Err(error) = writer.settle().await
+        {
+            self.log(&error.into());
+        }
+    }
+
+    async fn follow_forever(&mut self, writer: &mut Option<Writer>) -> Infallible {
+        loop {
+            let interruption = match self.load().await {
+                Ok(loaded) => {
+                    let Err(error) = self.follow(writer.insert(loaded)).await;
+                    error.into()
+                }
+                Err(interruption) => interruption,
+            };
+            self.log(&interruption);
+            // The database has the last committed position, and the feed continues from there.
+            if let Some(mut writer) = writer.take() {
+                let _ = writer.settle().await;
+            }
+            sleep(self.backoff.next_pause()).await;
+        }
+    }
+
+    /// Reads the stored state, and applies the changes of settings that need no contact with the cluster.
+    async fn load(&mut self) -> Result<Writer, Interruption> {
+        let site = &self.site;
+        let feeds = self.store.feeds().await?;
+        let stored = feeds.into_iter().find(|feed| feed.cluster == site.name);
+        if stored.as_ref().is_some_and(|feed| feed.source == Source::Kubernetes) {
+            return Err(Interruption::NameTaken(site.name.clone()));
+        }
+        let mut writer = Writer::new(self.store.clone(), site, stored);
+        if let Some(record) = writer.feed.link.as_ref().filter(|_| site.is_local() && writer.feed.local) {
+            self.promoted.send_replace(link::is_promoted(record));
+        }
+        writer.set_alias(site, *self.promoted.borrow());
+        writer.resume.adopt(site);
+        // A resource that is no longer excluded has no rows until the next fill.
+        writer.feed.excluded_resources.extend(site.excluded_resources());
+        writer.feed.excluded_resources.sort();
+        writer.feed.excluded_resources.dedup();
+        // The keys may have changed while the catalog was not running.
+        writer.resume.rewrite |= writer.resume.undecrypted && self.rows.decryption.is_configured();
+        writer.commit().await?;
+        writer.purge(site).await?;
+        let kinds = self.store.kinds().await?;
+        self.rows.reset_kinds(kinds.iter().filter(|(cluster, _)| *cluster == site.name).map(|(_, kind)| kind));
+        Ok(writer)
+    }
+
+    /// Runs sessions until the database fails.
+    async fn follow(&mut self, writer: &mut Writer) -> Result<Infallible, StoreError> {
+        loop {
+            let started = Instant::now();
+            let Err(interruption) = self.run_session(writer).await;
+            if let Interruption::Store(error) = interruption {
+                return Err(error);
+            }
+            if started.elapsed() > 2 * RETRY_MAX {
+                self.backoff.reset();
+            }
+            self.log(&interruption);
+            writer.set_problem(Some(interruption.to_string()));
+            // The last changes before a cluster's failure are the most valuable ones.
+            writer.commit().await?;
+            match interruption {
+                Interruption::Diverged(proof) => self.divergence = Some(proof.to_string()),
+                Interruption::Etcd(error) | Interruption::Watch(WatchError::Client(error)) if error.is_transient() => {
+                    self.mirror.fill_if_needed(&self.site, writer, &mut self.rows).await?;
+                }
+                _ => {}
+            }
+            while_disconnected(&self.site, writer, &self.promoted, sleep(self.backoff.next_pause())).await?;
+        }
+    }
+
+    async fn run_session(&mut self, writer: &mut Writer) -> Result<Infallible, Interruption> {
+        if self.store.space() == Space::Full {
+            return Err(Interruption::NoSpace);
+        }
+        let (feed, resume) = (writer.feed.clone(), writer.resume.clone());
+        let connecting = connect(&self.site, &self.store, &feed, &resume, &mut self.rows);
+        let connection = while_disconnected(&self.site, writer, &self.promoted, connecting).await??;
+        let plan = self.plan(writer, connection);
+        if plan.fill {
+            info!(cluster = self.site.name, revision = writer.feed.position.revision, "reading all objects");
+            writer.begin_fill(&self.site, writer.resume.rewrite).await?;
+        } else {
+            info!(cluster = self.site.name, revision = writer.feed.position.revision, "following the changes");
+        }
+        self.logged = None;
+        metrics::counter!("etcd_sync_catalog_unknown_fields_total", "cluster" => self.site.name.clone()).increment(0);
+        session::run(&self.site, &plan, writer, &mut self.rows, &self.promoted).await
+    }
+
+    /// Moves the feed to the position from which it can follow the cluster.
+    fn plan(&mut self, writer: &mut Writer, connection: Connection) -> Plan {
+        let Connection { etcd, identity, head, history, has_gap, sightings, raft, link, band } = connection;
+        let Writer { feed, resume, tracker, .. } = writer;
+        let cluster = &self.site.name;
+        let (mut fill, mut watch_after) = (true, head);
+        let timeline_reason = match (self.divergence.take().map(HistoryMatch::Different).or(history), &resume.evidence)
+        {
+            (Some(HistoryMatch::Same | HistoryMatch::SameUpTo(_)), Some(evidence)) if has_gap => {
+                info!(cluster, "etcd has compacted changes that the catalog missed");
+                *tracker = EvidenceTracker::after_gap(evidence, &sightings, now_ms());
+                None
+            }
+            (Some(HistoryMatch::Same), Some(evidence)) if feed.fill.is_none() && !resume.rewrite => {
+                (fill, watch_after) = (false, evidence.watch_after());
+                None
+            }
+            (Some(HistoryMatch::Same | HistoryMatch::SameUpTo(_)), _) => {
+                watch_after = feed.position.revision;
+                None
+            }
+            (Some(HistoryMatch::Band), _) => {
+                info!(cluster, "the cluster's revisions were raised as announced; starting a new timeline");
+                Some(BAND_REASON.to_owned())
+            }
+            (Some(HistoryMatch::Different(reason)), _) => {
+                warn!(cluster, "the cluster may have been restored, so a new timeline starts: {reason}");
+                Some(reason)
+            }
+            (None, _) if feed.source == Source::Mirror => {
+                // The history would hold the standby's copies, which were never versions in this cluster.
+                resume.purge.insert("*".to_owned());
+                Some("the cluster's own objects replaced the standby's copies".to_owned())
+            }
+            (None, _) if feed.position != Position::default() => Some("the feed's state was unreadable".to_owned()),
+            (None, _) => None,
+        };
+        if let Some(reason) = timeline_reason {
+            (feed.timeline_reason, *tracker) = (reason, EvidenceTracker::default());
+            feed.position.timeline += 1;
+            feed.timeline_start = Some(TimelineStart { revision: head, time_ms: now() });
+        }
+        if fill {
+            feed.position.revision = watch_after;
+        }
+        tracker.raft = tracker.raft.or(raft);
+        (feed.source, feed.local, feed.last_contact_ms) = (Source::Etcd, self.site.is_local(), now());
+        (feed.etcd_cluster_id, feed.link) = (identity.cluster_id.clone(), Some(link));
+        (resume.identity, resume.band) = (Some(identity), band);
+        Plan { etcd, head, watch_after, fill }
+    }
+
+    fn log(&mut self, interruption: &Interruption) {
+        let (cluster, text) = (&self.site.name, interruption.to_string());
+        if self.logged.as_ref() == Some(&text) {
+            return;
+        }
+        match interruption {
+            Interruption::NewKeys => info!(cluster, "{text}"),
+            Interruption::Etcd(_) | Interruption::Watch(_) | Interruption::Diverged(_) => {
+                warn!(cluster, "the feed is interrupted, and tries again: {text}");
+            }
+            _ => error!(cluster, "the feed has stopped, and continues when this is corrected: {text}"),
+        }
+        self.logged = Some(text);
+    }
+}
+
+/// Awaits `work`, and keeps the feed's alias, problem and metrics current meanwhile.
+async fn while_disconnected<T>(
+    site: &Site,
+    writer: &mut Writer,
+    promoted: &watch::Sender<bool>,
+    work: impl Future<Output = T>,
+) -> Result<T, StoreError> {
+    let (mut work, mut role_changes, started) = (pin!(work), promoted.subscribe(), Instant::now());
+    loop {
+        let before = (writer.feed.alias, writer.feed.problem.is_some());
+        writer.set_alias(site, *promoted.borrow());
+        if writer.feed.problem.is_none() && started.elapsed() > SILENCE_MAX {
+            writer.set_problem(Some("the catalog is connecting to the cluster's etcd".to_owned()));
+        }
+        if before != (writer.feed.alias, writer.feed.problem.is_some()) {
+            writer.commit().await?;
+        }
+        let last_contact_ms = writer.feed.last_contact_ms;
+        if last_contact_ms > 0 {
+            lag::publish(&site.name, None, Duration::from_millis((now() - last_contact_ms).max(0).cast_unsigned()));
+        }
+        tokio::select! {
+            result = &mut work => return Ok(result),
+            _ = role_changes.changed() => {}
+            () = sleep(TICK) => {}
+        }
+    }
+}

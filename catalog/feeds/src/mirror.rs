@@ -1,0 +1,134 @@
+//! The `mirror` feed: the standby's copies, for a primary that the catalog has never reached.
+
+use std::collections::HashSet;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use common_etcd::Etcd;
+use common_etcd_core::kv::{KeyRange, KeyValue, Revision};
+use common_etcd_core::request::ReadRange;
+use etcd_sync_catalog_core::feed::{FillProgress, Source};
+use etcd_sync_catalog_store::{Error as StoreError, Space};
+use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::state::{Checkpoint, Phase};
+use tracing::{info, warn};
+
+use crate::error::Interruption;
+use crate::rows::RowBuilder;
+use crate::scan::Scan;
+use crate::site::Site;
+use crate::writer::Writer;
+
+/// The least time between two complete mirrors. A later one is needed if only the catalog cannot reach the primary.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The state of mirroring in this process.
+#[derive(Debug, Default)]
+pub(crate) struct Mirror {
+    /// The checkpoint's revision in the last complete mirror, and the time of its end.
+    finished: Option<(Revision, Instant)>,
+    /// The last failure that was logged.
+    logged: Option<String>,
+}
+
+impl Mirror {
+    /// Fills an unreachable primary's rows from the standby, unless they are from the primary itself.
+    pub async fn fill_if_needed(
+        &mut self,
+        site: &Site,
+        writer: &mut Writer,
+        rows: &mut RowBuilder,
+    ) -> Result<(), StoreError> {
+        let is_recent = self.finished.is_some_and(|(_, at)| at.elapsed() < REFRESH_INTERVAL);
+        let is_needed = writer.resume.identity.is_none() && !is_recent && writer.store.space() != Space::Full;
+        let Some(standby) = site.standby.as_ref().filter(|_| is_needed) else { return Ok(()) };
+        match self.fill(site, standby, writer, rows).await {
+            Ok(()) => Ok(()),
+            Err(Interruption::Store(error)) => Err(error),
+            Err(error) => {
+                if self.logged.replace(error.to_string()) != self.logged {
+                    warn!(cluster = site.name, "cannot read the standby's copies of the primary's objects: {error}");
+                }
+                Ok(())
+            }
+        }
+    }
+
+    async fn fill(
+        &mut self,
+        site: &Site,
+        standby: &Etcd,
+        writer: &mut Writer,
+        rows: &mut RowBuilder,
+    ) -> Result<(), Interruption> {
+        let standby = standby.renewed()?;
+        let Some((revision, checkpoint)) = last_replicated(site, &standby).await? else { return Ok(()) };
+        if self.finished.is_some_and(|(known, _)| known == checkpoint.revision) {
+            return Ok(());
+        }
+        info!(cluster = site.name, "the primary does not answer, so the catalog reads the standby's copies");
+        let local_keys = local_keys(site, &standby, revision).await?;
+        let feed = &mut writer.feed;
+        feed.position.timeline += i64::from(revision < feed.position.revision);
+        (feed.source, feed.position.revision) = (Source::Mirror, revision);
+        feed.last_contact_ms = checkpoint.at_ms.cast_signed();
+        let began = feed.position;
+        writer.begin_fill(site, true).await?;
+
+        let crds = site.layout.crd_ranges();
+        let others = site.layout.object_ranges().into_iter().flat_map(|range| range.without(&crds));
+        let skipped = site.scope.bulk_out_of_scope();
+        let ranges: Vec<KeyRange> =
+            crds.iter().cloned().chain(others.flat_map(|range| range.without(&skipped))).collect();
+        let (mut scan, mut done) = (Scan::new(site, &standby, &ranges, revision), 0);
+        while let Some(page) = scan.next().await? {
+            rows.decryption.prepare(page.kvs.iter()).await;
+            for kv in &page.kvs {
+                add_copy(site, writer, rows, kv, &local_keys);
+            }
+            done += page.kvs.len() as u64;
+            writer.feed.fill = Some(FillProgress { done, total: scan.expected_keys() });
+            writer.start_commit().await?;
+        }
+        writer.sweep("", None, began).await?;
+        writer.finish_fill(site).await?;
+        self.finished = Some((checkpoint.revision, Instant::now()));
+        Ok(())
+    }
+}
+
+/// The standby's newest revision that holds only replicated data, with its checkpoint. `None`: no copy is complete.
+async fn last_replicated(site: &Site, standby: &Etcd) -> Result<Option<(Revision, Checkpoint)>, Interruption> {
+    let (role, head) = standby.get(&site.keys.role).await?;
+    let revision = match (Role::of_key(role.as_ref()), standby.get(&site.keys.promotion).await?.0) {
+        (Role::Standby, _) => head,
+        (Role::Primary, Some(promotion)) => Promotion::promoted_at(&promotion),
+        _ => return Ok(None),
+    };
+    let page = standby.read(ReadRange::single(site.keys.checkpoint.clone(), false, revision)).await?;
+    let checkpoint = page.kvs.first().and_then(|kv| Checkpoint::decode(&kv.value).ok());
+    Ok(checkpoint.filter(|checkpoint| checkpoint.phase != Phase::FirstSync).map(|checkpoint| (revision, checkpoint)))
+}
+
+/// The keys in scope that the standby has created itself.
+async fn local_keys(site: &Site, standby: &Etcd, revision: Revision) -> Result<HashSet<Vec<u8>>, Interruption> {
+    let mut scan = Scan::new(site, standby, &[KeyRange::prefix(&site.keys.local_prefix)], revision);
+    let mut keys = HashSet::new();
+    while let Some(page) = scan.next().await? {
+        keys.extend(page.kvs.iter().filter_map(|entry| site.keys.local_key(&entry.key)).map(|key| key.to_vec()));
+    }
+    Ok(keys)
+}
+
+/// Adds the row of a copy. An object that waits on the standby is live in the primary.
+fn add_copy(site: &Site, writer: &mut Writer, rows: &mut RowBuilder, kv: &KeyValue, local_keys: &HashSet<Vec<u8>>) {
+    let Some(place) = site.layout.place(&kv.key) else { return };
+    if !place.waiting && (local_keys.contains(place.live_key) || !site.scope.in_scope(place.live_key)) {
+        return;
+    }
+    let live = KeyValue { key: Bytes::copy_from_slice(place.live_key), value: kv.value.clone(), ..*kv };
+    if let Some(decoded) = rows.build(site, &live).filter(|decoded| decoded.row.row.in_scope == Some(true)) {
+        let kinds = rows.new_kinds(site, &decoded);
+        writer.put(decoded, kinds);
+    }
+}

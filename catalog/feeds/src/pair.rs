@@ -1,0 +1,124 @@
+//! The feeds of both clusters together.
+
+use common_etcd::Etcd;
+use common_runtime::Shutdown;
+use etcd_sync_catalog_core::decode;
+use etcd_sync_catalog_core::feed::Feed;
+use etcd_sync_catalog_store::{Batch, Store};
+use etcd_sync_config::Config;
+use etcd_sync_config::reload::on_new_rules;
+use etcd_sync_core::link::side::Side;
+use futures_util::FutureExt;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tracing::{error, warn};
+
+use crate::args::PairArgs;
+use crate::check::{self, CheckReport};
+use crate::decryption::Decryption;
+use crate::error::Error;
+use crate::follower::Follower;
+use crate::link;
+use crate::resume::Resume;
+use crate::rows::RowBuilder;
+use crate::site::Site;
+use crate::writer::now;
+
+/// A check starts again this often if etcd compacts its revision.
+const CHECK_ATTEMPTS: usize = 3;
+
+/// The validated flags of a pair.
+#[derive(Debug)]
+pub struct Pair {
+    args: PairArgs,
+    config: Config,
+    decryption: Decryption,
+}
+
+impl Pair {
+    /// Validates the flags and reads the files that they name. Nothing is sent yet.
+    pub fn new(args: PairArgs) -> Result<Pair, Error> {
+        let config = args.config()?;
+        let decryption = Decryption::load(config.encryption_config.clone())?;
+        Ok(Pair { args, config, decryption })
+    }
+
+    /// The names of the clusters that have a feed, the primary's first.
+    pub fn names(&self) -> Vec<String> {
+        Side::BOTH.iter().filter_map(|side| self.args.name(*side)).map(str::to_owned).collect()
+    }
+
+    /// A client of the standby's etcd, if it has a feed.
+    pub fn standby(&self) -> Result<Option<Etcd>, Error> {
+        Ok(self.args.name(Side::Standby).map(|_| self.config.standby.etcd()).transpose()?)
+    }
+
+    /// Checks that the feeds can start with these options, without contacting a cluster.
+    pub fn validate(&self, options: &decode::Options) -> Result<(), Error> {
+        decode::Decoder::new(options)?;
+        self.sites(&self.config, options).map(drop)
+    }
+
+    /// Runs the feeds until the shutdown. They outlast failures of etcd and of the database, and restart with new rules.
+    pub async fn run(&self, store: &Store, options: &decode::Options, mut shutdown: Shutdown) -> Result<(), Error> {
+        let mut reloaded = None;
+        while shutdown.requested().now_or_never().is_none() {
+            match self.args.config() {
+                Ok(config) => reloaded = Some(config),
+                Err(error) => error!("cannot load the new rules, so the old rules still apply: {error}"),
+            }
+            let config = reloaded.as_ref().unwrap_or(&self.config);
+            let mut stop = on_new_rules(config, shutdown.clone());
+            let promoted = watch::Sender::new(self.prepare(store).await.unwrap_or_else(|error| {
+                warn!("cannot read the stored role: {error}");
+                false
+            }));
+            let mut feeds = JoinSet::new();
+            for site in self.sites(config, options)? {
+                feeds.spawn(
+                    Follower::new(site, store.clone(), self.decryption.clone(), promoted.clone()).run(stop.clone()),
+                );
+            }
+            feeds.join_all().await;
+            stop.requested().await;
+        }
+        Ok(())
+    }
+
+    /// Compares the rows of one of [`Pair::names`] with its etcd.
+    pub async fn check(&self, store: &Store, name: &str) -> Result<CheckReport, Error> {
+        let no_feed = || Error::NoVerdict("the database has no feed with this name".to_owned());
+        let side = Side::BOTH.into_iter().find(|side| self.args.name(*side) == Some(name)).ok_or_else(no_feed)?;
+        for _ in 0..CHECK_ATTEMPTS {
+            let snapshot = store.snapshot(name).await?;
+            let feed = snapshot.feed().cloned().ok_or_else(no_feed)?;
+            let options = Resume::of(&feed).settings.map(|settings| settings.decoder).unwrap_or_default();
+            let site = Site::new(&self.args, &self.config, side, &options)?.ok_or_else(no_feed)?;
+            match check::compare(&site, snapshot, &feed, &mut RowBuilder::new(self.decryption.clone())).await {
+                Err(Error::Etcd(common_etcd::Error::Compacted { .. })) => {}
+                result => return result,
+            }
+        }
+        let reason = "etcd has compacted the catalog's revision. Check that `run` follows the cluster. If the check \
+                      takes minutes, raise --read-keys-per-second and --read-bytes-per-second";
+        Err(Error::NoVerdict(reason.to_owned()))
+    }
+
+    fn sites(&self, config: &Config, options: &decode::Options) -> Result<Vec<Site>, Error> {
+        Side::BOTH.into_iter().filter_map(|side| Site::new(&self.args, config, side, options).transpose()).collect()
+    }
+
+    /// Takes the aliases from clusters that have left the pair. Returns whether the local cluster was last seen promoted.
+    async fn prepare(&self, store: &Store) -> Result<bool, Error> {
+        let (names, feeds) = (self.names(), store.feeds().await?);
+        let has_left = |feed: &&Feed| feed.alias.is_some() && names.len() == 2 && !names.contains(&feed.cluster);
+        for feed in feeds.iter().filter(has_left) {
+            let problem = Some("the cluster is no longer named by --primary-name or --standby-name".to_owned());
+            let feed = Feed { alias: None, local: false, problem, ..feed.clone() };
+            store.apply(Batch { feed: &feed, changes: &[], kinds: &[], now_ms: now() }).await?;
+        }
+        let local =
+            feeds.iter().find(|feed| feed.local && Some(feed.cluster.as_str()) == self.args.name(Side::Standby));
+        Ok(local.and_then(|feed| feed.link.as_ref()).is_some_and(link::is_promoted))
+    }
+}

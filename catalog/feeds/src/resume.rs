@@ -1,0 +1,83 @@
+//! The data that an etcd feed keeps in `Feed::resume`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use etcd_sync_catalog_core::decode::{Options, Secrets};
+use etcd_sync_catalog_core::feed::Feed;
+use etcd_sync_catalog_core::fill::{Evidence, Identity};
+use etcd_sync_core::link::band::BandMark;
+use serde::{Deserialize, Serialize};
+
+use crate::site::Site;
+
+/// The state that a feed needs after a restart.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Resume {
+    /// `None` until the cluster has answered.
+    pub identity: Option<Identity>,
+    pub evidence: Option<Evidence>,
+    /// The last announcement of a revision bump. The synchronizer deletes the original after the restore.
+    pub band: Option<BandMark>,
+    pub settings: Option<Settings>,
+    /// Whether unchanged objects must be written again, because their rows would now be different.
+    pub rewrite: bool,
+    /// The resources whose history must be deleted after the rewrite, named as in the decoder's fingerprints.
+    pub purge: BTreeSet<String>,
+    /// Whether a value could not be decrypted since the last rewrite began.
+    pub undecrypted: bool,
+}
+
+/// The settings that decide the content of rows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Settings {
+    pub roots: Vec<String>,
+    pub scope: String,
+    pub redaction: BTreeMap<String, String>,
+    /// For `check`, which must decode as the feed does.
+    #[serde(with = "StoredOptions")]
+    pub decoder: Options,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Options", rename_all = "camelCase")]
+struct StoredOptions {
+    #[serde(with = "StoredSecrets")]
+    secrets: Secrets,
+    redact: Vec<String>,
+    exclude_data: Vec<String>,
+    exclude_resources: Vec<String>,
+    keep_managed_fields: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Secrets", rename_all = "lowercase")]
+enum StoredSecrets {
+    Keys,
+    Omit,
+    Whole,
+}
+
+impl Resume {
+    /// Reads a feed's data. Unreadable data counts as none, which starts a new timeline.
+    pub fn of(feed: &Feed) -> Resume {
+        Resume::deserialize(&feed.resume).unwrap_or_default()
+    }
+
+    /// Records the current settings, and schedules the work that a change requires.
+    pub fn adopt(&mut self, site: &Site) {
+        let new = Settings {
+            roots: site.layout.roots(),
+            scope: site.scope.fingerprint(),
+            redaction: site.redaction.clone(),
+            decoder: site.decoder_options.clone(),
+        };
+        if let Some(old) = &self.settings {
+            let names = old.redaction.keys().chain(new.redaction.keys());
+            self.purge.extend(names.filter(|name| old.redaction.get(*name) != new.redaction.get(*name)).cloned());
+            self.rewrite |= old.roots != new.roots || old.scope != new.scope || old.redaction != new.redaction;
+        }
+        self.settings = Some(new);
+    }
+}

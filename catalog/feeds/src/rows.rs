@@ -1,0 +1,106 @@
+//! Turns etcd values into rows: decrypts and decodes them, and decides their scope.
+
+use std::collections::HashSet;
+
+use common_etcd_core::kv::KeyValue;
+use etcd_sync_catalog_core::decode::{self, Decoded, Origin};
+use etcd_sync_catalog_core::fill::row_key;
+use etcd_sync_catalog_core::kind::{GroupResource, Kind};
+use etcd_sync_catalog_core::row::Row;
+use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_core::scope::{Decision, Reason};
+use serde_json::{Value, json};
+
+use crate::decryption::Decryption;
+use crate::site::Site;
+
+/// The state of decoding one cluster's values.
+#[derive(Debug)]
+pub(crate) struct RowBuilder {
+    pub decryption: Decryption,
+    /// The custom resources, for finding the keys of owners.
+    custom: Kinds,
+    /// The resources that have discovery data in the database.
+    discovered: HashSet<GroupResource>,
+}
+
+impl RowBuilder {
+    pub fn new(decryption: Decryption) -> RowBuilder {
+        RowBuilder { decryption, custom: Kinds::default(), discovered: HashSet::new() }
+    }
+
+    /// Starts over with the discovery data that the database has.
+    pub fn reset_kinds<'a>(&mut self, kinds: impl IntoIterator<Item = &'a Kind>) {
+        (self.custom, self.discovered) = Default::default();
+        kinds.into_iter().for_each(|kind| self.learn(kind));
+    }
+
+    /// Decodes a value. `None`: the key is no object, or its resource is excluded. Call `Decryption::prepare` first.
+    pub fn build(&mut self, site: &Site, kv: &KeyValue) -> Option<Decoded> {
+        let place = site.layout.place(&kv.key)?;
+        let plain = self.decryption.decrypt(place.live_key, kv);
+        let origin = Origin {
+            cluster: &site.name,
+            key: &row_key(&kv.key),
+            relative_key: &row_key(place.relative),
+            revision: kv.mod_revision,
+            create_revision: kv.create_revision,
+        };
+        let mut decoded = site.decoder.etcd_value(origin, plain.as_deref().map_err(String::as_str))?;
+        let decision = match site.scope.decide(place.live_key) {
+            Decision::InScope if kv.lease != 0 => Decision::Out(Reason::LeaseBound),
+            // As in the synchronizer, an unreadable object stays in scope.
+            Decision::InScope => match plain.ok().and_then(|plain| common_object::header(&plain).ok()) {
+                Some(header) => content::decide(&site.scope, &self.custom, place.live_key, &header),
+                None => Decision::InScope,
+            },
+            out => out,
+        };
+        let row = &mut decoded.row.row;
+        row.waiting = place.waiting;
+        row.in_scope = Some(decision == Decision::InScope);
+        row.scope_rule = match (decision, site.scope.rule_of(place.live_key, None)) {
+            (Decision::Out(reason), _) => reason.to_string(),
+            (Decision::InScope, Some(index)) => format!("included by the rule: {}", site.scope.rules()[index].text()),
+            (Decision::InScope, None) => String::new(),
+        };
+        Some(decoded)
+    }
+
+    /// The discovery data that the database needs because of this object.
+    pub fn new_kinds(&mut self, site: &Site, decoded: &Decoded) -> Vec<Kind> {
+        let row = &decoded.row.row;
+        let own = (!self.discovered.contains(&row.resource)).then(|| decode::kind_of(row));
+        let mut kinds: Vec<Kind> = own.into_iter().chain(decoded.defines.clone()).collect();
+        kinds.iter().for_each(|kind| self.learn(kind));
+        // An unreadable object does not show its kind, so the next object may correct the entry.
+        if kinds.first().is_some_and(|kind| kind.kind.is_empty()) {
+            self.discovered.remove(&row.resource);
+        }
+        kinds.retain(|kind| !site.decoder.excludes(&kind.resource));
+        kinds
+    }
+
+    fn learn(&mut self, kind: &Kind) {
+        self.discovered.insert(kind.resource.clone());
+        if !decode::built_in_kinds().iter().any(|built_in| built_in.resource == kind.resource) {
+            let scope = if kind.namespaced { "Namespaced" } else { "Cluster" };
+            let names = json!({ "kind": kind.kind, "plural": kind.resource.resource });
+            let crd = json!({ "spec": { "group": kind.resource.group, "scope": scope, "names": names } });
+            self.custom.learn(crd.to_string().as_bytes());
+        }
+    }
+}
+
+/// Whether two rows have the same object. `None` if one of them is flagged, and so has no content.
+pub(crate) fn same_content(a: &Row, b: &Row) -> Option<bool> {
+    // PostgreSQL may return the same JSON in another notation.
+    let parse = |row: &Row| serde_json::from_str::<Value>(&row.object.0).ok();
+    if a.flag.is_some() || b.flag.is_some() {
+        None
+    } else if a.object == b.object {
+        Some(true)
+    } else {
+        Some(parse(a)? == parse(b)?)
+    }
+}

@@ -1,0 +1,231 @@
+//! One watch on a cluster, with a fill if the feed needs one.
+
+mod probes;
+mod steps;
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+use common_etcd::{Error, Etcd, WatchMessage};
+use common_etcd_core::kv::Revision;
+use common_etcd_core::request::Page;
+use etcd_sync_catalog_core::fill::Sequencer;
+use etcd_sync_catalog_store::Space;
+use etcd_sync_store::link::pace::Work;
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt};
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until, timeout};
+use tracing::info;
+
+use self::probes::Probe;
+use self::steps::StepWriter;
+use crate::error::Interruption;
+use crate::lag::{self, Lag};
+use crate::link;
+use crate::rows::RowBuilder;
+use crate::scan::{PAGE_BYTES, read_page};
+use crate::site::{SILENCE_MAX, Site};
+use crate::writer::{Writer, now};
+
+/// The interval of the metrics, the checks of health and space, and the polls of the synchronizer's state.
+pub(crate) const TICK: Duration = Duration::from_secs(1);
+
+/// The start of a session.
+#[derive(Debug)]
+pub(crate) struct Plan {
+    pub etcd: Etcd,
+    /// The cluster's revision when the feed connected.
+    pub head: Revision,
+    /// The watch starts after this revision.
+    pub watch_after: Revision,
+    pub fill: bool,
+}
+
+/// The result of the fill's current activity.
+enum FillEvent {
+    /// The synchronizer is copying, so the fill may not start.
+    Blocked,
+    /// The next read may be sent.
+    Ready,
+    Response(Result<(Page, u64), Error>),
+}
+
+struct Session<'a> {
+    site: &'a Site,
+    plan: &'a Plan,
+    /// The standby's etcd, until the fill has started.
+    standby: Option<Etcd>,
+    sequencer: Sequencer,
+    steps: StepWriter<'a>,
+    is_blocked: bool,
+    /// Whether the read in flight can be repeated with fewer keys.
+    can_shrink: bool,
+    last_read: Work,
+    last_answer: Instant,
+    lag: Lag,
+}
+
+/// Follows the cluster until something interrupts it. `promoted` shares the local cluster's role between both feeds.
+pub(crate) async fn run(
+    site: &Site,
+    plan: &Plan,
+    writer: &mut Writer,
+    rows: &mut RowBuilder,
+    promoted: &watch::Sender<bool>,
+) -> Result<Infallible, Interruption> {
+    let (layout, revision) = (site.layout.clone(), writer.feed.position.revision);
+    let mut watch = plan.etcd.watch_ranges(&layout.watched_ranges(), plan.watch_after + 1).await?;
+    let mut session = Session {
+        site,
+        plan,
+        standby: site.standby.as_ref().filter(|_| plan.fill).map(Etcd::renewed).transpose()?,
+        sequencer: if plan.fill {
+            Sequencer::with_fill(layout, revision, PAGE_BYTES)
+        } else {
+            Sequencer::new(layout, revision)
+        },
+        steps: StepWriter::new(site, writer, rows, plan.head),
+        is_blocked: false,
+        can_shrink: false,
+        last_read: Work::default(),
+        last_answer: Instant::now(),
+        lag: Lag::default(),
+    };
+    let (mut probes, mut role_changes) = (pin!(probes::stream(&plan.etcd)), promoted.subscribe());
+    let mut activity: Option<BoxFuture<'_, FillEvent>> = None;
+    let mut ticks = interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        while let Some(step) = session.sequencer.next_step() {
+            session.steps.write(step, session.sequencer.progress()).await?;
+        }
+        session.update_state(promoted);
+        if activity.is_none() && session.sequencer.wants_page() {
+            activity = Some(session.wait_for_turn());
+        }
+        let due = session.steps.writer.due();
+        tokio::select! {
+            message = watch.next(), if session.sequencer.wants_events() => session.on_message(message?)?,
+            event = finish(&mut activity) => activity = session.on_fill_event(event)?,
+            Some(probe) = probes.next() => session.on_probe(probe),
+            () = sleep_until(due) => session.steps.writer.start_commit().await?,
+            _ = role_changes.changed() => {}
+            _ = ticks.tick() => session.on_tick().await?,
+        }
+    }
+}
+
+impl<'a> Session<'a> {
+    fn on_message(&mut self, message: WatchMessage) -> Result<(), Interruption> {
+        self.note_answer();
+        match message {
+            WatchMessage::Events { events, complete, .. } => self.sequencer.on_events(events, complete)?,
+            WatchMessage::Progress { revision } => self.sequencer.on_progress(revision),
+        }
+        Ok(())
+    }
+
+    /// Waits for the read limits, and before the first read also for the synchronizer. The watch continues meanwhile.
+    fn wait_for_turn(&mut self) -> BoxFuture<'a, FillEvent> {
+        let (site, work, was_blocked) = (self.site, std::mem::take(&mut self.last_read), self.is_blocked);
+        let standby = self.standby.clone();
+        Box::pin(async move {
+            site.throttle(work).await;
+            let Some(standby) = standby else { return FillEvent::Ready };
+            if was_blocked {
+                sleep(TICK).await;
+            }
+            // Nothing can be copied into a standby that does not answer.
+            match timeout(SILENCE_MAX, link::is_copying(&standby, &site.keys)).await {
+                Ok(Ok(true)) => FillEvent::Blocked,
+                _ => FillEvent::Ready,
+            }
+        })
+    }
+
+    /// Returns the fill's next activity, if it is a read.
+    fn on_fill_event(&mut self, event: FillEvent) -> Result<Option<BoxFuture<'a, FillEvent>>, Interruption> {
+        match event {
+            FillEvent::Blocked if self.is_blocked => {}
+            FillEvent::Blocked => {
+                info!(cluster = self.site.name, "the full read waits until the synchronizer has finished its copy");
+                self.is_blocked = true;
+            }
+            FillEvent::Ready => {
+                (self.is_blocked, self.standby) = (false, None);
+                let Some(request) = self.sequencer.next_read() else { return Ok(None) };
+                self.can_shrink = request.limit > 1;
+                return Ok(Some(read_page(&self.plan.etcd, request).map(FillEvent::Response).boxed()));
+            }
+            FillEvent::Response(Ok((page, took_ms))) => {
+                self.note_answer();
+                self.last_read = Work::far(&page.kvs);
+                self.sequencer.on_page(page, took_ms)?;
+            }
+            FillEvent::Response(Err(Error::MessageTooLarge { .. })) if self.can_shrink => self.sequencer.on_too_large(),
+            FillEvent::Response(Err(Error::Timeout { .. })) if self.can_shrink => self.sequencer.on_timeout(),
+            FillEvent::Response(Err(error)) => return Err(error.into()),
+        }
+        Ok(None)
+    }
+
+    fn on_probe(&mut self, probe: Probe) {
+        self.lag.observe(probe.revision, Instant::now());
+        // A contradicting reading is from a restored cluster, whose watch is about to fail.
+        if let (Some(mark), Some(reading)) = (&mut self.steps.writer.tracker.raft, probe.raft)
+            && mark.contradiction(&reading).is_none()
+        {
+            mark.update(&reading);
+        }
+    }
+
+    async fn on_tick(&mut self) -> Result<(), Interruption> {
+        let StepWriter { writer, rows, .. } = &mut self.steps;
+        let (revisions, time) = self.lag.behind(writer.feed.position.revision, Instant::now());
+        lag::publish(&self.site.name, Some(revisions), time);
+        if writer.store.space() == Space::Full {
+            return Err(Interruption::NoSpace);
+        }
+        if rows.decryption.refresh().await && writer.resume.undecrypted {
+            writer.resume.rewrite = true;
+            return Err(Interruption::NewKeys);
+        }
+        Ok(())
+    }
+
+    fn note_answer(&mut self) {
+        self.last_answer = Instant::now();
+        self.steps.writer.feed.last_contact_ms = now();
+    }
+
+    /// Derives the feed's problem and alias.
+    fn update_state(&mut self, promoted: &watch::Sender<bool>) {
+        let writer = &mut *self.steps.writer;
+        let problem = if writer.feed.position.revision < self.plan.head {
+            Some("the catalog is reading the changes that it missed")
+        } else if self.last_answer.elapsed() > SILENCE_MAX {
+            Some("the cluster's etcd does not answer")
+        } else if self.is_blocked {
+            Some("the catalog waits until the synchronizer has finished its copy")
+        } else {
+            None
+        };
+        writer.set_problem(problem.map(str::to_owned));
+        if let Some(record) = writer.feed.link.as_ref().filter(|_| self.site.is_local()) {
+            let is_promoted = link::is_promoted(record);
+            promoted.send_if_modified(|known| std::mem::replace(known, is_promoted) != is_promoted);
+        }
+        writer.set_alias(self.site, *promoted.borrow());
+    }
+}
+
+/// Waits for the activity, or forever if there is none. Cancel safe.
+async fn finish(activity: &mut Option<BoxFuture<'_, FillEvent>>) -> FillEvent {
+    match activity {
+        Some(activity) => activity.await,
+        None => pending().await,
+    }
+}
