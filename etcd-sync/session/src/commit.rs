@@ -119,14 +119,16 @@ impl Committer<'_> {
     }
 
     /// Sends changes of the primary, and the position that the checkpoint takes with them, if `compares` hold.
+    /// `saves` keep the values that the changes replace.
     pub(super) fn commit_batch(
         &mut self,
         batch: Batch,
         witness: Option<Witness>,
         seen: Revision,
+        saves: Vec<Op>,
         compares: Vec<Compare>,
     ) {
-        let (mut writes, mut ops) = (Vec::new(), Vec::new());
+        let (mut writes, mut ops) = (Vec::new(), saves);
         for write in batch.writes {
             if let Write::Delete { key } = &write
                 && self.standby.ledger.holds(key)

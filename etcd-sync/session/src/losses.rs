@@ -3,10 +3,12 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::link::provenance::Origin;
 use etcd_sync_core::link::question::Losses;
 use foldhash::HashMap;
 
 use super::context::Context;
+use super::examine::Change;
 use super::history::HistoryState;
 use super::standby::StandbyState;
 use super::{Ended, Refusal, Stats};
@@ -27,9 +29,17 @@ pub(super) struct LossTally {
     pub(super) saved: (u64, u64),
     /// Values to save in the transaction that overwrites them.
     pub(super) saves: HashMap<Bytes, Bytes>,
+    /// Values that only the standby has. The sweep saves them, unless a watched change replaces them first.
+    surplus: HashMap<Bytes, Bytes>,
+    surplus_bytes: u64,
 }
 
 impl LossTally {
+    /// Starts with the number of values that are already saved on the standby, and their bytes.
+    pub(super) fn new(saved: (u64, u64)) -> Self {
+        LossTally { saved, ..LossTally::default() }
+    }
+
     /// Refuses when more would have to be saved than may be: `keys` beside what is saved already.
     pub(super) fn guard_saving(&self, keys: u64, bytes: u64, losses: &Losses) -> Result<(), Ended> {
         let (saved_keys, saved_bytes) = self.saved;
@@ -42,6 +52,21 @@ impl LossTally {
     /// What saving adds to a transaction that writes the key: operations, and bytes.
     pub(super) fn save_cost(&self, key: &Bytes) -> (usize, usize) {
         self.saves.get(key).map_or((0, 0), |value| (1, key.len() + value.len()))
+    }
+
+    /// Forgets the value of a key that was replaced or deleted.
+    pub(super) fn forget(&mut self, key: &Bytes) {
+        self.saves.remove(key);
+        self.take_surplus(key);
+    }
+
+    /// Frees the values that are still held when a copy ends. Their keys were left unchanged.
+    pub(super) fn forget_all(&mut self) {
+        (self.saves, self.surplus, self.surplus_bytes) = Default::default();
+    }
+
+    fn take_surplus(&mut self, key: &Bytes) -> Option<Bytes> {
+        self.surplus.remove(key).inspect(|value| self.surplus_bytes -= value.len() as u64)
     }
 }
 
@@ -124,6 +149,31 @@ impl LossGuard<'_> {
         if self.policy.must_save(&standby.key, standby.mod_revision) {
             self.save_with_write(standby)?;
         }
+        Ok(())
+    }
+
+    /// Holds a value that only the standby has, in case the primary writes its key before the sweep saves it. This is
+    /// needed only if revisions cannot be compared. Otherwise, a watched change is newer than every mirrored value.
+    pub(super) fn on_surplus(&mut self, standby: &KeyValue) -> Result<(), Ended> {
+        if self.policy.history.trust.floor != Revision::MAX
+            || self.policy.standby.origin(standby) == Origin::Local
+            || !self.policy.must_save(&standby.key, standby.mod_revision)
+        {
+            return Ok(());
+        }
+        let tally = &mut *self.tally;
+        tally.surplus_bytes += standby.value.len() as u64;
+        tally.guard_saving(tally.surplus.len() as u64 + 1, tally.surplus_bytes, &tally.unapproved)?;
+        tally.surplus.insert(Bytes::copy_from_slice(&standby.key), Bytes::copy_from_slice(&standby.value));
+        Ok(())
+    }
+
+    /// Saves a held value with the watched change that replaces it.
+    pub(super) fn on_change(&mut self, change: &Change) -> Result<(), Ended> {
+        let (Change::Put(KeyValue { key, .. }, _) | Change::Delete(key)) = change else { return Ok(()) };
+        let Some(value) = self.tally.take_surplus(key) else { return Ok(()) };
+        self.count_saved(&value)?;
+        self.tally.saves.insert(Bytes::copy_from_slice(key), value);
         Ok(())
     }
 

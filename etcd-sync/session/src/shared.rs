@@ -6,13 +6,14 @@ use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
 
+use super::batch::Write;
 use super::commit::Committer;
 use super::context::Context;
 use super::examine::Classifier;
 use super::feed::PrimaryFeed;
 use super::foreign::RepairHandler;
 use super::history::HistoryState;
-use super::losses::{LossGuard, LossPolicy, LossTally};
+use super::losses::{LossGuard, LossPolicy, LossTally, save_op};
 use super::output::Output;
 use super::pipeline::Pipeline;
 use super::schema::Schema;
@@ -45,7 +46,7 @@ impl Shared {
         let history = HistoryState::new(&start, &checkpoint, trust);
         let standby = StandbyState::new(&scope, &mut start, checkpoint);
         Shared {
-            losses: LossTally { saved: start.history.saved, ..LossTally::default() },
+            losses: LossTally::new(start.history.saved),
             history,
             pipeline: Pipeline::new(start.standby_revision),
             feed: PrimaryFeed::new(&start, &standby.checkpoint),
@@ -100,9 +101,18 @@ impl Shared {
         // The record's own claim stands until the sweep has checked everything.
         let known = self.standby.checkpoint.seen;
         let Some(seen) = self.committer().try_commit_ledger(known) else { return true };
-        let Some(batch) = self.feed.next_batch(&self.ctx, &self.standby) else { return false };
+        let Shared { ctx, standby, feed, losses, .. } = self;
+        let limits = ctx.config.limits;
+        // A write with a value to save takes a whole transaction, because the batcher does not count that value's bytes.
+        let cost = |write: &Write| match losses.saves.contains_key(write.key()) {
+            true => limits.ops,
+            false => standby.ops_most(write),
+        };
+        let Some(batch) = feed.batcher.next(limits, cost) else { return false };
+        let replaced = batch.writes.iter().filter(|write| standby.changes_live(write)).map(Write::key);
+        let ops = replaced.filter_map(|key| Some(save_op(ctx, key, losses.saves.get(key)?.clone()))).collect();
         // Changes that pages already hold are passed over, so the last one here is no witness.
-        self.committer().commit_batch(batch, None, seen, vec![]);
+        self.committer().commit_batch(batch, None, seen, ops, vec![]);
         true
     }
 }

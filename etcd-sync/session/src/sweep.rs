@@ -179,7 +179,9 @@ impl Sweeping {
     }
 
     fn write_for(&mut self, shared: &mut Shared, event: Event, decision: Decision<'_>) -> Result<Option<Write>, Ended> {
-        Ok(match shared.classifier().classify_change(event, decision)? {
+        let change = shared.classifier().classify_change(event, decision)?;
+        shared.loss_guard().on_change(&change)?;
+        Ok(match change {
             Change::Put(kv, _) => {
                 self.trail.leaving_scope.remove(&kv.key);
                 Some(Write::Put { key: kv.key, value: kv.value })

@@ -186,7 +186,10 @@ impl Copying {
                     shared.out.stats.equal += 1;
                     shared.schema.learn_kind(&shared.ctx, &primary);
                 }
-                Joined::Follow(standby) => self.take_volume(&shared.ctx, &shared.standby, &standby),
+                Joined::Follow(standby) => {
+                    shared.loss_guard().on_surplus(&standby)?;
+                    self.take_volume(&shared.ctx, &shared.standby, &standby);
+                }
             }
         }
         if is_barrier {
@@ -214,7 +217,7 @@ impl Copying {
             Verdict::Waits => return self.on_waiting(shared, &kv, standby),
             Verdict::LeavesScope if standby.is_some() => {
                 self.trail.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
-                return Ok(());
+                return standby.map_or(Ok(()), |standby| shared.loss_guard().on_surplus(standby));
             }
             Verdict::Paused if standby.is_none_or(is_mirrored) => return Ok(()),
             Verdict::Filtered | Verdict::Paused if standby.is_some() => {

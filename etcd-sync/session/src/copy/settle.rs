@@ -101,7 +101,9 @@ impl Copying {
 
     /// The write for a change between pages; `None` also when it is buffered with its family.
     fn write_for(&mut self, shared: &mut Shared, event: Event, decision: Decision<'_>) -> Result<Option<Write>, Ended> {
-        Ok(match shared.classifier().classify_change(event, decision)? {
+        let change = shared.classifier().classify_change(event, decision)?;
+        shared.loss_guard().on_change(&change)?;
+        Ok(match change {
             Change::Put(kv, header) => {
                 self.trail.leaving_scope.remove(&kv.key);
                 let header = header.filter(|_| !self.complete);

@@ -114,6 +114,7 @@ impl Streaming {
     pub(super) fn after_copy(shared: &mut Shared, audit_due: bool, watching: bool) -> Self {
         // Used up with the copy; the brake's goes on.
         shared.history.acceptance.take_if(|answer| answer.topic != Topic::Brake || answer.resync);
+        shared.losses.forget_all();
         shared.feed.catch_up = CatchUp::default();
         let mut streaming = Streaming::new(shared, Counted::default());
         shared.schema.kinds_known = true;

@@ -100,7 +100,7 @@ impl Streaming {
         };
         self.moved_ms = shared.ctx.now.ms;
         let witness = shared.feed.unless_filtered(witness);
-        shared.committer().commit_batch(batch, witness, seen, compares);
+        shared.committer().commit_batch(batch, witness, seen, vec![], compares);
         true
     }
 

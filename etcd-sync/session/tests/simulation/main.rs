@@ -18,6 +18,7 @@ mod model;
 mod objects;
 mod pair;
 mod random;
+mod saving;
 mod world;
 
 use histories::Histories;
@@ -99,4 +100,12 @@ fn the_promotion_of_one_link_ends_all() {
 #[test]
 fn an_edit_during_a_copy_is_still_repaired_by_the_next_session() {
     Histories::new(1_005_424).run();
+}
+
+/// The primary is restored again during an approved resync, and then creates a key that only the standby has.
+#[test]
+fn a_second_restore_during_a_resync_loses_no_value() {
+    for seed in [1_033_249, 1_036_614] {
+        Histories::new(seed).run();
+    }
 }
