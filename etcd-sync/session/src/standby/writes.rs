@@ -74,10 +74,19 @@ impl StandbyState {
             // While something waits for it, what is live there is the standby's own.
             Write::Delete { key } => !self.waiting.holds(key) || self.finished.contains_key(key),
             Write::Wait { live: Live::Goes, .. } => true,
-            Write::Wait { key, live: Live::OursSince(revision), .. } => {
-                *revision <= self.checkpoint.applied() && !self.waiting.holds(key) && !self.ledger.holds(key)
-            }
+            Write::Wait { key, live: Live::OursSince(_), .. } => self.deletes_copy(write) && !self.ledger.holds(key),
             Write::Wait { live: Live::Stays, .. } | Write::Forget { .. } => false,
+        }
+    }
+
+    /// Whether a write deletes the live object under its key, unless the ledger lists that object as local.
+    pub(crate) fn deletes_copy(&self, write: &Write) -> bool {
+        match write {
+            Write::Put { .. } => false,
+            Write::Wait { key, live: Live::OursSince(revision), .. } => {
+                *revision <= self.checkpoint.applied() && !self.waiting.holds(key)
+            }
+            _ => self.changes_live(write),
         }
     }
 

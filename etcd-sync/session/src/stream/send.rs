@@ -150,7 +150,7 @@ impl Streaming {
 
     /// Whether a deletion depends on the record of local keys while our own last writes are not seen in it yet.
     fn must_wait_for_tracker(&self, shared: &Shared, batch: &Batch) -> bool {
-        let is_delete = |write: &Write| !matches!(write, Write::Put { .. }) && shared.standby.changes_live(write);
+        let is_delete = |write: &Write| shared.standby.deletes_copy(write);
         let is_local = |write: &Write| is_delete(write) && shared.standby.ledger.holds(write.key());
         // What was made here while nobody followed the standby's history is not on record yet.
         (self.tracker.seen() < shared.pipeline.last_commit_revision && batch.writes.iter().any(is_local))

@@ -19,6 +19,7 @@ mod objects;
 mod pair;
 mod random;
 mod saving;
+mod waiting;
 mod world;
 
 use histories::Histories;
@@ -108,4 +109,10 @@ fn a_second_restore_during_a_resync_loses_no_value() {
     for seed in [1_033_249, 1_036_614] {
         Histories::new(seed).run();
     }
+}
+
+/// A value starts to wait while the ledger still lists its live copy as local, because the standby's watch is behind.
+#[test]
+fn an_outdated_ledger_entry_keeps_no_copy_live() {
+    World::new(1_043_364).run();
 }
