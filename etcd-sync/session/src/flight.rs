@@ -93,4 +93,6 @@ pub(super) enum Purpose {
     Children,
     /// Puts back what others have changed.
     Healing,
+    /// Deletes a copy that a command restored although it must not be live.
+    Stale,
 }

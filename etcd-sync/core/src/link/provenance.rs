@@ -105,6 +105,17 @@ impl ForeignChange {
     }
 }
 
+/// A value that a command restored from the standby's own history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Repaired {
+    /// The restored value.
+    pub now: KeyValue,
+    /// The value that it replaced, if there was one and etcd still had it.
+    pub previous: Option<KeyValue>,
+    /// Whether the replaced object was on record as local.
+    pub was_local: bool,
+}
+
 /// Follows the standby's own history and finds what others do there.
 #[derive(Debug, Default)]
 pub struct Tracker {
@@ -113,7 +124,7 @@ pub struct Tracker {
     group_is_ours: bool,
     group_is_repair: bool,
     /// Keys that a command has put back from the standby's own history.
-    repaired: Vec<(Bytes, Revision)>,
+    repaired: Vec<Repaired>,
     /// What other writers did to keys in scope.
     foreign: Vec<ForeignChange>,
     revision: Revision,
@@ -137,8 +148,8 @@ impl Tracker {
         Tracker { revision: seen, seen, ..Tracker::default() }
     }
 
-    /// Keys that a command has put back since the last call, with the revisions: whether that is what the primary has is not known.
-    pub fn take_repaired(&mut self) -> Vec<(Bytes, Revision)> {
+    /// Keys that a command has put back since the last call: whether that is what the primary has is not known.
+    pub fn take_repaired(&mut self) -> Vec<Repaired> {
         std::mem::take(&mut self.repaired)
     }
 
@@ -200,8 +211,9 @@ impl Tracker {
         let ours = std::mem::take(&mut self.group_is_ours);
         let is_repair = std::mem::take(&mut self.group_is_repair);
         for (action, change) in self.group.drain(..) {
-            if is_repair && change.now.is_some() {
-                self.repaired.push((change.key.clone(), change.revision));
+            if is_repair && let Some(now) = change.now.clone() {
+                let was_local = matches!(action, Action::Changed);
+                self.repaired.push(Repaired { now, previous: change.previous.clone(), was_local });
             }
             match (action, ours) {
                 (Action::Created, false) => {
@@ -270,7 +282,8 @@ mod tests {
         let Op::Put { key, value, .. } = mark(&keys) else { panic!("a mark is written") };
         let mark = Event::Put(KeyValue { key, value, create_revision: 5, mod_revision: 11, lease: 0 });
         assert_eq!(tracker.observe(plain(&[created(A, 11), mark]), true, &scope, &keys, &mut ledger, 0), []);
-        assert_eq!(tracker.take_repaired(), [(Bytes::from_static(A.as_bytes()), 11)]);
+        let Event::Put(now) = created(A, 11) else { panic!("a creation is a put") };
+        assert_eq!(tracker.take_repaired(), [Repaired { now, previous: None, was_local: false }]);
         assert_eq!(tracker.take_repaired(), []);
     }
 

@@ -104,6 +104,8 @@ impl Session {
             }
             // They have changed since they were read: their turn comes again.
             (Fenced::Checkpoint, Stage::Streaming(_), Some(Purpose::Children)) => Ok(()),
+            // The copy is already gone.
+            (Fenced::Checkpoint, Stage::Streaming(_), Some(Purpose::Stale)) => Ok(()),
             (Fenced::Checkpoint, Stage::Streaming(streaming), Some(Purpose::Clear)) => {
                 streaming.namesakes.look_again(&self.shared.ctx, &mut self.shared.out);
                 Ok(())

@@ -1,10 +1,10 @@
 //! What others did to mirrored keys, as the standby's history tells it.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::foreign::{self, Damage, Touch};
 use etcd_sync_core::link::paused::Pause;
-use etcd_sync_core::link::provenance::ForeignChange;
+use etcd_sync_core::link::provenance::{ForeignChange, Repaired};
 use etcd_sync_core::scope::{Decision, content};
 
 use super::RepairHandler;
@@ -104,6 +104,27 @@ impl RepairHandler<'_> {
         let damaged = Damaged::unread(damage, State::Lost);
         self.standby.healing.insert(key, Damaged { was_edited, changed_at: revision, ..damaged });
         self.standby.edited.add_edited_again(key.clone(), revision);
+    }
+
+    /// Schedules a comparison with the primary for a value that a command restored.
+    pub(crate) fn on_repaired(&mut self, repaired: &Repaired) {
+        let Repaired { now, previous, was_local } = repaired;
+        self.standby.drop_damage(&now.key);
+        self.standby.healing.suspect(&now.key, now.mod_revision, self.ctx.now.ms);
+        // An earlier value of a local object is no copy, and must never be deleted.
+        if *was_local && !previous.as_ref().is_some_and(|previous| self.are_different_objects(previous, now)) {
+            return;
+        }
+        self.standby.restored.insert(now);
+        if self.standby.waiting.holds(&now.key) {
+            self.standby.restored.mark_stale(&now.key);
+        }
+    }
+
+    /// Whether both values are objects, with different UIDs.
+    pub(super) fn are_different_objects(&self, one: &KeyValue, other: &KeyValue) -> bool {
+        let uid = |kv| content::header(&self.ctx.config.keyring, kv).map(|header| header.uid);
+        uid(one).zip(uid(other)).is_some_and(|(one, other)| one != other)
     }
 
     /// Whether a value that the standby had is a mirrored one, as far as its content tells: some objects are each cluster's own.

@@ -72,6 +72,17 @@ impl RepairHandler<'_> {
         (!changes.writes.is_empty()).then_some(changes)
     }
 
+    /// Takes the deletion of a restored copy that the primary has deleted, or whose value waits. Requires that no
+    /// commit is in flight.
+    pub(crate) fn next_stale(&mut self) -> Option<Changes> {
+        let standby = &mut *self.standby;
+        let mut stale = std::iter::from_fn(|| standby.restored.pop_stale());
+        let (key, revision) = stale.find(|(key, _)| !standby.ledger.holds(key))?;
+        let compares = vec![Compare::CreateRevision { key: key.clone(), revision }];
+        let writes = vec![standby.deletion(self.ctx, key)];
+        Some(Changes { writes, compares, purpose: Purpose::Stale, ..Changes::default() })
+    }
+
     /// A transaction was applied at `written_at` of the standby: damage of its keys is gone, but what came later.
     pub(crate) fn on_written_over(&mut self, writes: &[Write], written_at: Revision) {
         for write in writes {
@@ -141,6 +152,7 @@ impl RepairHandler<'_> {
         }
         let applied = self.standby.checkpoint.applied();
         let is_deletion_due = *absent_at > Some(applied);
+        let is_deleted = absent_at.is_some_and(|revision| revision <= applied);
         // One value always fits an answer, and the newest is never compacted.
         *sides.get_mut(side) = Some(result.ok().and_then(|page| page.kvs.into_iter().next()));
         let Sides { primary: Some(primary), standby: Some(standby) } = sides else { return Ok(false) };
@@ -157,6 +169,10 @@ impl RepairHandler<'_> {
         }
         // Not on the primary, or not ours to put: what is still to come from there decides.
         let Some(primary) = primary else {
+            // The deletions of a withheld resource are not applied.
+            if is_deleted && !self.schema.skew.paused.withholds_key(&self.ctx.scope, key) {
+                self.standby.restored.mark_stale(key);
+            }
             self.standby.healing.end_as_read(key, standby.mod_revision);
             return Ok(false);
         };
@@ -169,6 +185,7 @@ impl RepairHandler<'_> {
             // The stream brings it, or the answer is older than the change.
             return Ok(false);
         }
+        self.standby.restored.settle(key, standby.mod_revision);
         match foreign::judge(
             self.ctx.scope.profiles(),
             &self.ctx.config.keyring,

@@ -1,5 +1,6 @@
 //! The state of the standby as a session knows it: the checkpoint, and the keys that are not plain copies.
 
+mod restored;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,6 +9,7 @@ use std::mem::take;
 use bytes::Bytes;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
 
+use self::restored::Restored;
 pub(super) use self::writes::wait;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::finished::Finished;
@@ -36,6 +38,7 @@ pub(super) struct StandbyState {
     pub(super) edited: Ledger,
     /// Edited keys that need a repair.
     pub(super) healing: Healing,
+    pub(super) restored: Restored,
     /// Values that the standby refused in this session. Their entries in `edited` record the size.
     pub(super) too_large: BTreeMap<Bytes, TooLarge>,
     /// Jobs that the standby has run and removed.
@@ -61,6 +64,7 @@ impl StandbyState {
             ledger: Ledger::new(take(&mut start.local_keys)),
             edited: Ledger::new(take(&mut start.edited_keys)),
             healing: Healing::default(),
+            restored: Restored::default(),
             too_large: BTreeMap::new(),
             finished: take(&mut start.finished).into_iter().collect(),
             waiting: take(&mut start.waiting),

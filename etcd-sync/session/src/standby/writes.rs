@@ -139,6 +139,7 @@ impl StandbyState {
             if self.changes_live(write) {
                 // Written by us, so no longer local; its entry went in the same transaction.
                 self.ledger.overwrite(write.key(), written_at);
+                self.restored.settle(write.key(), written_at);
                 self.too_large.remove(write.key());
                 self.finished.remove(write.key());
                 if !matches!(write, Write::Put { .. }) {
@@ -155,6 +156,7 @@ impl StandbyState {
         match write {
             Write::Wait { key, value, .. } => {
                 self.waiting.put(key, value, written_at);
+                self.restored.mark_stale(key);
                 if kind_of(scope, key).is_none() {
                     self.belongings.insert(Bytes::copy_from_slice(key));
                     // Its owner may have been released since it was judged.

@@ -249,9 +249,8 @@ impl Streaming {
         for change in self.tracker.observe(events.iter().zip(previous), complete, scope, keys, ledger, committed) {
             self.on_foreign(&mut shared.repair(), change)?;
         }
-        for (key, revision) in self.tracker.take_repaired() {
-            shared.standby.drop_damage(&key);
-            shared.standby.healing.suspect(&key, revision, shared.ctx.now.ms);
+        for repaired in self.tracker.take_repaired() {
+            shared.repair().on_repaired(&repaired);
         }
         let keys = &shared.ctx.fence.keys;
         // Another replica came up: who restarted it wants everything checked.

@@ -49,10 +49,11 @@ impl Streaming {
         }
     }
 
-    /// Commits the next repair, if one is due: of edited keys first, then of lost keys, then of local children.
+    /// Commits the next repair, if one is due: of stale copies first, then of edited keys, lost keys and local children.
     fn try_commit_repair(&mut self, shared: &mut Shared) -> bool {
         let repair = &mut shared.repair();
-        let changes = repair.next_changes(self.tracker.seen()).or_else(|| self.replay.next_changes(repair));
+        let changes = repair.next_stale().or_else(|| repair.next_changes(self.tracker.seen()));
+        let changes = changes.or_else(|| self.replay.next_changes(repair));
         let changes = changes.or_else(|| self.children.next_changes(repair.ctx, repair.standby));
         let Some(changes) = changes else { return false };
         shared.committer().commit_writes(changes);

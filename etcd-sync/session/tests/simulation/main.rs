@@ -18,6 +18,7 @@ mod model;
 mod objects;
 mod pair;
 mod random;
+mod restored;
 mod saving;
 mod waiting;
 mod world;
@@ -115,4 +116,10 @@ fn a_second_restore_during_a_resync_loses_no_value() {
 #[test]
 fn an_outdated_ledger_entry_keeps_no_copy_live() {
     World::new(1_043_364).run();
+}
+
+/// A command restores a copy whose deletion is already applied, and the primary's next object of that name waits.
+#[test]
+fn a_restored_copy_does_not_outlive_its_deletion() {
+    World::new(1_025_379).run();
 }
