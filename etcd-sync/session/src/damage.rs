@@ -94,6 +94,11 @@ impl Healing {
         self.keys.get(key).map(|damaged| &damaged.damage)
     }
 
+    /// Whether the key's value is still to be compared with the primary's. It may even be another object.
+    pub(super) fn is_suspected(&self, key: &Bytes) -> bool {
+        self.keys.get(key).is_some_and(|damaged| damaged.is_suspicion)
+    }
+
     /// Keys that are deleted as far as the record shows.
     pub(super) fn lost(&self) -> Vec<Bytes> {
         let lost = self.keys.iter().filter(|(_, damaged)| matches!(damaged.state, State::Lost));

@@ -92,8 +92,9 @@ impl Pipeline {
 /// A few puts of keys that no record knows: nothing about them depends on the outcome of a commit ahead.
 pub(super) fn are_plain<'a>(standby: &StandbyState, writes: impl IntoIterator<Item = &'a Write>) -> bool {
     let add = |bytes: usize, write: &Write| {
-        let is_plain =
-            matches!(write, Write::Put { .. }) && standby.ops_most(write) == 1 && !standby.ledger.holds(write.key());
+        let is_plain = matches!(write, Write::Put { .. })
+            && standby.ops_most(write) == 1
+            && !standby.may_hold_another(write.key());
         Some(bytes + write.size_bytes()).filter(|&bytes| is_plain && bytes <= BYTES_MAX)
     };
     writes.into_iter().try_fold(0, add).is_some_and(|bytes| bytes > 0)

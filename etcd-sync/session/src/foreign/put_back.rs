@@ -136,7 +136,7 @@ impl RepairHandler<'_> {
         }
     }
 
-    /// One side of a damaged key has come. True: the standby does not have it any more.
+    /// One side of a damaged key has come. True: the standby does not have the primary's object any more.
     pub(crate) fn on_damage_read(
         &mut self,
         side: Side,
@@ -180,12 +180,19 @@ impl RepairHandler<'_> {
             self.standby.healing.end_as_read(key, standby.mod_revision);
             return Ok(false);
         };
+        let is_another = self.are_different_objects(&primary, &standby);
         let Some(damaged) = self.standby.healing.keys.get_mut(key) else { return Ok(false) };
         if primary.mod_revision > applied || standby.mod_revision < damaged.changed_at {
             // The stream brings it, or the answer is older than the change.
             return Ok(false);
         }
         self.standby.restored.settle(key, standby.mod_revision);
+        if damaged.is_suspicion && is_another {
+            // Watchers must see a deletion, so it is repaired like a copy that others deleted and created again.
+            self.on_foreign_deletion(key, standby.mod_revision, 0);
+            self.standby.ledger.add(key.clone(), standby.mod_revision, 0);
+            return Ok(true);
+        }
         match foreign::judge(
             self.ctx.scope.profiles(),
             &self.ctx.config.keyring,

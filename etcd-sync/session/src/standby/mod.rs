@@ -98,6 +98,11 @@ impl StandbyState {
         Ok(())
     }
 
+    /// Whether the live object under a key may be another one than the primary's.
+    pub(super) fn may_hold_another(&self, key: &Bytes) -> bool {
+        self.ledger.holds(key) || self.healing.is_suspected(key)
+    }
+
     /// Cancels the repair of a key.
     pub(super) fn drop_damage(&mut self, key: &Bytes) {
         if self.healing.remove(key).is_some() {

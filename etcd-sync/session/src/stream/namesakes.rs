@@ -8,7 +8,6 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Page, ReadRange};
 use etcd_sync_core::link::foreign::header;
-use etcd_sync_core::link::ledger::Ledger;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::object_key::ObjectKey;
@@ -98,7 +97,7 @@ impl Namesakes {
     }
 
     /// The next batch was taken from the queue: what of it must find no other object.
-    pub(super) fn on_taken(&mut self, ctx: &Context, ledger: &Ledger, out: &mut Output, batch: &Batch) {
+    pub(super) fn on_taken(&mut self, ctx: &Context, standby: &StandbyState, out: &mut Output, batch: &Batch) {
         self.guarded.clear();
         let mut born = HashSet::new();
         while self.born.front().is_some_and(|(revision, _)| *revision <= batch.revision) {
@@ -107,7 +106,7 @@ impl Namesakes {
         let mut suspects = Vec::new();
         for write in &batch.writes {
             let Write::Put { key, value } = write else { continue };
-            let is_suspect = ledger.holds(key) || batch.revision <= self.unknown_until;
+            let is_suspect = standby.may_hold_another(key) || batch.revision <= self.unknown_until;
             let must_look = is_suspect && has_namesakes(&ctx.scope, key);
             if !(born.remove(key) || must_look) || self.guarded.len() == GUARDED_MAX {
                 continue;

@@ -110,7 +110,7 @@ impl Streaming {
         // Whole revisions without data, as those of Leases and Events, cost the standby one write in an interval.
         let is_needed = |batch: &Batch| !batch.writes.is_empty() || batch.offset + standby.checkpoint.offset > 0;
         let batch = feed.next_batch(ctx, standby).filter(is_needed)?;
-        self.namesakes.on_taken(ctx, &standby.ledger, out, &batch);
+        self.namesakes.on_taken(ctx, standby, out, &batch);
         Some(batch)
     }
 

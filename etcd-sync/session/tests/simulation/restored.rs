@@ -61,6 +61,22 @@ fn a_restored_value_of_a_local_object_is_not_deleted() {
     assert_eq!(pair.count(JOB), 1);
 }
 
+#[test]
+fn a_restored_object_with_another_uid_is_deleted_before_it_is_replaced() {
+    for has_primary_changed in [false, true] {
+        let mut pair = synchronized(job("primary", 1));
+        restore(&mut pair, job("local", 2));
+        let restored = pair.standby.revision;
+        if has_primary_changed {
+            pair.primary.write(vec![job("primary", 3)]);
+        }
+        pair.wait(5_000);
+        pair.must_be_equal();
+        let created = pair.standby.get(JOB.as_bytes()).expect("it exists").create_revision;
+        assert!(created > restored, "has_primary_changed: {has_primary_changed}");
+    }
+}
+
 fn synchronized(object: Op) -> Pair {
     let mut pair = Pair::with(BrakeLimits::OFF, ["/registry/configmaps/apps/first".to_owned()]);
     pair.primary.write(vec![object]);
