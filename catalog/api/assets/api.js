@@ -17,10 +17,12 @@ export class ApiError extends Error {
   /**
    * @param {number} status the HTTP status, or 0 without a response
    * @param {string} message
+   * @param {string[]} [warnings]
    */
-  constructor(status, message) {
+  constructor(status, message, warnings = []) {
     super(message);
     this.status = status;
+    this.warnings = warnings;
   }
 }
 
@@ -69,16 +71,18 @@ export async function get(path, parameters = {}, { signal, accept = "application
     throw new ApiError(0, `The catalog ${reason}.`);
   }
   if (response.status === 401 && sent === token) events.dispatchEvent(new Event("unauthorized"));
-  const body = parse(text);
-  if (!response.ok) throw new ApiError(response.status, body?.message ?? `The server responded with status ${response.status}.`);
+  const { ok, status, headers } = response;
+  const [body, warnings] = [parse(text), parseWarnings(headers.get("warning") ?? "")];
+  if (!ok) throw new ApiError(status, body?.message ?? `The server responded with status ${status}.`, warnings);
   if (body === undefined) throw new ApiError(0, "The response is incomplete or not JSON.");
-  return { body, warnings: warnings(response.headers.get("warning") ?? "") };
+  return { body, warnings };
 }
 
 /**
  * Whether an error is a response with this status.
  * @param {unknown} error
  * @param {number} status
+ * @returns {error is ApiError}
  */
 export function hasStatus(error, status) {
   return error instanceof ApiError && error.status === status;
@@ -102,7 +106,7 @@ function parse(text) {
  * The texts of the Warning headers, which the browser has joined with commas.
  * @param {string} header
  */
-function warnings(header) {
+function parseWarnings(header) {
   return [...header.matchAll(/299 - "((?:[^"\\]|\\.)*)"/g)].map(([, text]) => text.replace(/\\(["\\])/g, "$1"));
 }
 

@@ -6,7 +6,7 @@ import { ApiError, ROOT, get, hasStatus } from "./api.js";
  * @typedef {object} Kind
  * @property {string} id the resource and its group, such as `deployments.apps`
  * @property {string} group
- * @property {string} version
+ * @property {string[]} versions the preferred version first
  * @property {string} resource
  * @property {string} kind
  * @property {boolean} namespaced
@@ -58,14 +58,15 @@ export function kindOf(kinds, { apiVersion = "", kind }) {
 /**
  * The path of a kind's objects, in one cluster or namespace if these are not empty.
  * @param {Kind} kind
+ * @param {string} version
  * @param {string} cluster
  * @param {string} namespace
  */
-export function listPath(kind, cluster, namespace) {
+export function listPath(kind, version, cluster, namespace) {
   const segments = [
     ...(cluster ? ["clusters", cluster] : []),
     ...(kind.group ? ["apis", kind.group] : ["api"]),
-    kind.version,
+    version,
     ...(namespace && kind.namespaced ? ["namespaces", namespace] : []),
     kind.resource,
   ];
@@ -95,10 +96,14 @@ async function discover() {
     for (const [index, { group, version }] of pending) lists[index] = await discoverVersion(group, version);
   };
   await Promise.all(Array.from({ length: PARALLEL_REQUESTS }, worker));
-  // The preferred version comes first.
+  /** @type {Map<string, Kind>} */
   const kinds = new Map();
-  for (const kind of lists.flat()) if (!kinds.has(kind.id)) kinds.set(kind.id, kind);
-  return /** @type {Kind[]} */ ([...kinds.values()]);
+  for (const kind of lists.flat()) {
+    const known = kinds.get(kind.id);
+    if (known) known.versions.push(...kind.versions);
+    else kinds.set(kind.id, kind);
+  }
+  return [...kinds.values()];
 }
 
 /**
@@ -118,6 +123,6 @@ async function discoverVersion(group, version) {
   const suffix = group ? `.${group}` : "";
   return resources.filter(({ name }) => !name.includes("/")).map(({ name, kind, namespaced, shortNames }) => {
     const names = [name, kind.toLowerCase(), ...(shortNames ?? [])].flatMap((short) => [short, short + suffix]);
-    return { id: name + suffix, group, version, resource: name, kind, namespaced, names };
+    return { id: name + suffix, group, versions: [version], resource: name, kind, namespaced, names };
   });
 }

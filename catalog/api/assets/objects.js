@@ -22,13 +22,10 @@ const FLAGS = ["undecodable", "cannot-be-decrypted", "cannot-be-stored"];
  * @param {AbortSignal} signal
  * @returns {Promise<{object?: KubeObject, waiting: boolean, warnings: string[]}>}
  */
-export async function readObject({ cluster, kind, namespace, name }, signal) {
-  const path = listPath(kind, cluster, namespace);
-  const current = await unlessMissing(get(`${path}/${pathSegment(name)}`, {}, { signal }));
-  if (current) return { object: current.body, waiting: false, warnings: current.warnings };
-  const waiting = await unlessMissing(get(path, { names: name, labelSelector: WAITING }, { signal }));
-  const object = waiting?.body.items?.[0];
-  return { object, waiting: object !== undefined, warnings: waiting?.warnings ?? [] };
+export async function readObject(reference, signal) {
+  const current = await find(reference, {}, signal);
+  const { body, warnings } = current.body ? current : await find(reference, { labelSelector: WAITING }, signal);
+  return { object: body, waiting: body !== current.body, warnings };
 }
 
 /**
@@ -37,10 +34,9 @@ export async function readObject({ cluster, kind, namespace, name }, signal) {
  * @param {AbortSignal} signal
  * @returns {Promise<{versions: KubeObject[], warnings: string[]}>}
  */
-export async function readVersions({ cluster, kind, namespace, name }, signal) {
-  const path = `${listPath(kind, cluster, namespace)}/${pathSegment(name)}`;
-  const response = await unlessMissing(get(path, { versions: "true" }, { signal }));
-  return { versions: response?.body.items ?? [], warnings: response?.warnings ?? [] };
+export async function readVersions(reference, signal) {
+  const { body, warnings } = await find(reference, { versions: "true" }, signal);
+  return { versions: body?.items ?? [], warnings };
 }
 
 /**
@@ -93,12 +89,23 @@ export function without(record, keys) {
   return Object.fromEntries(Object.entries(record ?? {}).filter(([key]) => !keys.includes(key)));
 }
 
-/** @param {ReturnType<typeof get>} request */
-async function unlessMissing(request) {
-  try {
-    return await request;
-  } catch (error) {
-    if (hasStatus(error, 404)) return undefined;
-    throw error;
+/**
+ * Reads an object's path, in each API version until it is found, because clusters can have different versions.
+ * A missing object has no body, but still the warnings about its cluster.
+ * @param {Reference} reference
+ * @param {Record<string, string>} parameters
+ * @param {AbortSignal} signal
+ */
+async function find({ cluster, kind, namespace, name }, parameters, signal) {
+  /** @type {string[]} */
+  let warnings = [];
+  for (const version of kind.versions) {
+    try {
+      return await get(`${listPath(kind, version, cluster, namespace)}/${pathSegment(name)}`, parameters, { signal });
+    } catch (error) {
+      if (!hasStatus(error, 404)) throw error;
+      warnings = error.warnings;
+    }
   }
+  return { body: undefined, warnings };
 }

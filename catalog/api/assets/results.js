@@ -64,7 +64,7 @@ function parameters(route, number) {
  */
 async function searchKind(route, query, signal) {
   const kind = await resolveKind(route.kind);
-  const path = listPath(kind, "", route.namespace);
+  const path = listPath(kind, kind.versions[0], "", route.namespace);
   const { body, warnings } = await get(path, { ...query, includeObject: "Metadata" }, { signal, accept: TABLE });
   /** @type {{name: string, priority?: number}[]} */
   const definitions = body.columnDefinitions;
