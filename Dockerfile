@@ -1,9 +1,10 @@
-# The two static programs that `make static` has built, and public CAs: no base image, no shell, no package.
+# The static programs that `make static` has built, and public CAs: no base image, no shell, no package.
 # scripts/publish builds this file without a container engine, and knows only the forms that are used here.
 FROM scratch
 ARG TARGETARCH
 COPY target/static/$TARGETARCH/etcd-sync /usr/local/bin/
 COPY target/static/$TARGETARCH/etcd-sync-monitor /usr/local/bin/
+COPY target/static/$TARGETARCH/etcd-sync-catalog /usr/local/bin/
 COPY target/static/$TARGETARCH/ca-certificates.crt /etc/ssl/certs/
 ENV PATH=/usr/local/bin
 USER 65532:65532

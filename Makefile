@@ -50,7 +50,7 @@ static: require-rust ## Build the files of the image into target/static, for scr
 
 # The generator of completions and man pages uses the profile and the target of `static`, to reuse its compiled crates.
 .PHONY: dist
-dist: require-dist static ## Build the archive, the .deb, the chart and the krew manifest into target/dist
+dist: require-dist static ## Build the archive, the .deb, the charts and the krew manifest into target/dist
 	rm -rf target/dist target/packaging
 	cargo run --locked --release --target $(MUSL) -p etcd-sync-packaging -- target/packaging
 	scripts/dist/archive $(DIST_ARCH) $(STATIC) target/packaging target/dist
@@ -73,7 +73,7 @@ clusters: etcd-3.6 kubernetes-1.36 kwok helm net require-rust require-protoc ## 
 test: require-tests require-dist crane ## All tests, also those against real etcds, control planes and a browser (as root)
 	scripts/suite
 	scripts/isolate cargo test --locked --offline --workspace --doc
-	scripts/isolate node --test tests/e2e-web/words.test.mjs
+	scripts/isolate node --test tests/e2e-web/*.test.mjs
 	scripts/isolate tests/publish "$${CARGO_TARGET_DIR:-target}/debug"
 	scripts/isolate tests/packages/layout "$${CARGO_TARGET_DIR:-target}/debug"
 

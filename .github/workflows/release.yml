@@ -81,7 +81,7 @@ jobs:
           REGISTRY_USER: ${{ vars.REGISTRY_USER }}
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
       - run: scripts/publish --sign "$REGISTRY" target/static >target/dist/digests.txt
-      - name: Checksums of the files, the image and the chart
+      - name: Checksums of the files, the image and the charts
         run: |
           cd target/dist
           sha256sum digests.txt >>SHA256SUMS

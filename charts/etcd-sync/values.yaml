@@ -32,7 +32,7 @@ global:
     address: ""
   # Every image of the chart; the platform's packager reads this list.
   images:
-    # Contains both etcd-sync and etcd-sync-monitor.
+    # Contains etcd-sync, etcd-sync-monitor and etcd-sync-catalog.
     etcdSync:
       # Without the registry and the tag.
       repository: etcd-sync

@@ -118,7 +118,7 @@ fn rust_sources(paths: &[&str]) -> Result<Vec<String>> {
 }
 
 /// Directories with the programs and their tests.
-const CODE: [&str; 6] = ["common", "etcd-sync", "monitor", "packaging", "tests", "benches"];
+const CODE: [&str; 7] = ["catalog", "common", "etcd-sync", "monitor", "packaging", "tests", "benches"];
 
 /// Pages and headings named by the messages, chart and systemd units of releases 14450b8 and c497b89. Never remove one.
 const RELEASED_LINKS: [&str; 12] = [
@@ -189,7 +189,7 @@ fn manual_links(line: &str) -> impl Iterator<Item = (&str, &str)> {
 fn links_in_sources_and_charts_have_targets() -> Result<()> {
     let others = ["charts", "scripts", ".ci", ".github", "Makefile", "Dockerfile"];
     let (mut broken, mut seen) = (Vec::new(), 0);
-    for (path, text) in files(&[CODE, others].concat())? {
+    for (path, text) in files(&[&CODE[..], &others].concat())? {
         for (link, rest) in text.lines().flat_map(manual_links) {
             seen += 1;
             let mut found = has_target(&root().join("README.md"), link)?;
@@ -226,19 +226,21 @@ fn flags(command: &Command, name: &str, all: &mut BTreeMap<String, BTreeSet<Stri
 
 #[test]
 fn every_command_that_is_shown_has_its_flags() -> Result<()> {
-    let (mut cli, mut monitor, mut all) =
-        (etcd_sync::command_line(), etcd_sync_monitor::command_line(), BTreeMap::new());
-    cli.build();
-    monitor.build();
-    flags(&cli, "etcd-sync", &mut all);
-    flags(&monitor, "etcd-sync-monitor", &mut all);
+    let mut all = BTreeMap::new();
+    for mut program in [etcd_sync::command_line(), etcd_sync_monitor::command_line(), etcd_sync_catalog::command_line()] {
+        program.build();
+        flags(&program, program.get_name(), &mut all);
+    }
+    for component in ["apiserver", "clustersynchro-manager"] {
+        all.insert(format!("./bin/{component}"), all[&format!("etcd-sync-catalog {component}")].clone());
+    }
     let (mut wrong, mut seen) = (Vec::new(), 0);
     for (page, text) in pages()? {
         for block in blocks(&text, "sh").0 {
             for line in block.replace("\\\n", " ").lines() {
                 let line = line.split(" #").next().unwrap_or_default();
                 let words: Vec<&str> = line.split_whitespace().collect();
-                let is_program = |at: usize| matches!(words[at], "etcd-sync" | "etcd-sync-monitor");
+                let is_program = |at: usize| all.contains_key(words[at]);
                 let begins = |at: usize| at == 0 || matches!(words[at - 1], "&&" | "|" | ";" | "--" | "sudo");
                 let Some(at) = (0..words.len()).find(|at| is_program(*at) && begins(*at)) else { continue };
                 let mut name = words[at].to_owned();
@@ -315,7 +317,7 @@ fn every_shell_block_is_tested_or_marked_as_untested() -> Result<()> {
     assert_eq!(unmarked_blocks(sample), [4, 10]);
 
     let mut unmarked = Vec::new();
-    for (page, text) in pages()?.iter().filter(|(page, _)| !page.ends_with("docs/parameters.md")) {
+    for (page, text) in pages()?.iter().filter(|(page, _)| !page.to_string_lossy().ends_with("parameters.md")) {
         let page = page.strip_prefix(root())?.display();
         unmarked.extend(unmarked_blocks(text).iter().map(|line| format!("{page}:{line}")));
     }

@@ -1,4 +1,4 @@
-//! Generates docs/parameters.md from the command lines. Run the test with `UPDATE_DOCS=1` to update the page.
+//! Generates docs/parameters.md and docs/catalog-parameters.md from the command lines. `UPDATE_DOCS=1` updates the pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -15,7 +15,8 @@ const SHARED: [&str; 5] = ["Plan and confirmation", "Switchover and failover", "
 const HEAD: &str = "\
 # Parameters
 
-This page lists every command and flag of both programs. It is generated from the code; to update it, run
+This page lists every command and flag of the synchronizer and the monitor. The catalog has
+[its own page](catalog-parameters.md). Both are generated from the code; to update them, run
 `UPDATE_DOCS=1 scripts/suite -E 'package(etcd-sync-packaging)'`. On the command line, `-h` shows a summary and `--help`
 shows everything.
 
@@ -28,7 +29,7 @@ A setting comes from the first of these that has it:
    variable counts as not set. A list that cannot be written with commas takes one entry per line. An unknown
    `ETCD_SYNC_…` variable causes a warning.
 3. The YAML file of `--config`. Each key is a flag without the leading dashes:
-   `primary-endpoints: [https://10.0.0.1:2379]`. One file serves all commands and both programs. Keys of other commands
+   `primary-endpoints: [https://10.0.0.1:2379]`. One file serves all commands and all programs. Keys of other commands
    are ignored, a key without a value is not set, and an unknown key is an error.
 4. The default.
 
@@ -48,20 +49,40 @@ On a terminal, status words such as pass, warn and FAIL are coloured. Set `NO_CO
 [Limits](limits.md#input-limits) has the accepted encodings and sizes of files.
 ";
 
+const CATALOG_HEAD: &str = "\
+# Catalog parameters
+
+This generated page lists every command and flag of `etcd-sync-catalog`. Flags can also come from
+[variables and the configuration file](parameters.md#flags-variables-and-the-configuration-file), which the catalog can
+share with the synchronizer. The `--help` of each command has examples and its exit codes.
+";
+
 #[test]
-fn the_page_of_parameters_is_current() {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/parameters.md");
-    let page = page();
-    if std::env::var_os("UPDATE_DOCS").is_some() {
-        std::fs::write(path, page).unwrap();
-        return;
+fn the_pages_of_parameters_are_current() {
+    for (name, page) in [("parameters.md", page()), ("catalog-parameters.md", catalog_page())] {
+        let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs").join(name);
+        if std::env::var_os("UPDATE_DOCS").is_some() {
+            std::fs::write(&path, &page).unwrap();
+        }
+        assert!(std::fs::read_to_string(path).unwrap_or_default() == page, "UPDATE_DOCS=1 renews docs/{name}");
     }
-    assert!(std::fs::read_to_string(path).unwrap_or_default() == page, "UPDATE_DOCS=1 renews docs/parameters.md");
+}
+
+#[test]
+fn the_catalog_page_has_every_flag() {
+    let (page, cli) = (catalog_page(), etcd_sync_catalog::command_line());
+    let args = cli.get_subcommands().chain([&cli]).flat_map(Command::get_arguments);
+    for flag in args.filter(|arg| !arg.is_hide_set()).filter_map(Arg::get_long) {
+        assert!(page.contains(&format!("--{flag} ")), "--{flag}");
+    }
+    for flag in ["--primary-endpoints", "--secure-port", "--database"] {
+        assert_eq!(page.matches(&format!("\n| `{flag} ")).count(), 1, "{flag}");
+    }
 }
 
 #[test]
 fn the_shared_file_has_the_keys_of_all_programs() {
-    let programs = [etcd_sync::command_line(), etcd_sync_monitor::command_line()];
+    let programs = [etcd_sync::command_line(), etcd_sync_monitor::command_line(), etcd_sync_catalog::command_line()];
     let keys: BTreeSet<&str> = programs.iter().flat_map(file_keys).collect();
     assert_eq!(FILE_KEYS, Vec::from_iter(keys), "update etcd-sync/config/src/file_keys.rs");
 }
@@ -101,6 +122,39 @@ fn page() -> String {
     page
 }
 
+fn catalog_page() -> String {
+    let cli = etcd_sync_catalog::command_line();
+    let commands: Vec<_> = cli.get_subcommands().map(|command| (command, groups(command.get_arguments()))).collect();
+    // A group is listed once if several commands have exactly the same rows under its heading.
+    let is_shared = |group: &(&str, String)| {
+        group.0 != "General" && commands.iter().filter(|(_, groups)| groups.contains(group)).count() > 1
+    };
+    let mut shared: Vec<&(&str, String)> = Vec::new();
+    let mut page = format!("{CATALOG_HEAD}\n## Commands\n");
+    for (command, groups) in &commands {
+        let (mut own, mut links) = (String::new(), Vec::new());
+        for group in groups {
+            if is_shared(group) && !shared.iter().any(|known| known.0 == group.0) {
+                shared.push(group);
+            }
+            match shared.contains(&group) {
+                true => links.push(shared_link(group.0)),
+                false => own += &group.1,
+            }
+        }
+        page += &command_text(&format!("etcd-sync-catalog {}", command.get_name()), command, &own, &links);
+    }
+    page += "\n## Shared flags\n";
+    for (heading, rows) in shared {
+        page += &format!("\n### {heading} flags\n{}", table(rows));
+    }
+    page += "\n## Global flags\n\nEvery command accepts these flags.\n";
+    for (heading, rows) in groups(cli.get_arguments()) {
+        page += &format!("\n### {heading}\n{}", table(&rows));
+    }
+    page
+}
+
 /// The section of a command, or those of its subcommands. The rows of shared groups go to `shared`.
 fn section<'a>(name: &str, command: &'a Command, shared: &mut BTreeMap<&'a str, String>) -> String {
     if command.has_subcommands() {
@@ -115,14 +169,23 @@ fn section<'a>(name: &str, command: &'a Command, shared: &mut BTreeMap<&'a str, 
                 rows,
                 "{name} has other {heading} flags"
             );
-            links.push(format!("[{heading}](#{}-flags)", heading.to_lowercase().replace(' ', "-")));
+            links.push(shared_link(heading));
         } else {
             own += &rows;
         }
     }
+    command_text(name, command, &own, &links)
+}
+
+fn shared_link(heading: &str) -> String {
+    format!("[{heading}](#{}-flags)", heading.to_lowercase().replace(' ', "-"))
+}
+
+/// A command's description, its own rows, and the links to its shared groups.
+fn command_text(name: &str, command: &Command, own: &str, links: &[String]) -> String {
     let mut text = format!("\n### `{name}`\n\n{}\n", sentences(command.get_long_about().or(command.get_about())));
     if !own.is_empty() {
-        text += &table(&own);
+        text += &table(own);
     }
     if !links.is_empty() {
         text += &format!("\nShared flags: {}.\n", links.join(", "));

@@ -11,8 +11,6 @@
 {{- /* Helm refuses objects of other owners. A CRD that was replicated or applied by hand is therefore used as it is. */}}
 {{- $owner := list (get $annotations "meta.helm.sh/release-namespace") (get $annotations "meta.helm.sh/release-name") (dig "metadata" "labels" "app.kubernetes.io/managed-by" "" $existing) }}
 {{- if or (not $existing) (deepEqual $owner (list $.Release.Namespace $.Release.Name "Helm")) }}
-{{- /* Deleting a CRD deletes its objects. */}}
-{{- $_ := set $crd.metadata.annotations "helm.sh/resource-policy" "keep" }}
 ---
 {{ toYaml $crd }}
 {{- end }}
