@@ -9,7 +9,11 @@ fn main() -> std::io::Result<()> {
     let (completions, pages) = (folder.join("completions"), folder.join("man"));
     std::fs::create_dir_all(&completions)?;
     std::fs::create_dir_all(&pages)?;
-    let programs = [("etcd-sync", etcd_sync::command_line()), ("etcd-sync-monitor", etcd_sync_monitor::command_line()), ("etcd-sync-catalog", etcd_sync_catalog::command_line())];
+    let programs = [
+        ("etcd-sync", etcd_sync::command_line()),
+        ("etcd-sync-monitor", etcd_sync_monitor::command_line()),
+        ("etcd-sync-catalog", etcd_sync_catalog::command_line()),
+    ];
     for (name, command) in programs {
         for shell in [Shell::Bash, Shell::Fish, Shell::Zsh] {
             let script = etcd_sync::completion_script(shell, name, &command);

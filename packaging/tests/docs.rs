@@ -227,7 +227,8 @@ fn flags(command: &Command, name: &str, all: &mut BTreeMap<String, BTreeSet<Stri
 #[test]
 fn every_command_that_is_shown_has_its_flags() -> Result<()> {
     let mut all = BTreeMap::new();
-    for mut program in [etcd_sync::command_line(), etcd_sync_monitor::command_line(), etcd_sync_catalog::command_line()] {
+    for mut program in [etcd_sync::command_line(), etcd_sync_monitor::command_line(), etcd_sync_catalog::command_line()]
+    {
         program.build();
         flags(&program, program.get_name(), &mut all);
     }

@@ -7,8 +7,8 @@ import { delimiter, join } from "node:path";
 import { chromium } from "playwright-core";
 
 const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
-/** What Chromium says when the monitor is away or refuses: wanted in the parts where it is. */
-const NETWORK = /^Failed to load resource: (net::ERR_|the server responded with a status of 401)/;
+/** What Chromium says when a server is away or refuses: wanted in the parts where it is. */
+const NETWORK = /^Failed to load resource: (net::ERR_|the server responded with a status of 40[0134])/;
 
 /** Starts Chromium: `CHROMIUM`, or the first one on the PATH. */
 export async function launch() {

@@ -1,20 +1,10 @@
 // What the dashboard says, without a browser: figures, verdicts, notices.
 
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { after, test } from "node:test";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { test } from "node:test";
+import { assetLoader } from "./assets.mjs";
 
-// A browser is told what is a module; Node wants it in a package.json, which the assets do not need otherwise.
-const folder = mkdtempSync(join(tmpdir(), "etcd-sync-assets-"));
-after(() => rmSync(folder, { recursive: true }));
-for (const assets of ["../../common/http/assets", "../../monitor/assets"]) {
-  cpSync(fileURLToPath(new URL(assets, import.meta.url)), folder, { recursive: true });
-}
-writeFileSync(join(folder, "package.json"), '{"type":"module"}');
-const load = (name) => import(pathToFileURL(join(folder, name)));
+const load = assetLoader("monitor/assets");
 const text = await load("text.js");
 const { comparedWords, newestDeep, newestTold, verdictOf } = await load("verdict.js");
 const { noticesOf } = await load("notices.js");

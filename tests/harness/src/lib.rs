@@ -3,6 +3,7 @@
 
 pub mod addresses;
 pub mod bind;
+pub mod browser;
 pub mod catalog;
 pub mod certs;
 pub mod client;

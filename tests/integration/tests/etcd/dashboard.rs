@@ -1,11 +1,8 @@
 //! The dashboard in a real browser: tests/e2e-web/dashboard.mjs looks and clicks, this side plants and heals what it sees.
 
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::Duration;
-
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_harness::browser::{Browser, screenshots};
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::data;
@@ -13,56 +10,10 @@ use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::load::load;
-use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
-use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use serde_json::json;
 
-/// Longest part of the browser's story between two words of it.
-const STEP: Duration = Duration::from_secs(180);
 const SURPLUS: &str = "/registry/secrets/team-b/left-behind";
 const TOKEN: &str = "a token of this test";
-
-/// The script in the browser; dropping it kills it, and the browser with it.
-struct Browser {
-    child: Child,
-    says: Lines<BufReader<ChildStdout>>,
-    input: ChildStdin,
-}
-
-impl Browser {
-    fn start(args: &[String]) -> Result<Browser> {
-        let folder = repository().join("tests/e2e-web");
-        ensure!(folder.join("node_modules").is_dir(), "the browser's test is not installed: run `make web` first");
-        let mut command = Command::new("node");
-        command.arg("dashboard.mjs").args(args).current_dir(folder).kill_on_drop(true);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().context("start node")?;
-        let says = BufReader::new(child.stdout.take().context("its output was asked for")?).lines();
-        let input = child.stdin.take().context("its input was asked for")?;
-        Ok(Browser { child, says, input })
-    }
-
-    /// Waits for the end of a step.
-    async fn reached(&mut self, step: &str) -> Result<()> {
-        let line = tokio::time::timeout(STEP, self.says.next_line()).await;
-        let Some(line) = line.with_context(|| format!("the browser does not come to {step:?}"))?? else {
-            bail!("the browser's script ended before {step:?}, its words are above");
-        };
-        let said: Value = serde_json::from_str(&line).with_context(|| format!("the script says {line:?}"))?;
-        ensure!(said["step"] == step, "the script says {line}, not {step:?}");
-        Ok(())
-    }
-
-    /// Says that it may go on.
-    async fn go(&mut self, word: &str) -> Result<()> {
-        self.input.write_all(format!("{word}\n").as_bytes()).await.with_context(|| format!("say {word:?}"))
-    }
-
-    async fn ended(mut self) -> Result<()> {
-        let status = tokio::time::timeout(PATIENCE, self.child.wait()).await.context("the browser does not end")??;
-        ensure!(status.success(), "the browser's script ended with {status}");
-        Ok(())
-    }
-}
 
 #[tokio::test]
 async fn a_browser_sees_differences_come_and_go() -> Result<()> {
@@ -87,12 +38,15 @@ async fn a_browser_sees_differences_come_and_go() -> Result<()> {
         monitor.wait_line("check: consistent", PATIENCE).await?;
     }
 
-    let mut browser = Browser::start(&[
-        format!("--url={}", url(&monitor)),
-        format!("--login-url={}", url(&guarded)),
-        format!("--token={TOKEN}"),
-        format!("--screenshots={}", screenshots(scratch.path()).display()),
-    ])?;
+    let mut browser = Browser::start(
+        "dashboard.mjs",
+        &[
+            format!("--url={}", url(&monitor)),
+            format!("--login-url={}", url(&guarded)),
+            format!("--token={TOKEN}"),
+            format!("--screenshots={}", screenshots(scratch.path()).display()),
+        ],
+    )?;
     browser.reached("opened").await?;
     ensure!(daemon.terminate(PATIENCE).await?.success(), "the daemon did not end well");
     browser.go("stopped").await?;
@@ -160,16 +114,4 @@ fn config_map(name: &str) -> String {
 
 fn url(monitor: &Daemon) -> String {
     format!("http://127.0.0.1:{}/", monitor.port())
-}
-
-/// Where pictures go: into the documents only when somebody wants them renewed.
-fn screenshots(otherwise: &Path) -> PathBuf {
-    match std::env::var_os("UPDATE_DOCS") {
-        Some(wanted) if wanted == "1" => repository().join("docs/images"),
-        _ => otherwise.to_owned(),
-    }
-}
-
-fn repository() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }

@@ -1,1 +1,4 @@
-//! The web page in a browser.
+//! The web page in a real browser.
+
+mod objects;
+mod planes;
