@@ -1,1 +1,151 @@
-//! A PostgreSQL server.
+//! A PostgreSQL server from Debian's package, with its data in a temporary directory.
+
+use std::fs::{self, File};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use nix::sys::signal::Signal;
+use tempfile::TempDir;
+
+use crate::compare::await_until;
+use crate::exact::PATIENCE;
+use crate::ports;
+use crate::process::Process;
+
+/// The password of the superuser `catalog`.
+pub const PASSWORD: &str = "postgres-test-password";
+
+/// The ID of the user and group `nobody`. PostgreSQL refuses to run as root.
+const NOBODY: u32 = 65_534;
+
+/// A running server on a loopback port, with the empty database `postgres`. Dropping it stops it.
+#[derive(Debug)]
+pub struct Postgres {
+    process: Option<Process>,
+    directory: TempDir,
+    port: u16,
+}
+
+impl Postgres {
+    /// Creates a server and waits until it accepts connections.
+    pub async fn start() -> Result<Postgres> {
+        Postgres::start_in(&std::env::temp_dir()).await
+    }
+
+    /// Like [`Postgres::start`], with the data below this directory.
+    pub async fn start_in(parent: &Path) -> Result<Postgres> {
+        let directory = tempfile::tempdir_in(parent)?;
+        fs::write(directory.path().join("password"), PASSWORD)?;
+        if is_root()? {
+            // The server must reach its directory through the test's private one.
+            fs::set_permissions(parent, fs::Permissions::from_mode(fs::metadata(parent)?.mode() | 0o001))?;
+            for path in [directory.path().to_owned(), directory.path().join("password")] {
+                std::os::unix::fs::chown(path, Some(NOBODY), Some(NOBODY)).context("run the tests as root")?;
+            }
+        }
+        let mut server = Postgres { process: None, directory, port: ports::free(1)?[0] };
+        let mut initdb = server.unprivileged("initdb")?;
+        // SCRAM takes much time in a client that is not optimized.
+        initdb.args(["-D", "data", "-U", "catalog", "--pwfile=password", "--auth=md5", "--no-sync"]);
+        output(initdb.args(["--encoding=UTF8", "--locale=C", "--wal-segsize=1"]))?;
+        server.resume().await?;
+        Ok(server)
+    }
+
+    /// The server's port on 127.0.0.1.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// The value of `--database` for the database `postgres`.
+    pub fn url(&self) -> String {
+        self.url_of("postgres")
+    }
+
+    /// Creates another empty database, and returns its URL. Its default collation is not binary, as in most installations.
+    pub fn create_database(&self, name: &str) -> Result<String> {
+        let sql = format!("CREATE DATABASE {name} TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en'");
+        Postgres::sql(&self.url(), &sql)?;
+        Ok(self.url_of(name))
+    }
+
+    /// Runs statements with psql, and returns the rows with `|` between their columns.
+    pub fn sql(url: &str, statements: &str) -> Result<String> {
+        output(Command::new(program("psql")?).args(["-XqAt", "-v", "ON_ERROR_STOP=1", "-c", statements, url]))
+    }
+
+    /// Returns a database as SQL statements.
+    pub fn dump(url: &str) -> Result<String> {
+        output(Command::new(program("pg_dump")?).args(["--inserts", "--no-owner", "--no-comments", url]))
+    }
+
+    /// Stops the server without a checkpoint, as a crash does.
+    pub async fn crash(&mut self) -> Result<()> {
+        let mut process = self.process.take().context("PostgreSQL is not running")?;
+        process.signal(Signal::SIGQUIT)?;
+        process.wait(PATIENCE).await.map(drop)
+    }
+
+    /// Starts the server again on the same port.
+    pub async fn resume(&mut self) -> Result<()> {
+        let (mut command, log) = (self.unprivileged("postgres")?, self.directory.path().join("log"));
+        command.args(["-D", "data", "-h", "127.0.0.1", "-k", "", "-F", "-p", &self.port.to_string()]);
+        command.args(["-c", "dynamic_shared_memory_type=mmap", "-c", "shared_buffers=64MB"]);
+        command.stdout(Stdio::null()).stderr(File::create(&log)?);
+        self.process = Some(Process::spawn("postgres", command)?);
+        await_until("PostgreSQL accepts connections", PATIENCE, || async {
+            Ok(Some(fs::read_to_string(&log)?).filter(|log| !log.contains("ready to accept connections")))
+        })
+        .await
+        .map(drop)
+    }
+
+    fn url_of(&self, database: &str) -> String {
+        format!("postgres://catalog:{PASSWORD}@127.0.0.1:{}/{database}", self.port)
+    }
+
+    fn unprivileged(&self, name: &str) -> Result<Command> {
+        let mut command = Command::new(program(name)?);
+        command.current_dir(self.directory.path()).env_clear().stdin(Stdio::null());
+        if is_root()? {
+            command.uid(NOBODY).gid(NOBODY);
+        }
+        Ok(command)
+    }
+}
+
+impl Drop for Postgres {
+    fn drop(&mut self) {
+        // Unlike SIGKILL, this signal also ends the server's children and frees its shared memory.
+        if let Some(process) = &mut self.process
+            && process.signal(Signal::SIGQUIT).is_ok()
+        {
+            let _ = process.child().wait();
+        }
+        ports::release([self.port]);
+    }
+}
+
+/// A program of the newest installed release. Debian keeps them outside the `PATH`.
+fn program(name: &str) -> Result<PathBuf> {
+    let releases = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten().map(|entry| entry.path());
+    let complete = releases.map(|release| release.join("bin")).filter(|bin| bin.join("initdb").exists());
+    match complete.max() {
+        Some(bin) => Ok(bin.join(name)),
+        None => crate::bind::found(name).context("install PostgreSQL with `scripts/require postgres`"),
+    }
+}
+
+fn is_root() -> Result<bool> {
+    Ok(fs::metadata("/proc/self")?.uid() == 0)
+}
+
+fn output(command: &mut Command) -> Result<String> {
+    let name = command.get_program().to_owned();
+    let output = command.output().with_context(|| format!("run {name:?}"))?;
+    ensure!(output.status.success(), "{name:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?.trim_end().to_owned())
+}

@@ -1,1 +1,4 @@
-//! Both database engines.
+//! The catalog's database, on SQLite and on PostgreSQL.
+
+mod queries;
+mod support;

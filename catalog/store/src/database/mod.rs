@@ -1,0 +1,95 @@
+//! Connections, transactions and statements, with one interface for both engines.
+
+mod postgres;
+mod sqlite;
+mod statement;
+mod transaction;
+
+use std::path::PathBuf;
+
+use sqlx::{PgPool, SqlitePool};
+pub(crate) use statement::{Engine, Parameters, Record, Value};
+pub(crate) use transaction::Transaction;
+
+use crate::config::Location;
+use crate::error::{Error, unavailable};
+
+/// The pools of connections to one database.
+pub(crate) enum Database {
+    Sqlite { path: PathBuf, readers: SqlitePool, writer: Option<SqlitePool> },
+    Postgres(PgPool),
+}
+
+impl Database {
+    /// Connects. Only with `write` is an SQLite file created.
+    pub async fn connect(location: Location, write: bool) -> Result<Database, Error> {
+        match location {
+            Location::Sqlite(path) => {
+                let failed = |error| unavailable(format!("cannot open the database {path:?}: {error}"));
+                let writer = if write { Some(sqlite::writer(&path).await.map_err(failed)?) } else { None };
+                let readers = sqlite::readers(&path).await.map_err(failed)?;
+                Ok(Database::Sqlite { path, readers, writer })
+            }
+            Location::Postgres(server) => Ok(Database::Postgres(postgres::pool(*server).await?)),
+        }
+    }
+
+    pub fn engine(&self) -> Engine {
+        match self {
+            Database::Sqlite { .. } => Engine::Sqlite,
+            Database::Postgres(_) => Engine::Postgres,
+        }
+    }
+
+    /// Begins a transaction whose statements all see the same state.
+    pub async fn read(&self) -> Result<Transaction, Error> {
+        match self {
+            Database::Sqlite { readers, .. } => Transaction::sqlite(readers).await?.begin("BEGIN").await,
+            Database::Postgres(pool) => {
+                Transaction::postgres(pool).await?.begin("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await
+            }
+        }
+    }
+
+    /// Begins a transaction that writes. In SQLite, it excludes all other writers.
+    pub async fn write(&self) -> Result<Transaction, Error> {
+        let begin = match self.engine() {
+            Engine::Sqlite => "BEGIN IMMEDIATE",
+            // The timeout releases the locks of a process that is frozen or cut off.
+            Engine::Postgres => {
+                "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '60s'"
+            }
+        };
+        self.writer().await?.begin(begin).await
+    }
+
+    /// Runs maintenance statements outside a transaction.
+    pub async fn run(&self, script: &str) -> Result<(), Error> {
+        let mut connection = self.writer().await?;
+        connection.script(script).await?;
+        connection.release();
+        Ok(())
+    }
+
+    /// Waits until all connections are closed.
+    pub async fn close(&self) {
+        match self {
+            Database::Sqlite { readers, writer, .. } => {
+                readers.close().await;
+                // The last connection moves the write-ahead log into the file, if it can write.
+                if let Some(writer) = writer {
+                    writer.close().await;
+                }
+            }
+            Database::Postgres(pool) => pool.close().await,
+        }
+    }
+
+    async fn writer(&self) -> Result<Transaction, Error> {
+        match self {
+            Database::Sqlite { writer: Some(writer), .. } => Transaction::sqlite(writer).await,
+            Database::Sqlite { writer: None, .. } => Err(unavailable("the database is open only for reading")),
+            Database::Postgres(pool) => Transaction::postgres(pool).await,
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Opens a database.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::args::{StorageArgs, WriteArgs};
+use crate::database::Database;
+use crate::error::{Error, unavailable};
+use crate::retention::Retention;
+use crate::store::Store;
+use crate::{config, schema};
+
+const PING_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The use of a database.
+#[derive(Clone, Copy, Debug)]
+pub enum Access<'a> {
+    /// Queries of an existing database.
+    Read,
+    /// Queries and writes. The database is created or migrated.
+    Write(&'a WriteArgs),
+}
+
+impl Store {
+    /// Opens the database.
+    pub async fn open(args: &StorageArgs, access: Access<'_>) -> Result<Store, Error> {
+        let (retention, write) = match access {
+            Access::Read => (Retention::default(), false),
+            Access::Write(flags) => (flags.retention()?, true),
+        };
+        let location = config::locate(args)?;
+        let database = Database::connect(location, write).await?;
+        match access {
+            Access::Read => schema::check(&database).await?,
+            Access::Write(_) => schema::migrate(&database).await?,
+        }
+        Ok(Store { database: Arc::new(database), retention: Arc::new(retention), memory: Arc::default() })
+    }
+
+    /// Checks that the database answers, and still has this release's schema.
+    pub async fn ping(&self) -> Result<(), Error> {
+        let silent = |_| Err(unavailable("the database is unreachable or busy: it did not answer within 10s"));
+        tokio::time::timeout(PING_TIMEOUT, schema::check(&self.database)).await.unwrap_or_else(silent)
+    }
+}

@@ -1,0 +1,147 @@
+//! Conditions on the labels and fields of the row `r`, which read its JSON.
+
+use etcd_sync_catalog_core::query::{FieldPath, Operator, PathStep, Requirement};
+
+use crate::database::{Engine, Parameters};
+
+/// The condition of a label requirement.
+pub(super) fn label<'a>(label: &'a Requirement<String>, parameters: &mut Parameters<'a>) -> String {
+    let name = match parameters.engine {
+        Engine::Sqlite => parameters.bind(format!("${}", sqlite_member(&label.key))),
+        Engine::Postgres => parameters.bind(&label.key),
+    };
+    let text = format!("(r.labels ->> {name})");
+    signed(&label.operator, positive(&text, &label.operator, parameters))
+}
+
+/// The condition of a field requirement.
+pub(super) fn field<'a>(field: &'a Requirement<FieldPath>, parameters: &mut Parameters<'a>) -> String {
+    let Place { lists, guards, kind, text } = match parameters.engine {
+        Engine::Sqlite => sqlite_place(&field.key, parameters),
+        Engine::Postgres => postgres_place(&field.key, parameters),
+    };
+    let any = |test: String| match lists.is_empty() {
+        true => test,
+        // The comparison keeps the planner from turning the subquery into a join, of which SQLite allows only 64.
+        false => format!("EXISTS (SELECT 1 FROM {} WHERE {guards}{test}) = TRUE", lists.join(" CROSS JOIN ")),
+    };
+    let exists = any(format!("{kind} <> 'null'"));
+    let condition = match &field.operator {
+        Operator::Exists | Operator::DoesNotExist => exists,
+        // Kubernetes compares an absent field as the empty string.
+        Operator::In(values) | Operator::NotIn(values) if values.iter().any(String::is_empty) => {
+            format!("({} OR ({exists}) IS NOT TRUE)", any(parameters.one_of(&text, values)))
+        }
+        operator => any(positive(&text, operator, parameters)),
+    };
+    signed(&field.operator, condition)
+}
+
+/// The test of a text that can be null, without the operator's negation.
+pub(super) fn positive<'a>(text: &str, operator: &'a Operator, parameters: &mut Parameters<'a>) -> String {
+    match operator {
+        Operator::In(values) | Operator::NotIn(values) => parameters.one_of(text, values),
+        Operator::Exists | Operator::DoesNotExist => format!("{text} IS NOT NULL"),
+        Operator::GreaterThan(bound) => format!("{} > {}", integer(text, parameters.engine), parameters.bind(*bound)),
+        Operator::LessThan(bound) => format!("{} < {}", integer(text, parameters.engine), parameters.bind(*bound)),
+        Operator::Contains(part) => contains(text, part, parameters),
+    }
+}
+
+/// The condition that a text contains another, in the same letter case.
+pub(super) fn contains<'a>(text: &str, part: &'a str, parameters: &mut Parameters<'a>) -> String {
+    match parameters.engine {
+        Engine::Sqlite => format!("instr({text}, {}) > 0", parameters.bind(part)),
+        // The trigram index serves only `LIKE`.
+        Engine::Postgres => {
+            let escaped = part.replace('\\', "\\\\").replace('%', "\\%").replace('_', "\\_");
+            format!("{text} LIKE {}", parameters.bind(format!("%{escaped}%")))
+        }
+    }
+}
+
+pub(super) fn is_negative(operator: &Operator) -> bool {
+    matches!(operator, Operator::NotIn(_) | Operator::DoesNotExist)
+}
+
+/// The values at a path.
+struct Place {
+    /// The elements of the lists on the path, as tables.
+    lists: Vec<String>,
+    /// Conditions on those tables, each followed by `AND`.
+    guards: String,
+    /// The name of a value's JSON type; null if the value is absent.
+    kind: String,
+    /// The text of a string, a number or a boolean; otherwise null.
+    text: String,
+}
+
+fn sqlite_place(path: &FieldPath, parameters: &mut Parameters<'_>) -> Place {
+    let (mut lists, mut guards, mut at) = (Vec::new(), String::new(), "'$'".to_owned());
+    for (number, steps) in path.0.split(|step| *step == PathStep::Each).enumerate() {
+        if number > 0 {
+            lists.push(format!("json_each(r.object, {at}) AS e{number}"));
+            // `json_each` also visits the members of an object, and a scalar itself.
+            guards += &format!("typeof(e{number}.key) = 'integer' AND ");
+            at += &format!(" || '[' || abs(CAST(e{number}.key AS INTEGER) % 2147483647) || ']'");
+        }
+        let steps = steps.iter().map(|step| match step {
+            PathStep::Key(key) => sqlite_member(key),
+            PathStep::Index(index) => format!("[{index}]"),
+            PathStep::Each => String::new(),
+        });
+        at += &format!(" || {}", parameters.bind(steps.collect::<String>()));
+    }
+    let kind = format!("json_type(r.object, {at})");
+    let text = format!(
+        "(CASE WHEN {kind} = 'text' THEN r.object ->> ({at}) \
+        WHEN {kind} IN ('integer', 'real', 'true', 'false') THEN r.object -> ({at}) END)"
+    );
+    Place { lists, guards, kind, text }
+}
+
+/// A step of an SQLite path, in which quotes, backslashes and control characters are JSON escapes.
+fn sqlite_member(key: &str) -> String {
+    let escape = |character: char| match character {
+        '"' | '\\' | '\u{1}'..='\u{1f}' => format!("\\u{:04x}", u32::from(character)),
+        _ => character.to_string(),
+    };
+    format!(".\"{}\"", key.chars().map(escape).collect::<String>())
+}
+
+fn postgres_place<'a>(path: &'a FieldPath, parameters: &mut Parameters<'a>) -> Place {
+    let (mut lists, mut value) = (Vec::new(), "r.object".to_owned());
+    for step in &path.0 {
+        match step {
+            PathStep::Key(key) => value += &format!(" -> {}", parameters.bind(key)),
+            PathStep::Index(index) => {
+                value += &format!(" -> {}::integer", parameters.bind(i64::from(*index).min(i32::MAX.into())));
+            }
+            PathStep::Each => {
+                let (name, list) =
+                    (format!("e{}", lists.len()), format!("CASE json_typeof({value}) WHEN 'array' THEN {value} END"));
+                lists.push(format!("json_array_elements({list}) AS {name}"));
+                value = format!("{name}.value");
+            }
+        }
+    }
+    let kind = format!("json_typeof({value})");
+    let text = format!("(CASE WHEN {kind} IN ('string', 'number', 'boolean') THEN {value} #>> '{{}}' END)");
+    Place { lists, guards: String::new(), kind, text }
+}
+
+/// A text as an integer of at most 18 digits; otherwise null.
+fn integer(text: &str, engine: Engine) -> String {
+    let is_integer = match engine {
+        Engine::Sqlite => format!(
+            "{text} GLOB '[-0-9]*' AND substr({text}, 2) NOT GLOB '*[^0-9]*' \
+            AND length(ltrim({text}, '-')) BETWEEN 1 AND 18"
+        ),
+        Engine::Postgres => format!("{text} ~ '^-?[0123456789]{{1,18}}$'"),
+    };
+    format!("(CASE WHEN {is_integer} THEN CAST({text} AS BIGINT) END)")
+}
+
+fn signed(operator: &Operator, condition: String) -> String {
+    if is_negative(operator) { format!("({condition}) IS NOT TRUE") } else { condition }
+}

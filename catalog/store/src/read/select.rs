@@ -1,0 +1,242 @@
+//! Translates a query into SQL, and chooses its index.
+//!
+//! SQLite's statistics are samples that can be missing or old, so the choice is made here. PostgreSQL chooses by itself.
+
+use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::query::{Column, FieldPath, Operator, PathStep, Query, Requirement, Start, Waiting};
+
+use super::order::SortKey;
+use super::{json, owner};
+use crate::database::{Engine, Parameters, Transaction, Value};
+use crate::error::Error;
+use crate::record::Table;
+
+/// The number of rows from which a label is too common to start a search with.
+const RARE_LABEL_ROWS: i64 = 1_000;
+
+/// The most values of a label to look up in its index for each row. With more, reading the row's labels is faster.
+const PROBED_VALUES_MAX: usize = 8;
+
+/// The partial indexes: their resource in the core group, their field and their name.
+const FIELD_INDEXES: [(&str, [&str; 2], &str); 3] = [
+    ("events", ["involvedObject", "uid"], "resources_event_uid"),
+    ("events", ["involvedObject", "name"], "resources_event_name"),
+    ("pods", ["spec", "nodeName"], "resources_node"),
+];
+
+/// The condition that the history's row `r` is the last version of a key that is deleted now.
+const IS_REMOVED: &str = "r.removed
+    AND NOT EXISTS (SELECT 1 FROM resources AS c WHERE c.cluster = r.cluster AND c.etcd_key = r.etcd_key)
+    AND NOT EXISTS (SELECT 1 FROM resource_history AS h WHERE h.cluster = r.cluster AND h.etcd_key = r.etcd_key
+        AND (h.timeline, h.revision) > (r.timeline, r.revision))";
+
+/// The rows of a query, under the name `r`.
+pub(super) struct Selection<'a> {
+    /// The clauses `FROM` and `WHERE`.
+    pub sql: String,
+    pub parameters: Parameters<'a>,
+    pub order: SortKey,
+}
+
+/// The way to find rows.
+#[derive(Clone, Copy)]
+enum Access {
+    /// An index that leads to few rows.
+    Lookup(&'static str),
+    /// The IDs of the rows with a rare label.
+    Label,
+    /// An index that is read in its order, or whole.
+    Scan(&'static str),
+}
+
+struct Builder<'a> {
+    query: &'a Query,
+    parameters: Parameters<'a>,
+    conditions: Vec<String>,
+    access: Access,
+}
+
+impl<'a> Selection<'a> {
+    /// Selects the rows after the cursor, if `start` is one. An offset is left to the caller.
+    pub async fn new(
+        transaction: &mut Transaction,
+        query: &'a Query,
+        start: &'a Start,
+    ) -> Result<Selection<'a>, Error> {
+        let (order, parameters) = (SortKey::of(query), Parameters::new(transaction.engine()));
+        let access = Access::Scan(scanned_index(query, &order));
+        let mut builder = Builder { query, parameters, conditions: vec!["TRUE".to_owned()], access };
+        if let Start::After(cursor) = start {
+            builder.conditions.push(order.after(cursor, &mut builder.parameters)?);
+        }
+        builder.resources();
+        builder.columns();
+        query.fields.iter().for_each(|field| builder.field(field));
+        if !query.any_field.is_empty() {
+            let any: Vec<_> = query.any_field.iter().map(|field| json::field(field, &mut builder.parameters)).collect();
+            builder.conditions.push(format!("({})", any.join(" OR ")));
+        }
+        for label in &query.labels {
+            builder.label(transaction, label).await?;
+        }
+        let tables = builder.tables();
+        builder.parameters.refuse_nul()?;
+        let sql = format!("FROM {tables} WHERE {}", all(&builder.conditions));
+        Ok(Selection { sql, parameters: builder.parameters, order })
+    }
+}
+
+impl<'a> Builder<'a> {
+    fn resources(&mut self) {
+        let Builder { query, parameters, conditions, .. } = self;
+        match query.resources.as_slice() {
+            [] => {}
+            [only] => {
+                conditions.push(format!("r.\"group\" = {}", parameters.bind(&only.group)));
+                conditions.push(format!("r.resource = {}", parameters.bind(&only.resource)));
+            }
+            several => {
+                // The first test is cheap, and gives PostgreSQL a usable estimate.
+                let names =
+                    parameters.bind(Value::Texts(several.iter().map(|it| it.resource.as_str().into()).collect()));
+                conditions.push(parameters.engine.is_in("r.resource", &names));
+                let pairs = several.iter().map(|it| format!("{}/{}", it.group, it.resource).into());
+                let pairs = parameters.bind(Value::Texts(pairs.collect()));
+                conditions.push(parameters.engine.is_in("(r.\"group\" || '/' || r.resource)", &pairs));
+            }
+        }
+    }
+
+    fn columns(&mut self) {
+        let Builder { query, parameters, conditions, access } = self;
+        for (column, values) in
+            [("r.cluster", &query.clusters), ("r.namespace", &query.namespaces), ("r.name", &query.names)]
+        {
+            conditions.extend((!values.is_empty()).then(|| parameters.one_of(column, values)));
+        }
+        if !query.names.is_empty() {
+            *access = Access::Lookup(name_index(query));
+        }
+        conditions.extend(query.name_contains.iter().map(|part| json::contains("r.name", part, parameters)));
+        conditions.extend(query.since_ms.map(|since| format!("r.created_ms >= {}", parameters.bind(since))));
+        conditions.extend(query.before_ms.map(|before| format!("r.created_ms < {}", parameters.bind(before))));
+        if let Some(after) = query.changed_after {
+            let columns = if query.removed { "r.ended_timeline, r.ended_revision" } else { "r.timeline, r.revision" };
+            let (timeline, revision) = (parameters.bind(after.timeline), parameters.bind(after.revision));
+            conditions.push(format!("({columns}) > ({timeline}, {revision})"));
+        }
+        match query.waiting {
+            Waiting::Exclude => conditions.push("NOT r.waiting".to_owned()),
+            Waiting::Include => {}
+            Waiting::Only => conditions.push("r.waiting".to_owned()),
+        }
+        conditions.extend(query.removed.then(|| IS_REMOVED.to_owned()));
+    }
+
+    fn field(&mut self, field: &'a Requirement<FieldPath>) {
+        let indexed = match &field.operator {
+            Operator::In(values) if !values.iter().any(String::is_empty) => self.indexed(&field.key).zip(Some(values)),
+            _ => None,
+        };
+        let condition = match indexed {
+            Some((expression, values)) => self.parameters.one_of(&expression, values),
+            None => json::field(field, &mut self.parameters),
+        };
+        self.conditions.push(condition);
+    }
+
+    /// The column or the indexed expression with a field's text. Its index is used unless a lookup is chosen already.
+    fn indexed(&mut self, path: &FieldPath) -> Option<String> {
+        let [PathStep::Key(outer), PathStep::Key(inner)] = path.0.as_slice() else { return None };
+        let (expression, index) = match [outer.as_str(), inner.as_str()] {
+            ["metadata", "namespace"] => return Some("r.namespace".to_owned()),
+            ["metadata", "name"] => ("r.name".to_owned(), name_index(self.query)),
+            ["metadata", "uid"] => ("r.uid".to_owned(), "resources_uid"),
+            keys => {
+                let is_only = |resource| self.query.resources == [GroupResource::new("", resource)];
+                let (resource, [outer, inner], index) =
+                    FIELD_INDEXES.iter().find(|it| is_only(it.0) && it.1 == keys)?;
+                // An index is used only if its expression and its condition appear literally.
+                self.conditions.push(format!("r.\"group\" = '' AND r.resource = '{resource}'"));
+                match self.parameters.engine {
+                    Engine::Sqlite => (format!("(r.object ->> '$.{outer}.{inner}')"), *index),
+                    Engine::Postgres => (format!("(r.object -> '{outer}' ->> '{inner}')"), *index),
+                }
+            }
+        };
+        if let Access::Scan(_) = self.access {
+            self.access = Access::Lookup(index);
+        }
+        Some(expression)
+    }
+
+    async fn label(&mut self, transaction: &mut Transaction, label: &'a Requirement<String>) -> Result<(), Error> {
+        let entries = |parameters: &mut Parameters<'a>| {
+            let (name, test) = (parameters.bind(&label.key), json::positive("l.value", &label.operator, parameters));
+            format!("SELECT l.resource_id FROM resource_labels AS l WHERE l.name = {name} AND {test}")
+        };
+        let (engine, is_negative) = (self.parameters.engine, json::is_negative(&label.operator));
+        let has_table = engine == Engine::Sqlite && !self.query.removed;
+        if has_table && !is_negative && self.query.owner.is_none() && matches!(self.access, Access::Scan(_)) {
+            let mut parameters = Parameters::new(engine);
+            let sql = format!("SELECT count(*) FROM ({} LIMIT {RARE_LABEL_ROWS})", entries(&mut parameters));
+            if transaction.number(&sql, &parameters.values).await? < RARE_LABEL_ROWS {
+                self.conditions.push(format!("r.id IN ({})", entries(&mut self.parameters)));
+                self.access = Access::Label;
+                return Ok(());
+            }
+        }
+        let has_nul = |values: &[String]| values.iter().chain([&label.key]).any(|text| text.contains('\0'));
+        let condition = match &label.operator {
+            // The comparison keeps SQLite from turning the subquery into a join, which could change the plan.
+            Operator::In(values) | Operator::NotIn(values) if has_table && values.len() <= PROBED_VALUES_MAX => {
+                format!("EXISTS ({} AND l.resource_id = r.id) = {}", entries(&mut self.parameters), !is_negative)
+            }
+            Operator::In(values) if engine == Engine::Postgres && !has_nul(values) => {
+                let pairs = values.iter().map(|value| serde_json::json!({&label.key: value}).to_string().into());
+                format!("r.labels @> ANY({}::jsonb[])", self.parameters.bind(Value::Texts(pairs.collect())))
+            }
+            _ => json::label(label, &mut self.parameters),
+        };
+        self.conditions.push(condition);
+        Ok(())
+    }
+
+    /// The tables after `FROM`.
+    fn tables(&mut self) -> String {
+        let (engine, table) =
+            (self.parameters.engine, if self.query.removed { Table::History } else { Table::Current });
+        if let Some(owner) = &self.query.owner {
+            let (tables, condition) = owner::descendants(self.query, owner, table, &mut self.parameters);
+            self.conditions.push(condition);
+            return tables;
+        }
+        let index = match self.access {
+            _ if self.query.removed => engine.indexed_by("history_removed"),
+            Access::Label => "NOT INDEXED".to_owned(),
+            Access::Lookup(index) | Access::Scan(index) => engine.indexed_by(index),
+        };
+        format!("{} AS r {index}", table.name())
+    }
+}
+
+/// Joins conditions as a balanced tree, because SQLite limits the depth of an expression to 1,000.
+fn all(conditions: &[String]) -> String {
+    match conditions.split_at(conditions.len() / 2) {
+        (first, second) if first.len() > 16 => format!("({}) AND ({})", all(first), all(second)),
+        _ => conditions.join(" AND "),
+    }
+}
+
+fn name_index(query: &Query) -> &'static str {
+    if query.namespaces.is_empty() { "resources_name" } else { "resources_all" }
+}
+
+fn scanned_index(query: &Query, order: &SortKey) -> &'static str {
+    match query.resources.len() {
+        1 if order.starts_with(Column::CreatedAt) && query.namespaces.is_empty() => "resources_created",
+        _ if order.starts_with(Column::Name) && query.namespaces.is_empty() => "resources_name",
+        1 => "resources_list",
+        _ => "resources_all",
+    }
+}

@@ -1,0 +1,97 @@
+//! The schema's version and its migrations.
+
+use crate::database::{Database, Engine, Transaction};
+use crate::error::{Error, unavailable};
+
+/// The version of the schema that this release reads and writes.
+pub const SCHEMA_VERSION: i64 = MIGRATIONS.len() as i64;
+
+/// The scripts for SQLite and PostgreSQL. Entry N leads from version N to the next.
+const MIGRATIONS: [(&str, &str); 1] =
+    [(include_str!("../migrations/1.sqlite.sql"), include_str!("../migrations/1.postgres.sql"))];
+
+/// Selects the stored version.
+pub(crate) const VERSION: &str = "SELECT CAST(value AS BIGINT) FROM catalog_meta WHERE name = 'schema_version'";
+
+/// Makes PostgreSQL's migrations take turns. The number is arbitrary.
+const MIGRATION_LOCK: &str = "SELECT pg_advisory_xact_lock(7310577382525465953)";
+
+/// Creates or migrates the schema in one transaction.
+pub(crate) async fn migrate(database: &Database) -> Result<(), Error> {
+    let mut transaction = database.write().await?;
+    if database.engine() == Engine::Postgres {
+        transaction.script(MIGRATION_LOCK).await?;
+    }
+    let stored = stored_version(&mut transaction).await?;
+    if stored > SCHEMA_VERSION {
+        return require_current(stored);
+    }
+    for (sqlite, postgres) in &MIGRATIONS[stored.max(0) as usize..] {
+        transaction.script(if database.engine() == Engine::Sqlite { sqlite } else { postgres }).await?;
+    }
+    if stored < SCHEMA_VERSION {
+        set_meta(&mut transaction, "schema_version", SCHEMA_VERSION.to_string()).await?;
+    }
+    if database.engine() == Engine::Postgres {
+        add_trigram_index(&mut transaction).await?;
+    }
+    Ok(transaction.commit().await?)
+}
+
+/// Checks the schema without changing it.
+pub(crate) async fn check(database: &Database) -> Result<(), Error> {
+    let mut transaction = database.read().await?;
+    let stored = stored_version(&mut transaction).await?;
+    transaction.commit().await?;
+    require_current(stored)
+}
+
+pub(crate) fn require_current(stored: i64) -> Result<(), Error> {
+    match stored {
+        SCHEMA_VERSION => Ok(()),
+        0 => Err(unavailable("the database holds no catalog: check its name, or start the catalog to create one")),
+        ..SCHEMA_VERSION => Err(unavailable(format!(
+            "the database has schema {stored}: start this release of the catalog, which migrates it to {SCHEMA_VERSION}"
+        ))),
+        _ => Err(unavailable(format!(
+            "the database has schema {stored}, but this release knows only schema {SCHEMA_VERSION}: use a newer release"
+        ))),
+    }
+}
+
+async fn set_meta(transaction: &mut Transaction, name: &str, value: String) -> Result<(), Error> {
+    let sql = "INSERT INTO catalog_meta VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = excluded.value";
+    transaction.run(sql, &[name.into(), value.into()]).await?;
+    Ok(())
+}
+
+/// The stored version; 0 for an empty database.
+async fn stored_version(transaction: &mut Transaction) -> Result<i64, Error> {
+    let exists = match transaction.engine() {
+        Engine::Sqlite => "SELECT count(*) FROM sqlite_schema WHERE name = $1",
+        Engine::Postgres => "SELECT count(*) FROM pg_class WHERE relname::text = $1 AND pg_table_is_visible(oid)",
+    };
+    if transaction.number(exists, &["catalog_meta".into()]).await? > 0 {
+        Ok(transaction.number(VERSION, &[]).await?)
+    } else if transaction.number(exists, &["resources".into()]).await? > 0 {
+        Err(unavailable(
+            "the database has a table `resources` of another program, such as Clusterpedia: use an empty database",
+        ))
+    } else {
+        Ok(0)
+    }
+}
+
+/// Speeds up searches for a part of a name. The extension can be missing or forbidden, so each start tries again.
+async fn add_trigram_index(transaction: &mut Transaction) -> Result<(), Error> {
+    if transaction.number("SELECT count(to_regclass('resources_name_trigrams'))", &[]).await? > 0 {
+        return Ok(());
+    }
+    let create = "SAVEPOINT trigrams; CREATE EXTENSION IF NOT EXISTS pg_trgm;
+        CREATE INDEX resources_name_trigrams ON resources USING gin (name gin_trgm_ops)";
+    if let Err(failure) = transaction.script(create).await {
+        tracing::info!(error = %Error::from(failure), "name searches are slower without the extension pg_trgm");
+        transaction.script("ROLLBACK TO trigrams").await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,137 @@
+//! Deletes the data of a cluster or of one of its resources, in short transactions between which other feeds write.
+
+use etcd_sync_catalog_core::feed::{Feed, FillProgress};
+use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::row::Position;
+
+use super::ledger::Ledger;
+use super::trim::{DELETE_BYTES_MAX, DELETE_ROWS_MAX, Trim};
+use crate::database::{Parameters, Value};
+use crate::error::{Error, unavailable};
+use crate::fills::KeyRange;
+use crate::record;
+use crate::store::Store;
+
+/// Moves the write-ahead log into the file and empties it. It waits only briefly for readers, because it blocks all writers.
+const EMPTY_LOG: &str = "PRAGMA busy_timeout = 1000; PRAGMA wal_checkpoint(TRUNCATE); PRAGMA busy_timeout = 30000";
+
+/// The rows of a cluster to delete.
+#[derive(Clone, Copy)]
+enum Scope<'a> {
+    /// All rows, while the feed stays at this position.
+    Cluster(Position),
+    Resource(&'a GroupResource),
+}
+
+impl Store {
+    /// Deletes a resource's history in a cluster, or that of all its resources.
+    pub async fn delete_history(&self, cluster: &str, resource: Option<&GroupResource>) -> Result<(), Error> {
+        while self.trim(cluster, Trim::Resource(resource)).await? > 0 {}
+        self.empty_log().await
+    }
+
+    /// Deletes a resource's rows, history and discovery data in a cluster.
+    pub async fn forget_resource(&self, cluster: &str, resource: &GroupResource) -> Result<(), Error> {
+        while self.delete_rows(cluster, Scope::Resource(resource)).await? > 0 {}
+        while self.trim(cluster, Trim::Resource(Some(resource))).await? > 0 {}
+        // The discovery data goes last, so that a feed finds the resource again after an interruption.
+        let mut transaction = self.database.write().await?;
+        let sql = "DELETE FROM catalog_kinds WHERE cluster = $1 AND \"group\" = $2 AND resource = $3";
+        transaction.run(sql, &[cluster.into(), (&resource.group).into(), (&resource.resource).into()]).await?;
+        transaction.commit().await?;
+        self.empty_log().await
+    }
+
+    /// Deletes all data of a cluster. Returns the number of its rows.
+    pub async fn forget(&self, cluster: &str) -> Result<u64, Error> {
+        let Some(position) = self.invalidate(cluster).await? else { return Ok(0) };
+        let mut rows = 0;
+        while let deleted @ 1.. = self.delete_rows(cluster, Scope::Cluster(position)).await? {
+            rows += deleted;
+        }
+        while self.trim(cluster, Trim::Resource(None)).await? > 0 {}
+        let mut transaction = self.database.write().await?;
+        require_position(&Ledger::lock(&mut transaction, cluster).await?.unwrap_or_default(), cluster, position)?;
+        for table in ["resources", "resource_history", "catalog_kinds", "catalog_feeds"] {
+            transaction.run(&format!("DELETE FROM {table} WHERE cluster = $1"), &[cluster.into()]).await?;
+        }
+        transaction.commit().await?;
+        self.memory().written.remove(cluster);
+        self.memory().fills.end(cluster, &KeyRange::new("", None));
+        self.empty_log().await?;
+        Ok(rows)
+    }
+
+    /// Removes the copies of deleted and rewritten rows that SQLite's write-ahead log still has.
+    pub(crate) async fn empty_log(&self) -> Result<(), Error> {
+        if self.is_shared() { Ok(()) } else { self.database.run(EMPTY_LOG).await }
+    }
+
+    /// Moves a feed to an empty timeline. This fences its writer, and makes it fill if the deletion is interrupted.
+    async fn invalidate(&self, cluster: &str) -> Result<Option<Position>, Error> {
+        let mut transaction = self.database.write().await?;
+        let Some(mut ledger) = Ledger::lock(&mut transaction, cluster).await? else {
+            transaction.commit().await?;
+            return Ok(None);
+        };
+        let stored = transaction.run("SELECT state FROM catalog_feeds WHERE cluster = $1", &[cluster.into()]).await?;
+        let source = stored.first().and_then(|row| record::feed(row, 0).ok()).unwrap_or_default().source;
+        ledger.position = Position { timeline: ledger.position.timeline + 1, revision: 0 };
+        let feed = Feed {
+            cluster: cluster.to_owned(),
+            source,
+            position: ledger.position,
+            fill: Some(FillProgress::default()),
+            problem: Some("the cluster's data is partly deleted: run `forget` again if it is not running".to_owned()),
+            ..Feed::default()
+        };
+        ledger.save(&mut transaction, cluster, Some(&feed)).await?;
+        transaction.commit().await?;
+        Ok(Some(ledger.position))
+    }
+
+    /// Deletes a limited number of rows without adding them to the history, and returns that number.
+    async fn delete_rows(&self, cluster: &str, scope: Scope<'_>) -> Result<u64, Error> {
+        let mut transaction = self.database.write().await?;
+        let mut ledger = Ledger::lock(&mut transaction, cluster).await?.unwrap_or_default();
+        let engine = transaction.engine();
+        let mut parameters = Parameters::new(engine);
+        let mut condition = format!("cluster = {}", parameters.bind(cluster));
+        let index = engine.indexed_by(match scope {
+            Scope::Cluster(position) => require_position(&ledger, cluster, position).map(|()| "resources_key")?,
+            Scope::Resource(GroupResource { group, resource }) => {
+                condition += &format!(
+                    " AND \"group\" = {} AND resource = {}",
+                    parameters.bind(group),
+                    parameters.bind(resource)
+                );
+                "resources_list"
+            }
+        });
+        let sql = format!(
+            "SELECT id, object_bytes, flag IS NOT NULL FROM resources {index} WHERE {condition} LIMIT {DELETE_ROWS_MAX}"
+        );
+        let (mut ids, before) = (Vec::new(), ledger.object_bytes);
+        for row in transaction.run(&sql, &parameters.values).await? {
+            if before - ledger.object_bytes < DELETE_BYTES_MAX {
+                ids.push(row.get(0)?);
+                ledger.count(-1, row.get(1)?, row.get(2)?);
+            }
+        }
+        let count = ids.len() as u64;
+        transaction
+            .run(&format!("DELETE FROM resources WHERE {}", engine.is_in("id", "$1")), &[Value::Integers(ids)])
+            .await?;
+        ledger.save(&mut transaction, cluster, None).await?;
+        transaction.commit().await?;
+        Ok(count)
+    }
+}
+
+/// Stops a deletion once a feed has begun to fill the cluster again, because it would delete the new rows too.
+fn require_position(ledger: &Ledger, cluster: &str, position: Position) -> Result<(), Error> {
+    match ledger.position == position {
+        true => Ok(()),
+        false => Err(unavailable(format!("another process is writing {cluster:?}: stop its feed, then try again"))),
+    }
+}

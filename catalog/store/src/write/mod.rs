@@ -1,0 +1,13 @@
+//! Everything that changes rows.
+
+mod apply;
+mod forget;
+mod ledger;
+mod plan;
+mod rows;
+mod sweep;
+mod trim;
+
+pub use apply::{BATCH_BYTES_MAX, BATCH_CHANGES_MAX, BATCH_TIME_MAX, Batch};
+pub use sweep::Sweep;
+pub(crate) use trim::Trim;

@@ -1,0 +1,164 @@
+//! Decides, without I/O, what a list of changes does to the stored rows and to the history.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
+
+use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::row::{Change, Ended, NewRow, Position, Row};
+
+use crate::record::stored_key;
+use crate::retention::{Retention, differ_only_in_status};
+
+/// The parts of a stored row that the decisions need.
+pub(super) struct Head {
+    pub id: i64,
+    pub position: Position,
+    pub resource: GroupResource,
+    pub namespace: String,
+    pub name: String,
+    pub uid: String,
+    pub owner_uid: String,
+    pub created_ms: i64,
+    pub synced_ms: i64,
+    pub object_bytes: i64,
+    pub flagged: bool,
+    pub waiting: bool,
+    pub in_scope: Option<bool>,
+    /// The object, only if the history omits changes of its status.
+    pub object: Option<String>,
+}
+
+/// The effect of the changes of one key.
+pub(super) struct Outcome<'a> {
+    /// The row before the changes.
+    pub stored: Option<&'a Head>,
+    /// The version after them.
+    pub current: Option<Version<'a>>,
+    /// Whether any change was a put, even one without effect.
+    pub seen: bool,
+}
+
+/// One version of an object.
+#[derive(Clone, Copy)]
+pub(super) enum Version<'a> {
+    Stored(&'a Head),
+    New { row: &'a NewRow, synced_ms: i64 },
+}
+
+/// The effect of a list of changes.
+#[derive(Default)]
+pub(super) struct Plan<'a> {
+    /// By stored key. Writing in this order touches fewer pages of the indexes.
+    pub outcomes: BTreeMap<Cow<'a, str>, Outcome<'a>>,
+    /// The versions that move to the history, oldest first.
+    pub history: Vec<(Version<'a>, Ended)>,
+    /// The ends of the versions that are dropped because the history is off.
+    pub lost: Vec<Ended>,
+}
+
+/// The circumstances of a list of changes.
+#[derive(Clone, Copy)]
+pub(super) struct Context<'a> {
+    pub cluster: &'a str,
+    pub timeline: i64,
+    pub now_ms: i64,
+    pub retention: &'a Retention,
+}
+
+/// The key of the row that a change concerns.
+pub(super) fn key_of(change: &Change) -> Cow<'_, str> {
+    stored_key(match change {
+        Change::Put(new) => &new.row.key,
+        Change::Delete { key, .. } => key,
+    })
+}
+
+/// `rewrites` says whether a put of a key also replaces a row at the same position.
+pub(super) fn plan<'a>(
+    context: Context<'_>,
+    changes: &'a [Change],
+    heads: &'a HashMap<String, Head>,
+    rewrites: impl Fn(&str) -> bool,
+) -> Plan<'a> {
+    let Context { timeline, now_ms, retention, .. } = context;
+    let mut plan = Plan::default();
+    for change in changes {
+        let key = key_of(change);
+        let (stored, rewrite) = (heads.get(&*key), rewrites(&key));
+        let untouched = Outcome { stored, current: stored.map(Version::Stored), seen: false };
+        let outcome = plan.outcomes.entry(key).or_insert(untouched);
+        let (revision, next) = match change {
+            Change::Put(new) => (new.row.revision, Some(&**new)),
+            Change::Delete { revision, .. } => (*revision, None),
+        };
+        let position = Position { timeline, revision };
+        outcome.seen |= next.is_some();
+        match (outcome.current, next) {
+            (Some(old), _) if position < old.position(timeline) => continue,
+            (Some(old), Some(row)) if position == old.position(timeline) => {
+                if rewrite {
+                    outcome.current = Some(Version::New { row, synced_ms: old.synced_ms() });
+                }
+                continue;
+            }
+            (Some(old), _) if !is_omitted(retention, old, next) => {
+                let deleted = next.is_none_or(|new| is_another_object(old, &new.row));
+                let ended = Ended { position, time_ms: now_ms, deleted };
+                match retention.has_history() {
+                    true => plan.history.push((old, ended)),
+                    false => plan.lost.push(ended),
+                }
+            }
+            _ => {}
+        }
+        outcome.current = next.map(|row| Version::New { row, synced_ms: now_ms });
+    }
+    plan
+}
+
+impl Head {
+    /// Whether a row has the same values in all indexed columns.
+    pub fn is_indexed_like(&self, row: &Row) -> bool {
+        (&self.resource, &self.namespace, &self.name) == (&row.resource, &row.namespace, &row.name)
+            && (&self.uid, &self.owner_uid, self.created_ms) == (&row.uid, &row.owner_uid, row.created_ms)
+            && self.waiting == row.waiting
+    }
+}
+
+impl Version<'_> {
+    fn position(self, timeline: i64) -> Position {
+        match self {
+            Version::Stored(head) => head.position,
+            Version::New { row, .. } => Position { timeline, revision: row.row.revision },
+        }
+    }
+
+    fn synced_ms(self) -> i64 {
+        match self {
+            Version::Stored(head) => head.synced_ms,
+            Version::New { synced_ms, .. } => synced_ms,
+        }
+    }
+}
+
+/// Whether the object was deleted and created again, although the feed saw no deletion.
+fn is_another_object(old: Version<'_>, new: &Row) -> bool {
+    let uid = match old {
+        Version::Stored(head) => &head.uid,
+        Version::New { row, .. } => &row.row.uid,
+    };
+    !uid.is_empty() && !new.uid.is_empty() && *uid != new.uid
+}
+
+/// Whether `--history-exclude` omits a version. It never omits the deletion of a replicated object, which `unreplicated` needs.
+fn is_omitted(retention: &Retention, old: Version<'_>, next: Option<&NewRow>) -> bool {
+    let (resource, in_scope, object) = match old {
+        Version::Stored(head) => (&head.resource, head.in_scope, head.object.as_ref()),
+        Version::New { row, .. } => (&row.row.resource, row.row.in_scope, Some(&row.row.object.0)),
+    };
+    if next.is_none() && in_scope == Some(true) {
+        return false;
+    }
+    let only_status = || object.zip(next).is_some_and(|(old, new)| differ_only_in_status(old, &new.row.object.0));
+    retention.omits(resource) || retention.omits_status(resource) && only_status()
+}
