@@ -95,7 +95,7 @@ soak-packages: etcd-3.6 dist ## Install from the archive, the .deb and git, and 
 
 .PHONY: bench
 bench: etcd-3.6 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks.md
-	@scripts/require postgresql
+	@scripts/require postgres
 	cargo build --locked --release $(PROGRAMS:%=-p %)
 	cargo run --locked --release -p etcd-sync-benches
 
@@ -140,7 +140,7 @@ $(TOOLS):
 
 .PHONY: require-tests
 require-tests: net web require-rust require-protoc
-	@scripts/require go postgresql sqlite3
+	@scripts/require go postgres sqlite3
 
 .PHONY: require-dist
 require-dist:
