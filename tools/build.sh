@@ -9,7 +9,7 @@ cd "$(dirname "$0")"
 
 tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.6.11
   kubernetes-1.36 kubernetes-1.34 kwok-0.8 informer-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315
-  kubeconform-0.8 crds-1 toxiproxy-2.12 crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
+  kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
 
 cache="${ETCD_SYNC_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/etcd-sync/tools}"
 
@@ -159,6 +159,35 @@ build_crds() {
     mv "$dir.$$" "$dir"
   fi
   echo "crds-1 $dir"
+}
+
+# Nothing is built: the sample objects of k8s.io/api in protobuf and JSON, in one directory for each Kubernetes release.
+build_testdata() {
+  local dir module source
+  dir="$cache/testdata-$(cat kubernetes-1.*/go.mod | sha256sum | cut -c1-12)"
+  if [ ! -d "$dir" ]; then
+    for module in kubernetes-1.*; do
+      source="$(cd "$module" && go mod download k8s.io/api && go list -m -f '{{.Dir}}' k8s.io/api)"
+      install -D -m 0644 -t "$dir.$$/${module#kubernetes-}" "$source"/testdata/HEAD/*.{pb,json}
+    done
+    mv "$dir.$$" "$dir"
+  fi
+  echo "testdata-1 $dir"
+}
+
+# The catalog's protobuf field table. Its generator runs once with each Kubernetes release, the oldest first.
+build_schema() {
+  local dir module table=/dev/null
+  dir="$cache/schema-$(cat kubernetes-schema/main.go kubernetes-1.*/go.mod | sha256sum | cut -c1-12)"
+  if [ ! -f "$dir/fields.txt" ]; then
+    for module in kubernetes-1.*; do
+      build_program "$module" ../kubernetes-schema/main.go "$dir/$module" -ldflags "-s -w"
+      "$dir/$module" <"$table" >"$dir/$module.$$.txt"
+      table="$dir/$module.$$.txt"
+    done
+    mv "$table" "$dir/fields.txt"
+  fi
+  echo "schema-1 $dir"
 }
 
 # Takes conda-forge's build of a Cargo subcommand if micromamba can get it, which saves minutes. Otherwise builds it from source.

@@ -1,7 +1,8 @@
 // Prints the protobuf field table of the catalog's decoder, by reflection over k8s.io/api.
 //
 // The program is built once in the module of each Kubernetes release. It merges its fields into the table of the older
-// releases on standard input, by message and field number. generate.sh runs the whole chain.
+// releases on standard input, by message and field number. tools/build.sh runs that chain, and generate.sh prints
+// its result.
 package main
 
 import (

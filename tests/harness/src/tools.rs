@@ -144,6 +144,18 @@ pub fn crds() -> Result<PathBuf> {
     find("crds", "1", "cert-manager.io_certificates.yaml")
 }
 
+/// The folder with the sample objects of `k8s.io/api`, in a subfolder for each release: `ETCD_SYNC_TESTDATA_1` when set,
+/// else what `tools/build.sh` says.
+pub fn testdata() -> Result<PathBuf> {
+    find("testdata", "1", "1.36/core.v1.Pod.pb")
+}
+
+/// The protobuf field table of the pinned Kubernetes releases: in `ETCD_SYNC_SCHEMA_1` when set, else where
+/// `tools/build.sh` says. Only `make soak` generates it.
+pub fn field_table() -> Result<PathBuf> {
+    Ok(find("schema", "1", "fields.txt")?.join("fields.txt"))
+}
+
 /// The `etcd-sync` under test: `ETCD_SYNC_BIN` when set, else the one in the profile directory (`target/debug`) that
 /// the running program was built into.
 pub fn etcd_sync() -> Result<PathBuf> {

@@ -11,8 +11,9 @@ use super::write::plain_length;
 /// Reads a whole document whose outermost value is at this level of an object.
 pub(super) fn parse(text: &[u8], level: usize) -> Result<Node<'_>, Problem> {
     let mut parser = Parser { rest: text };
-    let node = parser.value(level).filter(|_| parser.rest.trim_ascii_start().is_empty());
-    node.ok_or(Problem::Malformed("JSON"))
+    let node = parser.value(level);
+    parser.skip_space();
+    node.filter(|_| parser.rest.is_empty()).ok_or(Problem::Malformed("JSON"))
 }
 
 struct Parser<'a> {
@@ -21,7 +22,7 @@ struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     fn value(&mut self, level: usize) -> Option<Node<'a>> {
-        self.rest = self.rest.trim_ascii_start();
+        self.skip_space();
         match self.rest.first()? {
             b'{' | b'[' if level > MAX_OBJECT_DEPTH => self.skip(level),
             b'{' => self.object(level),
@@ -148,9 +149,15 @@ impl<'a> Parser<'a> {
         self.rest.split_off(..length)
     }
 
+    fn skip_space(&mut self) {
+        while let [b' ' | b'\t' | b'\n' | b'\r', rest @ ..] = self.rest {
+            self.rest = rest;
+        }
+    }
+
     /// Consumes white space, and then this byte if it is next.
     fn token(&mut self, byte: u8) -> bool {
-        self.rest = self.rest.trim_ascii_start();
+        self.skip_space();
         self.word(&[byte])
     }
 

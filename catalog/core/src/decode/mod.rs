@@ -244,3 +244,6 @@ pub fn api_key(resource: &GroupResource, namespace: &str, name: &str) -> String 
 pub fn to_value(object: &Json) -> Option<Value> {
     serde_json::from_str(&object.0).ok().or_else(|| json::parse(object.0.as_bytes(), 1).ok()?.to_value())
 }
+
+#[cfg(test)]
+mod tests;

@@ -114,6 +114,11 @@ impl Policy {
     fn redact(&mut self, entry: &str) -> Result<(), String> {
         let (resource, path) =
             entry.split_once(':').ok_or("write GROUP/RESOURCE:PATH, such as example.com/widgets:spec.password")?;
+        if resource == "events.k8s.io/events" {
+            return Err(
+                "events are stored in the core group. Write /events with its field names, such as message".to_owned()
+            );
+        }
         let path = Path::parse(path)?;
         self.entry(resource)?.paths.insert(path);
         Ok(())

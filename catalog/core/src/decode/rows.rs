@@ -14,7 +14,7 @@ use crate::row::{CLUSTER_ANNOTATION, Flag, Json, NewRow, Row};
 ///
 /// The result is small, and has only short strings without NUL characters. The key is not changed.
 pub fn flagged(cluster: &str, row: &Row, flag: Flag, reason: &str) -> NewRow {
-    let object = json::parse(row.object.0.as_bytes(), 1).unwrap_or_default();
+    let object = json::parse(row.object.0.as_bytes(), 1).unwrap_or_else(|_| from_columns(row));
     salvage(cluster, Row { object: Json::default(), ..row.clone() }, &object, flag, reason)
 }
 
@@ -50,7 +50,7 @@ pub(super) fn salvage(cluster: &str, mut row: Row, object: &Node<'_>, flag: Flag
     let names = [("name", &row.name), ("namespace", &row.namespace)];
     let mut metadata = Node::object(texts(names).map(|(key, name)| (key, Node::owned(name.clone()))));
     for key in ["uid", "creationTimestamp", "deletionTimestamp"] {
-        if let Some(text) = short(old.get(key)) {
+        if let Some(text) = short(old.get(key)).filter(|text| !text.is_empty()) {
             metadata.set(key, Node::text(text));
         }
     }
@@ -115,6 +115,19 @@ const MAX_TEXT: usize = 512;
 
 /// The most labels, and the most owners, in a flagged row.
 const MAX_ENTRIES: usize = 100;
+
+/// The metadata that a row has outside its object.
+fn from_columns(row: &Row) -> Node<'_> {
+    let time = |ms: Option<i64>| ms.and_then(|ms| format_time(ms / 1_000, None)).map(Node::owned).unwrap_or_default();
+    let owner = Node::object([("uid", Node::text(&row.owner_uid)), ("controller", Node::Bool(true))]);
+    let metadata = Node::object([
+        ("uid", Node::text(&row.uid)),
+        ("creationTimestamp", time(Some(row.created_ms).filter(|ms| *ms != 0))),
+        ("deletionTimestamp", time(row.deleted_ms)),
+        ("ownerReferences", Node::List(if row.owner_uid.is_empty() { Vec::new() } else { vec![owner] })),
+    ]);
+    Node::object([("metadata", metadata)])
+}
 
 /// Adds the `resourceVersion` and the cluster's name.
 fn stamp<'a>(metadata: &mut Node<'a>, cluster: &'a str, revision: i64) {

@@ -36,9 +36,7 @@ pub(super) const CONFIG_MAP: &[Column] = &[
 
 pub(super) const CLAIM: &[Column] = &[
     NAME,
-    Column::new("Status", "The claim's phase.", |o| {
-        if o.is_deleted() { "Terminating" } else { text(&o.status["phase"]) }.into()
-    }),
+    Column::new("Status", "The claim's phase.", claim_status),
     Column::new("Volume", "The bound volume.", |o| text(&o.spec["volumeName"]).into()),
     Column::new("Capacity", "The volume's size.", |o| {
         volume_status(o).map_or("", |status| or(text(&status["capacity"]["storage"]), "0")).into()
@@ -101,6 +99,12 @@ fn kernel(node: &Object<'_>) -> Value {
         (version, "") => version.into(),
         (version, architecture) => format!("{version} ({architecture})").into(),
     }
+}
+
+fn claim_status(claim: &Object<'_>) -> Value {
+    // A new claim is stored without a phase, and the API server adds the default. A flagged row has no spec.
+    let default = if claim.spec.is_null() { "" } else { "Pending" };
+    if claim.is_deleted() { "Terminating" } else { or(text(&claim.status["phase"]), default) }.into()
 }
 
 /// The status of a claim that has a volume.

@@ -62,3 +62,25 @@ const OTHER: &[Column] = &[
     NAME,
     Column::new("Created At", "The time of creation.", |o| o.metadata["creationTimestamp"].clone()).typed("date"),
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status(group: &str, resource: &str, object: &Value) -> Value {
+        cells(&GroupResource::new(group, resource), "site-a", object, 0).swap_remove(2)
+    }
+
+    #[test]
+    fn a_claim_that_is_stored_without_a_phase_is_pending() {
+        assert_eq!(status("", "persistentvolumeclaims", &json!({"spec": {}, "status": {}})), "Pending");
+    }
+
+    #[test]
+    fn a_flagged_row_claims_no_state() {
+        let flagged = json!({"metadata": {"name": "web"}});
+        assert_eq!(status("", "persistentvolumeclaims", &flagged), "");
+        assert_eq!(status("batch", "jobs", &flagged), "<unknown>");
+        assert_eq!(status("", "nodes", &flagged), "Unknown");
+    }
+}

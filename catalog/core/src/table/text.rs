@@ -43,12 +43,28 @@ pub(super) fn join<T: AsRef<str>>(parts: impl IntoIterator<Item = T>) -> String 
 
 /// Formats a map of labels as `a=1,b=2`.
 pub(super) fn labels(map: &Value) -> String {
-    or(&requirements(map, &[]), NONE).to_owned()
+    let mut pairs: Vec<String> = entries(map).map(|(key, value)| format!("{key}={value}")).collect();
+    pairs.sort_unstable();
+    or(&join(pairs), NONE).to_owned()
 }
 
 /// Formats a `LabelSelector`. An empty selector has an empty text.
 pub(super) fn selector(selector: &Value) -> String {
-    requirements(&selector["matchLabels"], items(&selector["matchExpressions"]))
+    let (labels, expressions) = (&selector["matchLabels"], items(&selector["matchExpressions"]));
+    let mut all: Vec<(&str, String)> = entries(labels).map(|(key, value)| (key, format!("{key}={value}"))).collect();
+    all.extend(expressions.iter().map(|expression| {
+        let key = text(&expression["key"]);
+        let mut values: Vec<&str> = items(&expression["values"]).iter().map(text).collect();
+        values.sort_unstable();
+        let requirement = match text(&expression["operator"]) {
+            "Exists" => key.to_owned(),
+            "DoesNotExist" => format!("!{key}"),
+            operator => format!("{key} {} ({})", operator.to_lowercase(), join(values)),
+        };
+        (key, requirement)
+    }));
+    all.sort_by_key(|(key, _)| *key);
+    join(all.into_iter().map(|(_, requirement)| requirement))
 }
 
 /// Formats milliseconds with at most two units. Source: `HumanDuration` in apimachinery.
@@ -79,23 +95,6 @@ pub(super) fn duration(milliseconds: i64) -> String {
         Some((remainder @ 1.., smaller)) => format!("{whole}{unit}{remainder}{smaller}"),
         _ => format!("{whole}{unit}"),
     }
-}
-
-fn requirements(labels: &Value, expressions: &[Value]) -> String {
-    let mut all: Vec<(&str, String)> = entries(labels).map(|(key, value)| (key, format!("{key}={value}"))).collect();
-    all.extend(expressions.iter().map(|expression| {
-        let key = text(&expression["key"]);
-        let mut values: Vec<&str> = items(&expression["values"]).iter().map(text).collect();
-        values.sort_unstable();
-        let requirement = match text(&expression["operator"]) {
-            "Exists" => key.to_owned(),
-            "DoesNotExist" => format!("!{key}"),
-            operator => format!("{key} {} ({})", operator.to_lowercase(), join(values)),
-        };
-        (key, requirement)
-    }));
-    all.sort_by_key(|(key, _)| *key);
-    join(all.into_iter().map(|(_, requirement)| requirement))
 }
 
 #[cfg(test)]

@@ -81,7 +81,7 @@ impl Api {
 
     /// An API server that asks for patience ("storage is (re)initializing") is asked again, as every client does; for a
     /// reader, also one that is overloaded.
-    async fn request_as(&self, method: &str, path: &str, accept: &str, body: Option<&Value>) -> Result<Answer> {
+    pub async fn request_as(&self, method: &str, path: &str, accept: &str, body: Option<&Value>) -> Result<Answer> {
         let deadline = tokio::time::Instant::now() + TIMEOUT;
         loop {
             let answer = self.send(method, path, accept, body).await?;

@@ -1,1 +1,4 @@
 //! Tables against those of a real API server.
+
+mod planes;
+mod states;
