@@ -4,12 +4,29 @@ mod encodings;
 mod flags;
 mod properties;
 mod redaction;
+mod throughput;
 
 use serde_json::{Value, json};
 
 use super::*;
 
 const WIDGET: &str = "example.com/widgets/shop/web";
+
+macro_rules! golden {
+    ($folder:literal, $name:literal) => {
+        ($name, include_bytes!(concat!("../../../../../common/object/tests/golden/", $folder, "/", $name)))
+    };
+}
+
+/// Values that an API server wrote. A name is the key, with `+` for each slash.
+const SAMPLES: &[(&str, &[u8])] = &[
+    golden!("plain", "apiextensions.k8s.io+customresourcedefinitions+widgets.example.com"),
+    golden!("plain", "deployments+apps+web"),
+    golden!("plain", "example.com+widgets+apps+owned"),
+    golden!("plain", "namespaces+going"),
+    golden!("plain", "secrets+apps+token"),
+    golden!("cbor", "example.com+widgets+apps+owned"),
+];
 
 fn decoder() -> Decoder {
     Decoder::new(&Options::default()).unwrap()

@@ -12,22 +12,6 @@ use crate::table;
 static DECODER: LazyLock<Decoder> =
     LazyLock::new(|| Decoder::new(&Options { keep_managed_fields: true, ..Options::default() }).unwrap());
 
-macro_rules! golden {
-    ($folder:literal, $name:literal) => {
-        ($name, include_bytes!(concat!("../../../../../common/object/tests/golden/", $folder, "/", $name)))
-    };
-}
-
-/// Values that an API server wrote. A name is the key, with `+` for each slash.
-const SAMPLES: &[(&str, &[u8])] = &[
-    golden!("plain", "apiextensions.k8s.io+customresourcedefinitions+widgets.example.com"),
-    golden!("plain", "deployments+apps+web"),
-    golden!("plain", "example.com+widgets+apps+owned"),
-    golden!("plain", "namespaces+going"),
-    golden!("plain", "secrets+apps+token"),
-    golden!("cbor", "example.com+widgets+apps+owned"),
-];
-
 /// Any value has a row that a database accepts.
 fn check_row(key: &str, value: &[u8]) {
     let NewRow { row, labels } = DECODER.etcd_value(origin(key), Ok(value)).unwrap().row;
