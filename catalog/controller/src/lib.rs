@@ -17,6 +17,5 @@ mod remote;
 mod replica;
 mod role;
 
-
 pub use args::{ControllerArgs, ElectionArgs, Gates, LimitArgs, RoleArgs, RoleFrom};
 pub use replica::{Context, Error, check_namespace, run};

@@ -33,7 +33,8 @@ pub async fn run(shared: &Arc<Shared>, mut stop: Shutdown) {
     let mut cluster_updates = pin!(objects(&shared.local, cluster::pedia_clusters()));
     let mut list_updates = pin!(objects(&shared.local, cluster::cluster_sync_resources()));
     let (mut clusters, mut lists) = (None, None);
-    let mut tasks = Tasks { shared: shared.clone(), stop: stop.clone(), running: JoinSet::new(), inputs: BTreeMap::new() };
+    let mut tasks =
+        Tasks { shared: shared.clone(), stop: stop.clone(), running: JoinSet::new(), inputs: BTreeMap::new() };
     let mut orphans = interval(ORPHAN_INTERVAL);
     orphans.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

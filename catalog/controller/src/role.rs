@@ -88,7 +88,8 @@ impl Permission {
     }
 
     async fn wait_for(&mut self, wanted: bool) {
-        let allows = |seen: &Option<Observation>| seen.as_ref().is_some_and(|seen| seen.allows_writes(Timestamp::now()));
+        let allows =
+            |seen: &Option<Observation>| seen.as_ref().is_some_and(|seen| seen.allows_writes(Timestamp::now()));
         let reached = match &mut self.0 {
             Some(receiver) => receiver.wait_for(|seen| allows(seen) == wanted).await.is_ok(),
             None => wanted,

@@ -1,16 +1,53 @@
 //! The command `clustersynchro-manager`.
 
+use std::convert::Infallible;
 use std::process::ExitCode;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
+use common_runtime::Shutdown;
+use etcd_sync_catalog_controller::{self as controller, Context, ControllerArgs};
+use etcd_sync_catalog_core::decode;
+use etcd_sync_catalog_store::{Access, Store, WriteArgs};
 
 use super::Common;
+use super::component::ComponentArgs;
 
 /// Run the feeds of PediaClusters
 #[derive(Clone, Debug, clap::Args)]
-pub struct Args {}
+pub struct Args {
+    /// The flags that `apiserver` has too.
+    #[command(flatten)]
+    pub component: ComponentArgs,
+    #[command(flatten)]
+    write: WriteArgs,
+    #[command(flatten)]
+    controller: ControllerArgs,
+}
 
 /// Runs the command.
-pub async fn run(_args: Args, _common: Common) -> Result<ExitCode> {
-    todo!()
+pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
+    let gates = args.component.gates();
+    let local = args.component.local().await?.context("there is no local cluster outside a pod: set --kubeconfig")?;
+    controller::check_namespace(&args.controller, &local).await?;
+    let shutdown = Shutdown::on_signals()?;
+    let store = Store::open(&common.storage, Access::Write(&args.write)).await?;
+    let context = Context {
+        local: Some(local),
+        standby: None,
+        pair_names: Vec::new(),
+        store: store.clone(),
+        decoder: decode::Options { keep_managed_fields: !gates.prune_managed_fields, ..args.write.decoder_options() },
+        gates: controller::Gates {
+            allow_sync_all_custom_resources: gates.allow_sync_all_custom_resources,
+            allow_sync_all_resources: gates.allow_sync_all_resources,
+            ignore_sync_lease: gates.ignore_sync_lease,
+            cluster_authentication_from_secret: gates.cluster_authentication_from_secret,
+        },
+    };
+    let maintain = async |stop| {
+        store.maintain(stop).await;
+        Ok::<_, Infallible>(())
+    };
+    controller::run(&args.controller, context, shutdown, maintain).await?;
+    Ok(ExitCode::SUCCESS)
 }

@@ -66,6 +66,7 @@ impl Command {
         match self {
             Command::Run(args) => args.component.log_level(),
             Command::Apiserver(args) => args.component.log_level(),
+            Command::ClustersynchroManager(args) => args.component.log_level(),
             _ => None,
         }
     }

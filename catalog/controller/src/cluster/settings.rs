@@ -102,11 +102,12 @@ async fn secret(shared: &Shared, source: Option<&SecretKey>) -> Result<Option<Ve
         return Err(invalid("spec.authenticationFrom has an invalid Secret name"));
     }
     let (api, path) = (Api::<Secret>::namespaced(shared.local.clone(), &shared.namespace), &shared.namespace);
-    let found = match common_kube::request("local cluster", &format!("read the Secret {path}/{name}"), api.get(name)).await {
-        Ok(found) => found,
-        Err(error) if error.is_transient() => return Err(Failure::Undecided(error.to_string())),
-        Err(error) => return Err(invalid(error.to_string())),
-    };
+    let found =
+        match common_kube::request("local cluster", &format!("read the Secret {path}/{name}"), api.get(name)).await {
+            Ok(found) => found,
+            Err(error) if error.is_transient() => return Err(Failure::Undecided(error.to_string())),
+            Err(error) => return Err(invalid(error.to_string())),
+        };
     match found.data.and_then(|mut data| data.remove(key)).filter(|value| !value.0.is_empty()) {
         Some(value) => Ok(Some(value.0)),
         None => Err(invalid(format!("the Secret {path}/{name} has no value for the key {key:?}"))),
@@ -121,8 +122,11 @@ fn selection(gates: Gates, spec: Spec, desired: &Desired) -> Result<Selection, S
     if groups.iter().any(|entry| entry.group == "*") && !gates.allow_sync_all_resources {
         return Err(needs_gate("the group \"*\"", "AllowSyncAllResources"));
     }
-    let selection =
-        Selection { groups, all_custom_resources: spec.sync_all_custom_resources, ignore_leases: gates.ignore_sync_lease };
+    let selection = Selection {
+        groups,
+        all_custom_resources: spec.sync_all_custom_resources,
+        ignore_leases: gates.ignore_sync_lease,
+    };
     selection.check_size()?;
     Ok(selection)
 }

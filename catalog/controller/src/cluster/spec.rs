@@ -127,7 +127,10 @@ impl PartialEq for Desired {
             (List::Found(a), List::Found(b)) => same(a, b),
             (a, b) => std::mem::discriminant(a) == std::mem::discriminant(b),
         };
-        self.is_same_object(other) && self.generation() == other.generation() && same(&self.cluster, &other.cluster) && same_list
+        self.is_same_object(other)
+            && self.generation() == other.generation()
+            && same(&self.cluster, &other.cluster)
+            && same_list
     }
 }
 

@@ -76,7 +76,9 @@ pub async fn discover(remote: &Remote, selection: &Selection) -> Result<Discover
     let (mut documents, mut discovery) = (documents.buffered(CONCURRENT_REQUESTS), Discovery::default());
     while let Some((result, group, version)) = documents.next().await {
         match result {
-            Ok(list) => list.resources.into_iter().flatten().for_each(|resource| discovery.add(&group, &version, resource)),
+            Ok(list) => {
+                list.resources.into_iter().flatten().for_each(|resource| discovery.add(&group, &version, resource))
+            }
             Err(error) => drop(discovery.failed.insert(group, error)),
         }
         if discovery.served.len() > SERVED_MAX {
@@ -130,7 +132,11 @@ impl Discovery {
 /// The first valid names, without repetitions.
 fn valid_names(names: impl IntoIterator<Item = String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
-    names.into_iter().filter(|name| name.len() <= 63 && is_name(name) && seen.insert(name.clone())).take(LIST_MAX).collect()
+    names
+        .into_iter()
+        .filter(|name| name.len() <= 63 && is_name(name) && seen.insert(name.clone()))
+        .take(LIST_MAX)
+        .collect()
 }
 
 #[cfg(test)]
@@ -149,9 +155,10 @@ mod tests {
             ("gadgets", "Gad\u{1b}get", "watch"),
             ("metrics", "Metric", "get"),
         ];
-        for (version, (name, kind, verb)) in ["v2", "v1"].into_iter().flat_map(|version| entries.map(|entry| (version, entry))) {
-            let resource =
-                json!({"name": name, "kind": kind, "namespaced": true, "verbs": ["list", verb], "shortNames": ["w", "<b>"]});
+        for (version, (name, kind, verb)) in
+            ["v2", "v1"].into_iter().flat_map(|version| entries.map(|entry| (version, entry)))
+        {
+            let resource = json!({"name": name, "kind": kind, "namespaced": true, "verbs": ["list", verb], "shortNames": ["w", "<b>"]});
             discovery.add("example.com", version, serde_json::from_value(resource).unwrap());
         }
         let [Served { kind, .. }] = discovery.served.values().collect::<Vec<_>>()[..] else { panic!("one resource") };

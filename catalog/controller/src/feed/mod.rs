@@ -47,7 +47,9 @@ pub async fn run(
     state: &watch::Sender<State>,
 ) -> Infallible {
     match Remote::new(endpoint) {
-        Ok(remote) => join(health::monitor(&remote, name, state), retry(shared, name, &remote, selection, state)).await.0,
+        Ok(remote) => {
+            join(health::monitor(&remote, name, state), retry(shared, name, &remote, selection, state)).await.0
+        }
         Err(problem) => {
             warn!(cluster = name, "{problem}");
             mark_stopped(&shared.store, name, &problem).await;

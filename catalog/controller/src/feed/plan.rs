@@ -55,21 +55,30 @@ impl Selection {
     /// Refuses lists that are too long to be matched quickly.
     pub fn check_size(&self) -> Result<(), String> {
         let names = self.groups.iter().flat_map(|entry| {
-            [&entry.group].into_iter().chain(&entry.versions).chain(&entry.resources).chain(&entry.events_involved_resources)
+            [&entry.group]
+                .into_iter()
+                .chain(&entry.versions)
+                .chain(&entry.resources)
+                .chain(&entry.events_involved_resources)
         });
         match (names.clone().count(), names.map(String::len).max().unwrap_or(0)) {
-            (count, _) if count > NAMES_MAX => {
-                Err(format!("syncResources has {count} names, and the limit is {NAMES_MAX}. Use \"*\" for whole groups"))
+            (count, _) if count > NAMES_MAX => Err(format!(
+                "syncResources has {count} names, and the limit is {NAMES_MAX}. Use \"*\" for whole groups"
+            )),
+            (_, length) if length > 253 => {
+                Err(format!("a name in syncResources has {length} bytes, and the limit is 253"))
             }
-            (_, length) if length > 253 => Err(format!("a name in syncResources has {length} bytes, and the limit is 253")),
             _ => Ok(()),
         }
     }
 
     /// Whether the plan depends on the discovery data of a group.
     pub fn needs_group(&self, group: &str) -> bool {
-        let needs_events = |entry: &GroupSelection| entry.group == "events.k8s.io" || !entry.events_involved_resources.is_empty();
-        self.groups.iter().any(|entry| entry.group == "*" || entry.group == group || group.is_empty() && needs_events(entry))
+        let needs_events =
+            |entry: &GroupSelection| entry.group == "events.k8s.io" || !entry.events_involved_resources.is_empty();
+        self.groups
+            .iter()
+            .any(|entry| entry.group == "*" || entry.group == group || group.is_empty() && needs_events(entry))
     }
 
     /// Matches the selection with the served resources. The first entry that names a resource decides its version.
@@ -192,7 +201,8 @@ mod tests {
     #[test]
     fn events_are_filtered_unless_they_are_selected() {
         let apps = json!({"group": "apps", "resources": ["*"], "eventsInvolvedResources": ["deployment"]});
-        let involved = |groups| plan(groups, Selection::default()).targets[&GroupResource::new("", "events")].involved.clone();
+        let involved =
+            |groups| plan(groups, Selection::default()).targets[&GroupResource::new("", "events")].involved.clone();
         assert_eq!(involved(json!([apps])), Some([("apps".to_owned(), "Deployment".to_owned())].into()));
         assert_eq!(involved(json!([apps, {"group": "events.k8s.io", "resources": ["events"]}])), None);
     }

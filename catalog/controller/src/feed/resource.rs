@@ -11,10 +11,10 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::plan::Target;
-use super::state::{Progress, State};
-use super::writer::{Digest, Writer};
 use super::shared::Shared;
+use super::state::{Progress, State};
 use super::stop::Stop;
+use super::writer::{Digest, Writer};
 use crate::remote::{self, Event, List, Remote};
 
 /// The size limit of a row's key, which the databases index. Valid keys are shorter.
@@ -105,7 +105,8 @@ async fn list_and_watch(context: &Context<'_>, target: &Target) -> Result<Infall
 /// Stores a list. Returns it, and whether the stored rows are now exactly its objects.
 async fn fill<'a>(context: &Context<'a>, target: &Target, path: &'a str) -> Result<(List<'a>, bool), Failure> {
     context.writer.begin_list(target).await?;
-    let (mut list, mut listed) = (List::new(context.remote, path, context.shared.limits.page_size as u32), Digest::default());
+    let (mut list, mut listed) =
+        (List::new(context.remote, path, context.shared.limits.page_size as u32), Digest::default());
     while let Some(object) = list.next().await? {
         store(context, target, Event::Put(object), Some(&mut listed)).await?;
     }
@@ -113,7 +114,12 @@ async fn fill<'a>(context: &Context<'a>, target: &Target, path: &'a str) -> Resu
     Ok((list, stored == listed))
 }
 
-async fn store(context: &Context<'_>, target: &Target, event: Event, listed: Option<&mut Digest>) -> Result<(), Failure> {
+async fn store(
+    context: &Context<'_>,
+    target: &Target,
+    event: Event,
+    listed: Option<&mut Digest>,
+) -> Result<(), Failure> {
     let (Event::Put(json) | Event::Delete(json)) = &event;
     if !is_wanted(target, json) {
         return Ok(());
@@ -140,7 +146,8 @@ async fn store(context: &Context<'_>, target: &Target, event: Event, listed: Opt
 /// Applies `eventsInvolvedResources`.
 fn is_wanted(target: &Target, json: &[u8]) -> bool {
     let Some(involved) = &target.involved else { return true };
-    let Reference { api_version, kind } = serde_json::from_slice::<EventHeader>(json).unwrap_or_default().involved_object;
+    let Reference { api_version, kind } =
+        serde_json::from_slice::<EventHeader>(json).unwrap_or_default().involved_object;
     involved.contains(&(api_version.split_once('/').map_or("", |(group, _)| group).to_owned(), kind))
 }
 

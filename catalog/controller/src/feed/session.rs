@@ -14,12 +14,12 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::stop::Stop;
 use super::definitions::{self, Definitions};
 use super::discovery::{self, Discovery};
 use super::plan::{Plan, Selection, Target};
 use super::resource::{self, Context};
 use super::state::{Phase, Progress, ResourceState};
+use super::stop::Stop;
 
 /// The most resources that one feed reads. Each needs a connection.
 const TARGETS_MAX: usize = 1_000;
@@ -72,7 +72,8 @@ pub async fn run(context: &Context<'_>, selection: &Selection) -> Result<Infalli
         let is_complete = context.state.borrow().discovery_problems.is_empty();
         let next_discovery = async {
             sleep(DISCOVERY_PAUSE).await;
-            let _ = timeout(if is_complete { DISCOVERY_INTERVAL } else { DISCOVERY_RETRY }, rediscover.notified()).await;
+            let _ =
+                timeout(if is_complete { DISCOVERY_INTERVAL } else { DISCOVERY_RETRY }, rediscover.notified()).await;
         };
         tasks.drive(next_discovery).await?;
     }
@@ -88,7 +89,9 @@ async fn apply<'a>(
     let targets = &survey.plan.targets;
     if targets.len() > TARGETS_MAX {
         let count = targets.len();
-        return Err(Stop::Limit(format!("{count} resources are selected, and the limit is {TARGETS_MAX}. Select fewer")));
+        return Err(Stop::Limit(format!(
+            "{count} resources are selected, and the limit is {TARGETS_MAX}. Select fewer"
+        )));
     }
     running.retain(|resource, (target, handle)| {
         let keeps = targets.get(resource).map_or_else(|| survey.keeps(resource), |planned| planned == target);
@@ -99,11 +102,13 @@ async fn apply<'a>(
     });
     tasks.drive(context.writer.retain(|resource| survey.keeps(resource))).await??;
 
-    let new: Vec<Target> = targets.values().filter(|target| !running.contains_key(&target.kind.resource)).cloned().collect();
+    let new: Vec<Target> =
+        targets.values().filter(|target| !running.contains_key(&target.kind.resource)).cloned().collect();
     context.state.send_modify(|state| {
         state.resources.retain(|resource, _| running.contains_key(resource));
         for Target { kind, version, .. } in new.iter().cloned() {
-            let resource = ResourceState { kind: kind.kind, namespaced: kind.namespaced, version, progress: Progress::Listing };
+            let resource =
+                ResourceState { kind: kind.kind, namespaced: kind.namespaced, version, progress: Progress::Listing };
             state.resources.insert(kind.resource, resource);
         }
         state.phase = Phase::Running;
@@ -146,7 +151,12 @@ impl Survey {
             failed.iter().map(|(group, error)| format!("cannot discover the group {group:?}: {error}")).collect();
         let crd_error = definitions.outcome.clone().and_then(Result::err).filter(|_| selection.all_custom_resources);
         problems.extend(crd_error.iter().map(|error| format!("cannot read the CRDs: {error}")));
-        Survey { plan, problems, failed_groups: failed.into_keys().collect(), lacks_custom_resources: crd_error.is_some() }
+        Survey {
+            plan,
+            problems,
+            failed_groups: failed.into_keys().collect(),
+            lacks_custom_resources: crd_error.is_some(),
+        }
     }
 
     /// Whether a resource's rows stay. A failed discovery never deletes rows.

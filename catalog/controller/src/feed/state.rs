@@ -88,7 +88,8 @@ impl State {
     pub fn gaps(&self) -> Option<String> {
         let failed = self.resources.iter().filter(|(_, resource)| matches!(resource.progress, Progress::Failed(_)));
         let failed = names("cannot read", &failed.map(|(name, _)| name.to_string()).collect::<Vec<_>>());
-        let problems: Vec<_> = failed.into_iter().chain(self.discovery_problems.iter().take(NAMES_SHOWN).cloned()).collect();
+        let problems: Vec<_> =
+            failed.into_iter().chain(self.discovery_problems.iter().take(NAMES_SHOWN).cloned()).collect();
         (!problems.is_empty()).then(|| problems.join("; "))
     }
 

@@ -14,8 +14,8 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::plan::Target;
-use super::state::{Phase, State};
 use super::shared::{Shared, now_ms};
+use super::state::{Phase, State};
 use super::stop::Stop;
 
 /// Smaller than the store's limits, so that many clusters need little memory and no batch delays the pair's feeds for long.
@@ -65,8 +65,6 @@ impl<'a> Writer<'a> {
             }
             Some(feed) => feed,
             None => {
-                // This tells the store that the feed starts over, in case the command `forget` deleted it.
-                shared.store.begin_fill(name, "", Some("/"), false).await?;
                 let fill = Some(FillProgress::default());
                 Feed { cluster: name.to_owned(), source: Source::Kubernetes, fill, ..Feed::default() }
             }
@@ -157,7 +155,9 @@ impl<'a> Writer<'a> {
             let pending = &mut *self.pending.lock().await;
             let began = Position { revision: pending.observe(revision.unwrap_or(0)), ..pending.feed.position };
             self.commit(pending).await?;
-            store.sweep(Sweep { cluster: self.name, from: &from, until: Some(&until), began, now_ms: now_ms() }).await?;
+            store
+                .sweep(Sweep { cluster: self.name, from: &from, until: Some(&until), began, now_ms: now_ms() })
+                .await?;
             pending.usage = store.usage(self.name).await?;
         }
         let (mut snapshot, mut digest, mut after) = (store.snapshot(self.name).await?, Digest::default(), from);

@@ -62,7 +62,9 @@ impl Endpoint {
             // Plain HTTP would expose the credentials, and would let a PediaCluster send requests to any local service.
             Some(_) => return Err("the API server's URL must start with https://".to_owned()),
             None => {
-                return Err("the API server's URL must look like https://10.0.0.1:6443, without a user or a query".into());
+                return Err(
+                    "the API server's URL must look like https://10.0.0.1:6443, without a user or a query".into()
+                );
             }
         }
         let endpoint = Endpoint { url: url.trim_end_matches('/').to_owned(), credentials };
@@ -131,7 +133,9 @@ mod tests {
         let url = |text| Endpoint::new(text, Credentials::default()).map(|endpoint| endpoint.url);
         assert_eq!(url("[::1]:6443").unwrap(), "https://[::1]:6443");
         assert_eq!(url("https://a.example/k8s/clusters/c1/").unwrap(), "https://a.example/k8s/clusters/c1");
-        for text in ["http://a.example", "unix:///a.sock", "https://u:s3cr3t@a", "https://a/?b", "https://a/#", "", "a b"] {
+        for text in
+            ["http://a.example", "unix:///a.sock", "https://u:s3cr3t@a", "https://a/?b", "https://a/#", "", "a b"]
+        {
             assert!(!url(text).unwrap_err().contains("s3cr3t"), "{text}");
         }
     }

@@ -36,7 +36,7 @@ impl Error {
 
 fn hint(status: u16) -> &'static str {
     match status {
-        300..400 => ". Redirects are not followed; use the final URL",
+        300..=399 => ". Redirects are not followed; use the final URL",
         401 => " (Unauthorized). Check the token or client certificate",
         403 => " (Forbidden). Grant the user the permission to list and watch",
         404 => " (Not Found)",

@@ -30,10 +30,12 @@ pub fn parse(bytes: &[u8]) -> Result<Endpoint, String> {
             }
         }
     }
-    let find = |list, name: &Value| entries(&config, list).iter().find(|named| name.is_string() && named["name"] == *name);
+    let find =
+        |list, name: &Value| entries(&config, list).iter().find(|named| name.is_string() && named["name"] == *name);
     let context = find("contexts", &config["current-context"]).ok_or("the kubeconfig has no current context")?;
     let context = &context["context"];
-    let cluster = &find("clusters", &context["cluster"]).ok_or("the kubeconfig lacks the cluster of its context")?["cluster"];
+    let cluster =
+        &find("clusters", &context["cluster"]).ok_or("the kubeconfig lacks the cluster of its context")?["cluster"];
     let user = match text(context, "user")? {
         Some(_) => &find("users", &context["user"]).ok_or("the kubeconfig lacks the user of its context")?["user"],
         None => &Value::Null,
@@ -126,7 +128,9 @@ mod tests {
     #[test]
     fn every_unsafe_field_is_named_even_in_an_unused_entry() {
         for field in UNSAFE_FIELDS[0].2 {
-            assert!(error(&kubeconfig(&format!("{field}: s3cr3t"), "")).contains(&format!("clusters[0].cluster.{field},")));
+            assert!(
+                error(&kubeconfig(&format!("{field}: s3cr3t"), "")).contains(&format!("clusters[0].cluster.{field},"))
+            );
         }
         for field in UNSAFE_FIELDS[1].2 {
             assert!(error(&kubeconfig("", &format!("{field}: s3cr3t"))).contains(&format!("users[1].user.{field},")));

@@ -46,12 +46,14 @@ impl Remote {
     /// look unreachable.
     pub async fn probe(&self, path: &str) -> Result<Vec<u8>, Error> {
         let quota = Quota::default();
-        within(PROBE_TIMEOUT, async { Response::new(self.send(path).await?, &quota, PROBE_TIMEOUT).bytes().await }).await
+        within(PROBE_TIMEOUT, async { Response::new(self.send(path).await?, &quota, PROBE_TIMEOUT).bytes().await })
+            .await
     }
 
     /// Reads a discovery document.
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
-        let bytes = within(DISCOVERY_TIMEOUT, async { self.open(path, DISCOVERY_TIMEOUT).await?.bytes().await }).await?;
+        let bytes =
+            within(DISCOVERY_TIMEOUT, async { self.open(path, DISCOVERY_TIMEOUT).await?.bytes().await }).await?;
         serde_json::from_slice(&bytes).map_err(|_| Error::malformed())
     }
 

@@ -90,7 +90,8 @@ impl<'a> List<'a> {
             let page = match &mut self.page {
                 Some(page) => page,
                 None => {
-                    let request = kube::core::Request::new(self.path).list(&self.params).map_err(|_| Error::malformed())?;
+                    let request =
+                        kube::core::Request::new(self.path).list(&self.params).map_err(|_| Error::malformed())?;
                     let response = self.remote.open(&request.uri().to_string(), REQUEST_TIMEOUT).await?;
                     self.page.insert(response.split(Layout::List))
                 }
@@ -118,7 +119,13 @@ impl<'a> List<'a> {
 
     /// Continues a finished list with the changes after it.
     pub fn watch(self) -> Watch<'a> {
-        Watch { remote: self.remote, path: self.path, version: self.version, stream: None, next_request: Instant::now() }
+        Watch {
+            remote: self.remote,
+            path: self.path,
+            version: self.version,
+            stream: None,
+            next_request: Instant::now(),
+        }
     }
 }
 
@@ -146,7 +153,9 @@ impl Watch<'_> {
                     continue;
                 }
             };
-            let Some(Piece::Envelope(envelope)) = stream.next(object.len()).await? else { return Err(Error::malformed()) };
+            let Some(Piece::Envelope(envelope)) = stream.next(object.len()).await? else {
+                return Err(Error::malformed());
+            };
             let kind = parse::<WatchEnvelope>(&envelope)?.r#type;
             if kind == "ERROR" {
                 return Err(Error::Status(parse::<Status>(&object)?.code));

@@ -52,7 +52,12 @@ impl<'a> Response<'a> {
     }
 
     pub fn split(self, layout: Layout) -> Pieces<'a> {
-        Pieces { reservation: self.quota.reserve(), response: self, splitter: Splitter::new(layout), chunk: Bytes::new() }
+        Pieces {
+            reservation: self.quota.reserve(),
+            response: self,
+            splitter: Splitter::new(layout),
+            chunk: Bytes::new(),
+        }
     }
 
     async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {

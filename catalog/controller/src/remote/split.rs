@@ -40,7 +40,16 @@ pub struct Splitter {
 impl Splitter {
     pub fn new(layout: Layout) -> Splitter {
         let (envelope, object) = (Vec::new(), Vec::new());
-        Splitter { layout, envelope, object, depth: 0, in_array: false, in_object: false, in_string: false, is_escaped: false }
+        Splitter {
+            layout,
+            envelope,
+            object,
+            depth: 0,
+            in_array: false,
+            in_object: false,
+            in_string: false,
+            is_escaped: false,
+        }
     }
 
     /// The size of the unfinished pieces.
@@ -79,7 +88,10 @@ impl Splitter {
                         self.target().extend_from_slice(&input[start..=index]);
                         let bytes = std::mem::take(self.target());
                         let is_object = std::mem::take(&mut self.in_object);
-                        return Ok((index + 1, Some(if is_object { Piece::Object(bytes) } else { Piece::Envelope(bytes) })));
+                        return Ok((
+                            index + 1,
+                            Some(if is_object { Piece::Object(bytes) } else { Piece::Envelope(bytes) }),
+                        ));
                     }
                 }
                 _ => {}
@@ -129,9 +141,14 @@ mod tests {
 
     #[test]
     fn a_watch_yields_each_object_before_its_event() {
-        let pieces = split(Layout::Watch, "{\"type\":\"ADDED\",\"object\":{\"a\":[{}]}}\n{\"object\":{},\"type\":\"X\"}\n");
-        let expected =
-            [r#"object {"a":[{}]}"#, r#"envelope {"type":"ADDED","object":0}"#, "object {}", r#"envelope {"object":0,"type":"X"}"#];
+        let pieces =
+            split(Layout::Watch, "{\"type\":\"ADDED\",\"object\":{\"a\":[{}]}}\n{\"object\":{},\"type\":\"X\"}\n");
+        let expected = [
+            r#"object {"a":[{}]}"#,
+            r#"envelope {"type":"ADDED","object":0}"#,
+            "object {}",
+            r#"envelope {"object":0,"type":"X"}"#,
+        ];
         assert_eq!(pieces.unwrap(), expected);
     }
 

@@ -86,18 +86,19 @@ impl Scope {
         };
         let patterns = sorted(lines.iter().map(|line| &line.pattern));
         let fingerprint = fingerprint_with(&patterns);
-        let wider_fingerprints = (config.earlier_policies.iter().chain(&profiles::earlier_local_patterns(&config.profiles)))
-            .map(|earlier| {
-                sorted(
-                    earlier
-                        .iter()
-                        .filter(|pattern| !config.policy_removals.contains(pattern))
-                        .chain(&config.policy_additions),
-                )
-            })
-            .filter(|earlier| earlier.iter().all(|pattern| patterns.binary_search(pattern).is_ok()))
-            .map(|earlier| fingerprint_with(&earlier).to_string())
-            .collect();
+        let wider_fingerprints =
+            (config.earlier_policies.iter().chain(&profiles::earlier_local_patterns(&config.profiles)))
+                .map(|earlier| {
+                    sorted(
+                        earlier
+                            .iter()
+                            .filter(|pattern| !config.policy_removals.contains(pattern))
+                            .chain(&config.policy_additions),
+                    )
+                })
+                .filter(|earlier| earlier.iter().all(|pattern| patterns.binary_search(pattern).is_ok()))
+                .map(|earlier| fingerprint_with(&earlier).to_string())
+                .collect();
 
         let mut policy = Policy::default();
         for line in lines {
