@@ -1,5 +1,7 @@
 //! The table of pods.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::column::{AGE, Column, NAME, Object};
@@ -26,7 +28,7 @@ pub(super) const POD: &[Column] = &[
 struct Pod<'a> {
     object: &'a Object<'a>,
     /// The names of the init containers that keep running.
-    sidecars: Vec<&'a str>,
+    sidecars: BTreeSet<&'a str>,
     /// The statuses of the init containers that no longer block the next one.
     passed: &'a [Value],
     /// The status of the init container that blocks the pod.
@@ -38,10 +40,10 @@ struct Pod<'a> {
 impl<'a> Pod<'a> {
     fn new(object: &'a Object<'a>) -> Pod<'a> {
         let sidecars = items(&object.spec["initContainers"]).iter().filter(|init| init["restartPolicy"] == "Always");
-        let sidecars: Vec<&str> = sidecars.map(|init| text(&init["name"])).collect();
+        let sidecars: BTreeSet<&str> = sidecars.map(|init| text(&init["name"])).collect();
         let statuses = items(&object.status["initContainerStatuses"]);
         let has_passed = |init: &&Value| {
-            exit_code(init) == Some(0) || init["started"] == true && sidecars.contains(&text(&init["name"]))
+            exit_code(init) == Some(0) || init["started"] == true && sidecars.contains(text(&init["name"]))
         };
         let (passed, rest) = statuses.split_at(statuses.iter().take_while(has_passed).count());
         let initialized = rest.is_empty() || object.is("Initialized");
@@ -89,7 +91,7 @@ impl<'a> Pod<'a> {
 
     fn restarts(&self) -> String {
         // After initialization, restarts of finished init containers no longer count.
-        let counts = |init: &&Value| self.containers.is_none() || self.sidecars.contains(&text(&init["name"]));
+        let counts = |init: &&Value| self.containers.is_none() || self.sidecars.contains(text(&init["name"]));
         let counted =
             self.passed.iter().chain(self.blocking).filter(counts).chain(self.containers.into_iter().flatten());
         let restarts: i64 = counted.clone().map(|container| count(&container["restartCount"])).sum();
@@ -129,7 +131,9 @@ fn readiness_gates(pod: &Object<'_>) -> Value {
     match items(&pod.spec["readinessGates"]) {
         [] => NONE.into(),
         gates => {
-            let open = gates.iter().filter(|gate| pod.is(text(&gate["conditionType"]))).count();
+            let met = items(&pod.status["conditions"]).iter().filter(|condition| condition["status"] == "True");
+            let met: BTreeSet<&str> = met.map(|condition| text(&condition["type"])).collect();
+            let open = gates.iter().filter(|gate| met.contains(text(&gate["conditionType"]))).count();
             format!("{open}/{}", gates.len()).into()
         }
     }
