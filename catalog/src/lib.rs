@@ -3,5 +3,7 @@
 mod cli;
 mod commands;
 mod help;
+mod output;
+mod reader;
 
 pub use cli::{command_line, run};

@@ -2,15 +2,176 @@
 
 use std::process::ExitCode;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use common_text::count;
+use etcd_sync_catalog_core::feed::Feed;
+use etcd_sync_catalog_core::pair::{Comparison, Freshness, Ignore, Sides, State, comparable, partner};
+use etcd_sync_catalog_core::row::StoredRow;
+use serde::Serialize;
+use serde_json::json;
 
 use super::Common;
+use crate::output::{EXIT_ATTENTION, EXIT_NO_VERDICT, Output, Printer, patch, summarize, warn};
+use crate::reader::Reader;
+
+const COLUMNS: [&str; 5] = ["KIND", "NAMESPACE", "NAME", "DIFFERENCE", "DETAILS"];
 
 /// Show the differences between two clusters
 #[derive(Clone, Debug, clap::Args)]
-pub struct Args {}
+pub struct Args {
+    /// The first cluster's name, or primary or standby
+    left: String,
+    /// The second cluster
+    right: String,
+    /// The kind to compare. Without it, all kinds are compared, but not the objects that a pair does not replicate
+    kind: Option<String>,
+    /// Only these namespaces (also --namespace)
+    // An alias is no setting. The synchronizer's setting `namespace` in a shared file would hide objects.
+    #[arg(short, alias = "namespace", value_name = "NAMESPACE", value_delimiter = ',')]
+    namespaces: Vec<String>,
+    /// Print a unified diff of each object instead of the table
+    #[arg(short, long)]
+    patch: bool,
+}
+
+/// Numbers of objects.
+#[derive(Default, Serialize)]
+struct Summary {
+    equal: u64,
+    /// Equal, but not live in one cluster.
+    waiting: u64,
+    different: u64,
+    /// Without content in the catalog.
+    unknown: u64,
+    /// Not replicated, and so not compared.
+    skipped: u64,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Item<'a> {
+    resource: String,
+    namespace: &'a str,
+    name: &'a str,
+    difference: &'static str,
+    fields: &'a [String],
+    waiting: bool,
+    /// The reason why the object is not replicated.
+    filtered: Option<&'a str>,
+}
+
+struct Report<'a> {
+    printer: Printer,
+    feeds: [&'a Feed; 2],
+    ignore: Ignore,
+    skip_filtered: bool,
+    as_patch: bool,
+    summary: Summary,
+}
 
 /// Runs the command.
-pub async fn run(_args: Args, _common: Common) -> Result<ExitCode> {
-    todo!()
+pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
+    let reader = Reader::open(&common.storage).await?;
+    let feeds = [reader.feed(&args.left)?, reader.feed(&args.right)?];
+    ensure!(feeds[0].cluster != feeds[1].cluster, "both arguments name {:?}; name two clusters", feeds[0].cluster);
+    let resources = match &args.kind {
+        Some(kind) => [reader.kind(kind)?.resource.clone()].into(),
+        None => reader.resources(&feeds),
+    };
+    let assessed = reader.assess(feeds);
+    let is_pair = partner(feeds[0], &reader.feeds).is_some_and(|other| other.cluster == feeds[1].cluster);
+    let mut report = Report {
+        printer: Printer::new(common.output, &COLUMNS),
+        feeds,
+        ignore: if is_pair { Ignore::Status } else { Ignore::StatusAndIdentity },
+        skip_filtered: is_pair && args.kind.is_none(),
+        as_patch: args.patch && common.output == Output::Table,
+        summary: Summary::default(),
+    };
+    let mut is_complete = assessed.iter().all(|feed| matches!(feed.state, State::Current | State::Stale));
+    for feed in feeds {
+        let is_selected = |name: &&String| args.kind.is_none() || resources.iter().any(|one| one.to_string() == **name);
+        for excluded in feed.excluded_resources.iter().filter(is_selected) {
+            warn(&format!("the catalog does not store the {excluded} of {}", feed.cluster));
+            is_complete &= args.kind.is_none();
+        }
+    }
+    report.printer.fields(&json!({"feeds": assessed}))?;
+    for resource in &resources {
+        reader.join(feeds, resource, &args.namespaces, |sides| report.add(&sides)).await?;
+    }
+    let summary = report.finish(&assessed)?;
+    Ok(if !is_complete || (summary.unknown > 0 && summary.different == 0) {
+        ExitCode::from(EXIT_NO_VERDICT)
+    } else if summary.different > 0 || assessed.iter().any(|feed| feed.state != State::Current) {
+        ExitCode::from(EXIT_ATTENTION)
+    } else {
+        ExitCode::SUCCESS
+    })
+}
+
+impl Report<'_> {
+    fn add(&mut self, sides: &Sides) -> Result<()> {
+        let Some(StoredRow { row, .. }) = sides.rows().next() else { return Ok(()) };
+        let is_filtered = sides.rows().all(|stored| stored.row.in_scope == Some(false) && !stored.row.waiting);
+        if is_filtered && self.skip_filtered {
+            self.summary.skipped += 1;
+            return Ok(());
+        }
+        let waiting = sides.rows().any(|stored| stored.row.waiting);
+        let [left, right] = self.feeds.map(|feed| &feed.cluster);
+        let comparison = sides.compare(self.ignore);
+        let (counter, difference, text) = match &comparison {
+            Comparison::Same if !waiting => {
+                self.summary.equal += 1;
+                return Ok(());
+            }
+            Comparison::Same => (&mut self.summary.waiting, "waiting", "waiting".to_owned()),
+            Comparison::OnlyLeft => (&mut self.summary.different, "only-left", format!("only in {left}")),
+            Comparison::OnlyRight => (&mut self.summary.different, "only-right", format!("only in {right}")),
+            Comparison::Differs(_) => (&mut self.summary.different, "differs", "differs".to_owned()),
+            Comparison::Unknown => (&mut self.summary.unknown, "unknown", "unknown".to_owned()),
+        };
+        *counter += 1;
+        let fields = if let Comparison::Differs(fields) = &comparison { fields.as_slice() } else { &[] };
+        let filtered = is_filtered.then_some(row.scope_rule.as_str());
+        let (resource, namespace, name) = (row.resource.to_string(), &row.namespace, &row.name);
+        let item = Item { resource, namespace, name, difference, fields, waiting, filtered };
+        if self.as_patch {
+            return self.print_patch(sides, &item, &text);
+        }
+        let details = [
+            (!fields.is_empty()).then(|| summarize(fields)),
+            waiting.then(|| "waits for the promotion".to_owned()),
+            sides.rows().find_map(|stored| stored.row.flag).map(|flag| flag.name().to_owned()),
+            filtered.map(|reason| format!("not replicated: {reason}")),
+        ];
+        let details = details.into_iter().flatten().collect::<Vec<_>>().join("; ");
+        self.printer.item(&item, &[&item.resource, namespace, name, &text, &details])
+    }
+
+    fn print_patch(&mut self, sides: &Sides, item: &Item<'_>, difference: &str) -> Result<()> {
+        let slash = if item.namespace.is_empty() { "" } else { "/" };
+        self.printer.lines([format!("{} {}{slash}{}: {difference}", item.resource, item.namespace, item.name)])?;
+        let [old, new] = [&sides.left, &sides.right].map(|side| Some(comparable(&side.as_ref()?.row, self.ignore)));
+        let [left, right] = self.feeds.map(|feed| feed.cluster.as_str());
+        self.printer.lines(patch((left, old.as_ref()), (right, new.as_ref()))?.lines())
+    }
+
+    fn finish(mut self, assessed: &[Freshness]) -> Result<Summary> {
+        let Summary { equal, waiting, different, unknown, skipped } = self.summary;
+        let compared = count(equal + waiting + different + unknown, "object");
+        let mut lines = vec![
+            format!("Compared {compared}: {equal} equal, {waiting} waiting, {different} different, {unknown} unknown."),
+            "The status and redacted values, such as the data of Secrets, are not compared.".to_owned(),
+        ];
+        if skipped > 0 {
+            lines.push(format!("Skipped as not replicated: {skipped}. Name a kind to compare all its objects."));
+        }
+        lines.extend(assessed.iter().map(Freshness::seen));
+        self.printer.footer(lines)?;
+        self.printer.fields(&json!({"summary": self.summary}))?;
+        self.printer.finish()?;
+        Ok(self.summary)
+    }
 }

@@ -2,15 +2,181 @@
 
 use std::process::ExitCode;
 
-use anyhow::Result;
+use anyhow::{Result, bail, ensure};
+use etcd_sync_catalog_core::feed::Feed;
+use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::pair::{Ignore, changed_fields, comparable};
+use etcd_sync_catalog_core::query::{At, Start, check_text, format_time, parse_time_or_age};
+use etcd_sync_catalog_core::row::{Position, StoredRow};
+use etcd_sync_catalog_store::Horizon;
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::Common;
+use crate::output::{EXIT_ATTENTION, Output, Printer, note, patch, summarize};
+use crate::reader::{PAGE_ROWS, Reader, now_ms};
+
+const COLUMNS: [&str; 5] = ["TIMELINE", "REVISION", "TIME", "EVENT", "FIELDS"];
 
 /// Show the versions of an object
 #[derive(Clone, Debug, clap::Args)]
-pub struct Args {}
+pub struct Args {
+    /// The cluster's name, or primary or standby
+    cluster: String,
+    /// The kind, such as deployments.apps or deploy
+    kind: String,
+    /// The object; only NAME if it is cluster-scoped
+    #[arg(value_name = "NAMESPACE/NAME")]
+    object: String,
+    /// Print the object as it was at a time, a duration ago, or at revision:N
+    #[arg(long, value_name = "TIME", conflicts_with = "patch")]
+    at: Option<String>,
+    /// Print each change as a unified diff instead of the table
+    #[arg(short, long)]
+    patch: bool,
+}
+
+/// A version or a deletion.
+#[derive(Serialize)]
+struct Event {
+    #[serde(flatten)]
+    position: Position,
+    /// The time at which the catalog saw it.
+    time: String,
+    event: &'static str,
+    waiting: bool,
+    fields: Vec<String>,
+    object: Option<Value>,
+}
+
+/// The versions of one object, newest first.
+struct Versions<'a> {
+    reader: &'a Reader,
+    feed: &'a Feed,
+    resource: &'a GroupResource,
+    namespace: &'a str,
+    name: &'a str,
+    page: std::vec::IntoIter<StoredRow>,
+    next: Option<Start>,
+}
 
 /// Runs the command.
-pub async fn run(_args: Args, _common: Common) -> Result<ExitCode> {
-    todo!()
+pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
+    check_text("the object's name", &args.object)?;
+    let at = args.at.as_deref().map(|at| At::parse(at, |time| parse_time_or_age(time, now_ms()))).transpose()?;
+    let reader = Reader::open(&common.storage).await?;
+    let (feed, kind) = (reader.feed(&args.cluster)?, reader.kind(&args.kind)?);
+    let (namespace, name) = args.object.split_once('/').unwrap_or(("", &args.object));
+    let form = if kind.namespaced { "NAMESPACE/NAME" } else { "NAME, without a namespace" };
+    ensure!(kind.namespaced != namespace.is_empty() && !name.is_empty(), "name the object as {form}");
+    let horizon = reader.store.horizon(&feed.cluster).await?;
+    let assessed = reader.assess([feed]);
+    let retained = format!(
+        "The history is complete since {}, unless --history-exclude omits the changes.",
+        format_time(horizon.time_ms)
+    );
+    let (resource, page, next) = (&kind.resource, Vec::new().into_iter(), Some(Start::First));
+    let versions = Versions { reader: &reader, feed, resource, namespace, name, page, next };
+    let mut printer = Printer::new(common.output, &COLUMNS);
+    let found = match at {
+        Some(at) => print_one(printer, versions, at, horizon).await?,
+        None => {
+            printer.fields(&json!({"feeds": assessed, "completeSince": format_time(horizon.time_ms)}))?;
+            let found = print_all(&mut printer, versions, args.patch && common.output == Output::Table).await?;
+            printer.finish()?;
+            found
+        }
+    };
+    if !found {
+        note(&format!("The catalog has no such version of {resource} {}.", args.object));
+    }
+    if assessed[0].reason.is_none() {
+        note(&assessed[0].seen());
+    }
+    note(&retained);
+    Ok(if found { ExitCode::SUCCESS } else { ExitCode::from(EXIT_ATTENTION) })
+}
+
+async fn print_one(printer: Printer, mut versions: Versions<'_>, at: At, horizon: Horizon) -> Result<bool> {
+    let Position { timeline, revision: newest } = versions.feed.position;
+    let is_too_old = match at {
+        At::Time(time_ms) => time_ms < horizon.time_ms,
+        At::Revision(revision) if revision > newest => {
+            bail!("the catalog has the cluster only up to revision {newest}")
+        }
+        At::Revision(revision) => Position { timeline, revision } < horizon.position,
+    };
+    while let Some(version) = versions.next().await? {
+        if at.selects(&version, timeline) {
+            printer.only(&serde_json::from_str::<Value>(&version.row.object.0)?)?;
+            return Ok(true);
+        }
+    }
+    let (time, revision) = (format_time(horizon.time_ms), horizon.position.revision);
+    ensure!(!is_too_old, "that version is not retained; the history begins at {time}, revision {revision}");
+    Ok(false)
+}
+
+async fn print_all(printer: &mut Printer, mut versions: Versions<'_>, as_patch: bool) -> Result<bool> {
+    let mut newer = versions.next().await?;
+    let found = newer.is_some();
+    while let Some(version) = newer.filter(|_| !printer.is_closed()) {
+        let older = versions.next().await?;
+        let previous = older.as_ref().filter(|older| older.ended.is_some_and(|ended| !ended.deleted));
+        let old = previous.map(|previous| comparable(&previous.row, Ignore::Nothing));
+        let new = comparable(&version.row, Ignore::Nothing);
+        for event in events(&version, old.as_ref(), &new)? {
+            let (timeline, revision) = (event.position.timeline.to_string(), event.position.revision.to_string());
+            let name = format!("{}{}", event.event, if event.waiting { " (waiting)" } else { "" });
+            if !as_patch {
+                printer.item(&event, &[&timeline, &revision, &event.time, &name, &summarize(&event.fields)])?;
+                continue;
+            }
+            printer.lines([format!("Revision {revision} of timeline {timeline}, {}: {name}", event.time)])?;
+            if event.object.is_some() {
+                printer.lines(patch(("before", old.as_ref()), ("after", Some(&new)))?.lines())?;
+            }
+        }
+        newer = older;
+    }
+    Ok(found)
+}
+
+/// The deletion of a version, if any, and the write that made it.
+fn events(version: &StoredRow, old: Option<&Value>, new: &Value) -> Result<Vec<Event>> {
+    let row = &version.row;
+    let deletion = version.ended.filter(|ended| ended.deleted).map(|ended| Event {
+        position: ended.position,
+        time: format_time(ended.time_ms),
+        event: "deleted",
+        waiting: row.waiting,
+        fields: Vec::new(),
+        object: None,
+    });
+    let write = Event {
+        position: Position { timeline: version.timeline, revision: row.revision },
+        time: format_time(version.synced_ms),
+        event: match old {
+            _ if row.revision == row.create_revision => "created",
+            Some(_) => "changed",
+            None => "oldest known",
+        },
+        waiting: row.waiting,
+        fields: old.map(|old| changed_fields(old, new)).unwrap_or_default(),
+        object: Some(serde_json::from_str(&row.object.0)?),
+    };
+    Ok(deletion.into_iter().chain([write]).collect())
+}
+
+impl Versions<'_> {
+    async fn next(&mut self) -> Result<Option<StoredRow>> {
+        while self.page.len() == 0
+            && let Some(start) = self.next.take()
+        {
+            let (store, cluster) = (&self.reader.store, &self.feed.cluster);
+            let page = store.versions(cluster, self.resource, self.namespace, self.name, &start, PAGE_ROWS).await?;
+            (self.page, self.next) = (page.rows.into_iter(), page.next.map(Start::After));
+        }
+        Ok(self.page.next())
+    }
 }

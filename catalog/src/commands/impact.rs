@@ -3,14 +3,99 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use common_text::count;
+use etcd_sync_catalog_core::pair::{Counts, Fate, Freshness, State, partner};
+use serde::Serialize;
+use serde_json::json;
 
 use super::Common;
+use crate::output::{EXIT_ATTENTION, EXIT_NO_VERDICT, Printer, warn};
+use crate::reader::Reader;
+
+const COLUMNS: [&str; 9] =
+    ["KIND", "NAMESPACE", "OBJECTS", "REPLICATED", "WAITING", "DIFFERENT", "MISSING", "FILTERED", "WOULD-START"];
 
 /// Count what the loss of a cluster affects
 #[derive(Clone, Debug, clap::Args)]
-pub struct Args {}
+pub struct Args {
+    /// The cluster's name, or primary or standby
+    cluster: String,
+}
+
+/// The objects of one resource in one namespace.
+#[derive(Serialize)]
+struct Group {
+    resource: String,
+    namespace: String,
+    #[serde(flatten)]
+    counts: Counts,
+}
 
 /// Runs the command.
-pub async fn run(_args: Args, _common: Common) -> Result<ExitCode> {
-    todo!()
+pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
+    let reader = Reader::open(&common.storage).await?;
+    let feed = reader.feed(&args.cluster)?;
+    let standby = partner(feed, &reader.feeds);
+    let assessed = reader.assess([feed].into_iter().chain(standby));
+    let replication = reader.replication(feed).await?;
+    match &replication {
+        Ok(replication) => replication.paused_kinds.lines().for_each(|line| warn(&format!("paused kind: {line}"))),
+        Err(reason) => warn(&format!("redacted values, such as the data of Secrets, are not verified: {reason}")),
+    }
+    feed.excluded_resources.iter().for_each(|resource| warn(&format!("the catalog does not store {resource}")));
+
+    let mut printer = Printer::new(common.output, &COLUMNS);
+    printer
+        .fields(&json!({"cluster": feed.cluster, "standby": standby.map(|feed| &feed.cluster), "feeds": assessed}))?;
+    let mut total = Counts::default();
+    for resource in reader.resources(&[feed]) {
+        let mut group: Option<Group> = None;
+        let clusters = [feed, standby.unwrap_or(feed)];
+        let joined = reader.join(clusters, &resource, &[], |sides| {
+            let (Some(object), Some(fate)) = (&sides.left, Fate::of(&sides, replication.as_ref().ok())) else {
+                return Ok(());
+            };
+            let namespace = &object.row.namespace;
+            print(&mut printer, group.take_if(|group| group.namespace != *namespace))?;
+            let new =
+                || Group { resource: resource.to_string(), namespace: namespace.clone(), counts: Counts::default() };
+            for counts in [&mut group.get_or_insert_with(new).counts, &mut total] {
+                counts.add(&fate, sides.right.as_ref().map(|copy| &copy.row));
+            }
+            Ok(())
+        });
+        joined.await?;
+        print(&mut printer, group)?;
+    }
+    printer.footer(footer(&total, &assessed))?;
+    printer.fields(&json!({"total": total}))?;
+    printer.finish()?;
+    Ok(if assessed.iter().any(|feed| matches!(feed.state, State::Incomplete | State::Mirrored)) {
+        ExitCode::from(EXIT_NO_VERDICT)
+    } else if assessed.iter().any(|feed| feed.state == State::Stale) {
+        ExitCode::from(EXIT_ATTENTION)
+    } else {
+        ExitCode::SUCCESS
+    })
+}
+
+fn print(printer: &mut Printer, group: Option<Group>) -> Result<()> {
+    let Some(group) = group else { return Ok(()) };
+    let Counts { objects, replicated, waiting, different, missing, filtered, would_start, .. } = group.counts;
+    let numbers = [objects, replicated, waiting, different, missing, filtered, would_start].map(|n| n.to_string());
+    let cells: Vec<&str> =
+        [&group.resource, &group.namespace].into_iter().chain(&numbers).map(String::as_str).collect();
+    printer.item(&group, &cells)
+}
+
+fn footer(total: &Counts, assessed: &[Freshness]) -> Vec<String> {
+    let Counts { replicated, waiting, different, missing, filtered, .. } = total;
+    let mut lines = vec![format!(
+        "{}: {replicated} replicated, {waiting} waiting, {different} different, {missing} missing, {filtered} filtered.",
+        count(total.objects, "object")
+    )];
+    lines.extend(total.reasons.iter().map(|(reason, objects)| format!("{objects:>8} filtered: {reason}")));
+    lines.push(format!("Workloads that run on the standby, now or after the promotion: {}.", total.would_start));
+    lines.extend(assessed.iter().map(Freshness::seen));
+    lines
 }

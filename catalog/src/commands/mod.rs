@@ -20,6 +20,8 @@ use anyhow::Result;
 use common_runtime::logging::LogLevel;
 use etcd_sync_catalog_store::StorageArgs;
 
+pub use crate::output::Output;
+
 /// The flags that all commands take.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Common {
@@ -29,18 +31,6 @@ pub struct Common {
     /// The database.
     #[command(flatten)]
     pub storage: StorageArgs,
-}
-
-/// The format of a command's output.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Output {
-    /// Text for people
-    #[value(alias = "text")]
-    Table,
-    /// One JSON document
-    Json,
-    /// One YAML document
-    Yaml,
 }
 
 /// A command with its own flags.

@@ -1,16 +1,204 @@
 //! The command `search`.
 
-use std::process::ExitCode;
+mod wait;
 
-use anyhow::Result;
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_catalog_core::feed::Feed;
+use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::pair::Freshness;
+use etcd_sync_catalog_core::query::{
+    self, FieldPath, Operator, Owner, OwnerId, Query, Requirement, SENIORITY_MAX, Waiting, check_text,
+};
+use etcd_sync_catalog_core::row::StoredRow;
+use serde_json::{Value, json};
 
 use super::Common;
+use crate::output::{EXIT_ATTENTION, Printer, note, warn};
+use crate::reader::{Reader, now_ms};
+
+const COLUMNS: [&str; 8] = ["CLUSTER", "KIND", "NAMESPACE", "NAME", "STATUS", "NODE", "AGE", "LAST-SEEN"];
+
+/// The places of a pod's specification in pods, workloads, CronJobs and PodTemplates.
+const POD_SPECS: [&str; 4] = ["spec", "spec.template.spec", "spec.jobTemplate.spec.template.spec", "template.spec"];
+const CONTAINER_LISTS: [&str; 3] = ["containers", "initContainers", "ephemeralContainers"];
 
 /// Search objects
 #[derive(Clone, Debug, clap::Args)]
-pub struct Args {}
+pub struct Args {
+    /// Text that the name contains
+    text: Option<String>,
+    /// Only these namespaces (also --namespace)
+    // An alias is no setting. The synchronizer's setting `namespace` in a shared file would hide objects.
+    #[arg(short, alias = "namespace", value_name = "NAMESPACE", value_delimiter = ',')]
+    namespaces: Vec<String>,
+    /// Label selector, such as app=web
+    #[arg(short = 'l', long, value_name = "SELECTOR")]
+    selector: Option<String>,
+    /// Field selector, such as status.phase!=Running
+    #[arg(long, value_name = "SELECTOR")]
+    field_selector: Option<String>,
+    /// Only these clusters, by name or as primary or standby
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    cluster: Vec<String>,
+    /// Only these kinds, such as pods or deploy
+    #[arg(long, value_name = "KIND", value_delimiter = ',')]
+    kind: Vec<String>,
+    /// Only the descendants of this controller
+    #[arg(long, value_name = "KIND/NAME")]
+    owner: Option<String>,
+    /// Only objects created since this time, or within this duration
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    /// Only the pods of this node
+    #[arg(long, value_name = "NAME")]
+    node: Option<String>,
+    /// Only pods and pod templates with this text in an image
+    #[arg(long, value_name = "TEXT")]
+    image: Option<String>,
+    /// Search deleted objects instead of current ones
+    #[arg(long)]
+    removed: bool,
+    /// Do not wait for a cluster that is still being read
+    #[arg(long)]
+    no_wait: bool,
+}
 
 /// Runs the command.
-pub async fn run(_args: Args, _common: Common) -> Result<ExitCode> {
-    todo!()
+pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
+    let mut query = args.query()?;
+    let mut reader = Reader::open(&common.storage).await?;
+    for name in &args.cluster {
+        query.clusters.push(reader.feed(name)?.cluster.clone());
+    }
+    query.check_limits()?;
+    let is_selected = |feed: &Feed| query.clusters.is_empty() || query.clusters.contains(&feed.cluster);
+    if !args.no_wait {
+        wait::for_fills(&mut reader, is_selected).await?;
+    }
+    let feeds: Vec<_> = reader.feeds.iter().filter(|feed| is_selected(feed)).collect();
+    let resources = args.resources(&reader, &feeds)?;
+    query.owner = args.owner(&reader)?;
+    let assessed = reader.assess(feeds);
+
+    let mut printer = Printer::new(common.output, &COLUMNS);
+    printer.fields(&json!({"apiVersion": "v1", "kind": "List", "feeds": assessed}))?;
+    let mut found = false;
+    for resource in resources {
+        let mut rows = reader.rows(Query { resources: vec![resource], ..query.clone() });
+        while !printer.is_closed()
+            && let Some(stored) = rows.next().await?
+        {
+            found = true;
+            print(&mut printer, &stored, &assessed)?;
+        }
+    }
+    printer.finish()?;
+    if found {
+        return Ok(ExitCode::SUCCESS);
+    }
+    note("No objects match.");
+    assessed.iter().filter(|feed| feed.reason.is_none()).for_each(|feed| note(&feed.seen()));
+    Ok(ExitCode::from(EXIT_ATTENTION))
+}
+
+impl Args {
+    /// The conditions that need no database.
+    fn query(&self) -> Result<Query> {
+        let named = [
+            ("the search text", &self.text),
+            ("--owner", &self.owner),
+            ("--node", &self.node),
+            ("--image", &self.image),
+        ];
+        for (subject, text) in named {
+            check_text(subject, text.as_deref().unwrap_or_default())?;
+        }
+        let mut query = Query {
+            namespaces: self.namespaces.clone(),
+            name_contains: self.text.iter().cloned().collect(),
+            labels: query::parse_labels(self.selector.as_deref().unwrap_or_default())?,
+            fields: query::parse_fields(self.field_selector.as_deref().unwrap_or_default())?,
+            since_ms: self.since.as_deref().map(|since| query::parse_time_or_age(since, now_ms())).transpose()?,
+            removed: self.removed,
+            waiting: Waiting::Include,
+            ..Query::default()
+        };
+        if let Some(node) = &self.node {
+            query.fields.push(requirement("spec.nodeName", Operator::In(vec![node.clone()]))?);
+        }
+        if let Some(image) = &self.image {
+            for path in POD_SPECS.iter().flat_map(|spec| CONTAINER_LISTS.map(|list| format!("{spec}.{list}[].image"))) {
+                query.any_field.push(requirement(&path, Operator::Contains(image.clone()))?);
+            }
+        }
+        Ok(query)
+    }
+
+    fn resources(&self, reader: &Reader, feeds: &[&Feed]) -> Result<BTreeSet<GroupResource>> {
+        let named: BTreeSet<_> = match (self.kind.is_empty(), &self.node) {
+            (true, None) => return Ok(reader.resources(feeds)),
+            (true, Some(_)) => [GroupResource::new("", "pods")].into(),
+            (false, _) => {
+                self.kind.iter().map(|kind| Ok(reader.kind(kind)?.resource.clone())).collect::<Result<_>>()?
+            }
+        };
+        for (feed, resource) in feeds.iter().flat_map(|feed| named.iter().map(move |resource| (feed, resource))) {
+            if feed.excluded_resources.contains(&resource.to_string()) {
+                warn(&format!("the catalog does not store the {resource} of {}", feed.cluster));
+            }
+        }
+        Ok(named)
+    }
+
+    fn owner(&self, reader: &Reader) -> Result<Option<Owner>> {
+        let Some(owner) = &self.owner else { return Ok(None) };
+        let (kind, name) = owner.split_once('/').unwrap_or_default();
+        ensure!(!kind.is_empty() && !name.is_empty(), "--owner needs KIND/NAME, such as deployment/web");
+        let id = OwnerId::Name { name: name.to_owned(), resource: Some(reader.kind(kind)?.resource.clone()) };
+        Ok(Some(Owner { id, seniority: 0..=SENIORITY_MAX }))
+    }
+}
+
+fn requirement(path: &str, operator: Operator) -> Result<Requirement<FieldPath>> {
+    Ok(Requirement { key: query::parse_path(path)?, operator })
+}
+
+fn print(printer: &mut Printer, stored: &StoredRow, assessed: &[Freshness]) -> Result<()> {
+    let row = &stored.row;
+    let object = annotated(stored).with_context(|| format!("the row {:?} is damaged", row.key))?;
+    let age = Duration::from_millis(u64::try_from(now_ms() - row.created_ms).unwrap_or(0));
+    let age = if row.created_ms > 0 { common_text::short_age(age) } else { String::new() };
+    let seen =
+        assessed.iter().find(|feed| feed.cluster == stored.cluster).map(Freshness::short_age).unwrap_or_default();
+    let node = object["spec"]["nodeName"].as_str().unwrap_or_default();
+    let kind = row.resource.to_string();
+    printer
+        .item(&object, &[&stored.cluster, &kind, &row.namespace, &row.name, status(stored, &object), node, &age, &seen])
+}
+
+/// The object, with annotations for the facts that only the catalog knows.
+fn annotated(stored: &StoredRow) -> Option<Value> {
+    let mut object: Value = serde_json::from_str(&stored.row.object.0).ok()?;
+    let annotations = object.pointer_mut("/metadata/annotations")?.as_object_mut()?;
+    if stored.row.waiting {
+        annotations.insert("catalog.etcd-sync.io/waiting".to_owned(), "true".into());
+    }
+    if let Some(ended) = stored.ended {
+        annotations.insert("catalog.etcd-sync.io/deleted-at".to_owned(), query::format_time(ended.time_ms).into());
+    }
+    Some(object)
+}
+
+fn status<'a>(stored: &StoredRow, object: &'a Value) -> &'a str {
+    match stored.row.flag {
+        _ if stored.ended.is_some() => "deleted",
+        _ if stored.row.waiting => "waiting",
+        Some(flag) => flag.name(),
+        None if stored.row.deleted_ms.is_some() => "Terminating",
+        None => object["status"]["phase"].as_str().unwrap_or_default(),
+    }
 }

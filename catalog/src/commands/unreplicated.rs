@@ -1,16 +1,167 @@
 //! The command `unreplicated`.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use etcd_sync_catalog_core::feed::Feed;
+use etcd_sync_catalog_core::pair::{ChangeKind, Freshness, Replication, State, partner};
+use etcd_sync_catalog_core::query::{Column, Order, Query, format_time};
+use serde::Serialize;
+use serde_json::json;
 
 use super::Common;
+use crate::output::{EXIT_ATTENTION, EXIT_NO_VERDICT, Printer, note, warn};
+use crate::reader::Reader;
+
+const COLUMNS: [&str; 6] = ["CHANGE", "KIND", "NAMESPACE", "NAME", "REVISION", "TIME"];
+
+/// The longest wait for a running feed to reach the checkpoint, which it can trail by a batch or a progress notification.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(6);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// List the changes that have not reached the standby
 #[derive(Clone, Debug, clap::Args)]
-pub struct Args {}
+pub struct Args {
+    /// The primary or former primary, by name or as primary or standby
+    cluster: String,
+}
+
+#[derive(Serialize)]
+struct Item<'a> {
+    change: ChangeKind,
+    resource: String,
+    namespace: &'a str,
+    name: &'a str,
+    key: &'a str,
+    revision: i64,
+    /// The time at which the catalog saw the change.
+    time: String,
+}
 
 /// Runs the command.
-pub async fn run(_args: Args, _common: Common) -> Result<ExitCode> {
-    todo!()
+pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
+    let mut reader = Reader::open(&common.storage).await?;
+    let cluster = reader.feed(&args.cluster)?.cluster.clone();
+    catch_up(&mut reader, &cluster).await?;
+    let feed = reader.feed(&cluster)?;
+    let assessed = reader.assess([feed].into_iter().chain(partner(feed, &reader.feeds)));
+    let mut printer = Printer::new(common.output, &COLUMNS);
+    printer.fields(&json!({"cluster": cluster, "feeds": assessed}))?;
+    let replication = match reader.replication(feed).await? {
+        Ok(replication) => replication,
+        Err(reason) => return no_verdict(printer, &cluster, &[reason.to_string()]),
+    };
+    let paused_kinds: Vec<_> = replication.paused_kinds.0.keys().collect();
+    printer.fields(&json!({
+        "standby": replication.standby, "checkpoint": replication.applied.revision, "knownUntil": feed.position.revision,
+        "promoted": replication.promoted, "pause": replication.pause, "pausedKinds": paused_kinds,
+        "tooLarge": replication.too_large,
+    }))?;
+    let counts = print_changes(&mut printer, &reader, feed, &replication).await?;
+    // The horizon is read last, because the history can be trimmed while the list is printed.
+    let gaps = replication.gaps(feed, reader.store.horizon(&cluster).await?.deletions);
+    printer.footer(footer(&counts, &replication, &assessed, gaps.is_empty()))?;
+    if assessed[1..].iter().any(|standby| standby.state != State::Current) && !replication.promoted {
+        warn("the checkpoint may have advanced, so some listed changes may be replicated");
+    }
+    if !gaps.is_empty() {
+        return no_verdict(printer, &cluster, &gaps);
+    }
+    let (verdict, code) = if !counts.is_empty() || replication.skips_changes() {
+        ("unreplicated", ExitCode::from(EXIT_ATTENTION))
+    } else if assessed.iter().any(|feed| feed.state != State::Current) {
+        ("stale", ExitCode::from(EXIT_ATTENTION))
+    } else {
+        ("replicated", ExitCode::SUCCESS)
+    };
+    printer.fields(&json!({"verdict": verdict, "unknown": gaps}))?;
+    printer.finish()?;
+    Ok(code)
+}
+
+/// Waits briefly until a current feed has reached the checkpoint.
+async fn catch_up(reader: &mut Reader, cluster: &str) -> Result<()> {
+    let began = Instant::now();
+    // Under load the checkpoint keeps moving, so the other feeds keep their first state.
+    let mut feeds = reader.feeds.clone();
+    loop {
+        let feed = reader.feed(cluster)?.clone();
+        let is_behind = Replication::find(&feed, &feeds).is_ok_and(|link| feed.position < link.applied);
+        if !is_behind || reader.freshness(&feed).state != State::Current || began.elapsed() > CATCH_UP_TIMEOUT {
+            feeds.retain(|other| other.cluster != cluster);
+            feeds.push(feed);
+            reader.feeds = feeds;
+            return Ok(());
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        reader.reload().await?;
+    }
+}
+
+async fn print_changes(
+    printer: &mut Printer,
+    reader: &Reader,
+    feed: &Feed,
+    replication: &Replication,
+) -> Result<BTreeMap<ChangeKind, u64>> {
+    let mut counts = BTreeMap::new();
+    for removed in [false, true] {
+        let mut rows = reader.rows(Query {
+            clusters: vec![feed.cluster.clone()],
+            changed_after: Some(replication.applied),
+            removed,
+            order: [Column::Group, Column::Resource].map(|column| Order { column, descending: false }).into(),
+            ..Query::default()
+        });
+        while let Some(stored) = rows.next().await? {
+            let Some(change) = replication.change(&stored) else { continue };
+            *counts.entry(change).or_default() += 1;
+            let row = &stored.row;
+            let (revision, time_ms) =
+                stored.ended.map_or((row.revision, stored.synced_ms), |ended| (ended.position.revision, ended.time_ms));
+            let (resource, namespace, name, key) = (row.resource.to_string(), &row.namespace, &row.name, &row.key);
+            let item = Item { change, resource, namespace, name, key, revision, time: format_time(time_ms) };
+            printer
+                .item(&item, &[change.name(), &item.resource, namespace, name, &revision.to_string(), &item.time])?;
+        }
+    }
+    Ok(counts)
+}
+
+fn footer(
+    counts: &BTreeMap<ChangeKind, u64>,
+    replication: &Replication,
+    assessed: &[Freshness],
+    is_complete: bool,
+) -> Vec<String> {
+    let (standby, checkpoint, primary) = (&replication.standby, replication.applied.revision, &assessed[0]);
+    let objects = common_text::count(counts.values().sum(), "object");
+    let mut lines = vec![match replication.promoted {
+        true => format!("{standby} was promoted with the checkpoint at revision {checkpoint}."),
+        false => format!("The checkpoint in {standby} is at revision {checkpoint}."),
+    }];
+    lines.push(match is_complete {
+        true => format!("{objects} in scope changed between the checkpoint and revision {}.", primary.revision),
+        false => format!("The list is incomplete. It has {objects}."),
+    });
+    lines.push(format!("Writes to {} after revision {} are unknown.", primary.cluster, primary.revision));
+    lines.extend(replication.pause.iter().map(|reason| format!("Replication is paused: {reason}")));
+    lines.extend(
+        replication.paused_kinds.lines().map(|line| format!("Paused kind, which may lack earlier changes too: {line}")),
+    );
+    lines.extend(replication.too_large.iter().map(|key| format!("Too large for the standby's etcd: {key}")));
+    lines.extend(assessed.iter().map(Freshness::seen));
+    lines
+}
+
+fn no_verdict(mut printer: Printer, cluster: &str, reasons: &[String]) -> Result<ExitCode> {
+    printer.fields(&json!({"verdict": "unknown", "unknown": reasons}))?;
+    printer.finish()?;
+    for reason in reasons {
+        note(&format!("No verdict for {cluster}: {reason}."));
+    }
+    note("The command diff compares the stored objects of two clusters without the checkpoint.");
+    Ok(ExitCode::from(EXIT_NO_VERDICT))
 }

@@ -1,0 +1,67 @@
+//! A table of any length in bounded memory. Cells are never cut, because users copy names from them.
+
+use super::text::escape;
+
+/// The most rows that are aligned together. Columns can widen after each such block.
+const BLOCK_ROWS: usize = 1_000;
+
+/// The rows that have not been printed yet.
+#[derive(Debug)]
+pub struct Table {
+    /// Printed with the first row.
+    header: Option<Vec<String>>,
+    widths: Vec<usize>,
+    rows: Vec<Vec<String>>,
+}
+
+impl Table {
+    pub fn new(columns: &[&str]) -> Table {
+        let header = columns.iter().map(|column| (*column).to_owned()).collect();
+        Table { header: Some(header), widths: columns.iter().map(|column| column.len()).collect(), rows: Vec::new() }
+    }
+
+    /// Adds a row, and returns the text that is ready. An empty cell shows `-`.
+    pub fn row(&mut self, cells: &[&str]) -> String {
+        let cells: Vec<String> = cells.iter().map(|cell| escape(if cell.is_empty() { "-" } else { cell })).collect();
+        for (width, cell) in self.widths.iter_mut().zip(&cells) {
+            *width = cell.chars().count().max(*width);
+        }
+        self.rows.extend(self.header.take().into_iter().chain([cells]));
+        if self.rows.len() < BLOCK_ROWS { String::new() } else { self.flush() }
+    }
+
+    /// Returns the text of the remaining rows.
+    pub fn flush(&mut self) -> String {
+        let mut text = String::new();
+        for row in self.rows.drain(..) {
+            let Some((last, others)) = row.split_last() else { continue };
+            for (cell, width) in others.iter().zip(&self.widths) {
+                text += cell;
+                text.extend(std::iter::repeat_n(' ', width - cell.chars().count() + 2));
+            }
+            text += last;
+            text.push('\n');
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cells_are_escaped_and_aligned() {
+        let mut table = Table::new(&["A", "B"]);
+        assert_eq!(table.flush(), "");
+        assert_eq!(table.row(&["é\n", ""]) + &table.row(&["", "x"]) + &table.flush(), "A    B\né\\n  -\n-    x\n");
+    }
+
+    #[test]
+    fn a_long_table_is_printed_in_blocks_with_one_header() {
+        let mut table = Table::new(&["A"]);
+        let text: String = (0..2 * BLOCK_ROWS).map(|_| table.row(&["x"])).collect();
+        assert_eq!((text.lines().count(), text.matches('A').count()), (2 * BLOCK_ROWS, 1));
+        assert_eq!(table.flush(), "x\n");
+    }
+}

@@ -1,0 +1,153 @@
+//! The commands' view of the database.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use common_runtime::clock;
+use etcd_sync_catalog_core::decode::built_in_kinds;
+use etcd_sync_catalog_core::feed::{self, Feed};
+use etcd_sync_catalog_core::kind::{GroupResource, Kind};
+use etcd_sync_catalog_core::pair::{Freshness, Joiner, NoVerdict, Replication, Sides};
+use etcd_sync_catalog_core::query::{Query, Start, Waiting, check_text, resolve_kind};
+use etcd_sync_catalog_core::row::StoredRow;
+use etcd_sync_catalog_store::{Access, StorageArgs, Store};
+
+use crate::output::warn;
+
+/// The most rows in memory. Each page has its own transaction, so a slow reader never blocks the feeds.
+pub const PAGE_ROWS: u32 = 1_000;
+
+/// The most cluster names in an error.
+const NAMES_MAX: usize = 10;
+
+/// A database that is open for reading, with its feeds and discovery data as last loaded.
+#[derive(Debug)]
+pub struct Reader {
+    pub store: Store,
+    pub feeds: Vec<Feed>,
+    kinds: Vec<(String, Kind)>,
+    loaded_ms: i64,
+}
+
+/// The rows of a query.
+#[derive(Debug)]
+pub struct Rows<'a> {
+    store: &'a Store,
+    query: Query,
+    page: std::vec::IntoIter<StoredRow>,
+    next: Option<Start>,
+}
+
+/// The wall clock in Unix milliseconds.
+pub fn now_ms() -> i64 {
+    clock::now_ms() as i64
+}
+
+impl Reader {
+    /// Opens the database, which must exist.
+    pub async fn open(storage: &StorageArgs) -> Result<Reader> {
+        let store = Store::open(storage, Access::Read).await?;
+        let mut reader = Reader { store, feeds: Vec::new(), kinds: Vec::new(), loaded_ms: 0 };
+        reader.reload().await?;
+        ensure!(!reader.feeds.is_empty(), "the database has no clusters; check --database, or start the catalog");
+        Ok(reader)
+    }
+
+    /// Loads the feeds and the discovery data again.
+    pub async fn reload(&mut self) -> Result<()> {
+        self.feeds = self.store.feeds().await?;
+        self.loaded_ms = now_ms();
+        self.kinds = self.store.kinds().await?;
+        Ok(())
+    }
+
+    /// The feed with this name or alias.
+    pub fn feed(&self, name: &str) -> Result<&Feed> {
+        feed::find(&self.feeds, name).ok_or_else(|| {
+            let names: Vec<_> = self.feeds.iter().map(|feed| feed.cluster.escape_debug().to_string()).collect();
+            anyhow!(
+                "unknown cluster {name:?}; the catalog has {}",
+                common_text::first(&names, names.len() as u64, NAMES_MAX)
+            )
+        })
+    }
+
+    /// Assesses a feed at the time when it was loaded.
+    pub fn freshness(&self, feed: &Feed) -> Freshness {
+        Freshness::of(feed, self.loaded_ms)
+    }
+
+    /// Assesses feeds, and warns about those that are not current.
+    pub fn assess<'a>(&self, feeds: impl IntoIterator<Item = &'a Feed>) -> Vec<Freshness> {
+        let assessed: Vec<_> = feeds.into_iter().map(|feed| self.freshness(feed)).collect();
+        assessed.iter().filter_map(Freshness::warning).for_each(|warning| warn(&warning));
+        assessed
+    }
+
+    /// Resolves a kind as the user typed it.
+    pub fn kind(&self, typed: &str) -> Result<&Kind> {
+        check_text("the kind", typed)?;
+        Ok(resolve_kind(typed, self.kinds.iter().map(|(_, kind)| kind).chain(built_in_kinds()))?)
+    }
+
+    /// The resources of these clusters. A query for one resource reads an index instead of sorting for each page.
+    pub fn resources(&self, feeds: &[&Feed]) -> BTreeSet<GroupResource> {
+        let selected = self.kinds.iter().filter(|(cluster, _)| feeds.iter().any(|feed| feed.cluster == *cluster));
+        selected.map(|(_, kind)| kind.resource.clone()).collect()
+    }
+
+    /// Starts to read a query's rows.
+    pub fn rows(&self, query: Query) -> Rows<'_> {
+        Rows { store: &self.store, query, page: Vec::new().into_iter(), next: Some(Start::First) }
+    }
+
+    /// Visits the objects of one resource in two clusters, in the order of their namespaces and names.
+    pub async fn join(
+        &self,
+        [left, right]: [&Feed; 2],
+        resource: &GroupResource,
+        namespaces: &[String],
+        mut visit: impl FnMut(Sides) -> Result<()>,
+    ) -> Result<()> {
+        let mut rows = self.rows(Query {
+            resources: vec![resource.clone()],
+            clusters: vec![left.cluster.clone(), right.cluster.clone()],
+            namespaces: namespaces.to_vec(),
+            waiting: Waiting::Include,
+            ..Query::default()
+        });
+        let mut joiner = Joiner::new(left, right);
+        while let Some(stored) = rows.next().await? {
+            joiner.push(stored).map_or(Ok(()), &mut visit)?;
+        }
+        joiner.finish().map_or(Ok(()), visit)
+    }
+
+    /// Finds a cluster's checkpoint, and checks it against the rows.
+    pub async fn replication(&self, feed: &Feed) -> Result<Result<Replication, NoVerdict>> {
+        let replication = match Replication::find(feed, &self.feeds) {
+            Ok(replication) => replication,
+            Err(reason) => return Ok(Err(reason)),
+        };
+        let mut rows = Vec::new();
+        for key in replication.evidence_keys() {
+            let stored = self.store.row(&feed.cluster, key).await.context("cannot verify the checkpoint")?;
+            rows.extend(stored.map(|stored| stored.row));
+        }
+        Ok(replication.check_evidence(feed, &rows).map(|()| replication))
+    }
+}
+
+impl Rows<'_> {
+    /// The next row; `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<StoredRow>> {
+        loop {
+            if let Some(stored) = self.page.next() {
+                return Ok(Some(stored));
+            }
+            let Some(start) = self.next.take() else { return Ok(None) };
+            let page = self.store.page(&self.query, &start, PAGE_ROWS).await?;
+            (self.page, self.next) = (page.rows.into_iter(), page.next.map(Start::After));
+        }
+    }
+}
