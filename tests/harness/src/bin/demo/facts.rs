@@ -61,6 +61,8 @@ pub struct Facts {
     pub mismatched: usize,
     pub surplus_not_local: usize,
     pub in_scope_now: usize,
+    pub pods: usize,
+    pub pods_found: usize,
 }
 
 impl Facts {
@@ -141,6 +143,7 @@ impl Facts {
             (self.filtered_found == 0, "no filtered key was copied"),
             (self.kills > 0 && self.kills_survived == self.kills, "replication resumed after every kill"),
             (self.written.errors == 0, "every write to the primary succeeded"),
+            (self.pods > 0 && self.pods_found == self.pods, "the search found every pod of the killed primary"),
         ];
         holds.iter().filter(|(holds, _)| !holds).map(|(_, claim)| format!("failed check: {claim}")).collect()
     }

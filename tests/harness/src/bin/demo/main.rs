@@ -1,8 +1,10 @@
 //! `make demo`: two real etcds on this machine, a first sync, a SIGKILL under load, deletions and a compaction while
-//! nobody synchronizes, and the proof that nothing was lost. Ends by itself; exit code 0 only when everything held.
+//! nobody synchronizes, the proof that nothing was lost, and a search of the killed primary. The exit code is 0 only if
+//! every check passed.
 
 mod facts;
 mod screen;
+mod search;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -167,6 +169,8 @@ async fn story(screen: &mut Screen) -> Result<()> {
         "{} keys in scope: {} missing, {} with a different value, {} unexpected surplus; stopped ({ended})",
         facts.in_scope_now, facts.missed, facts.mismatched, facts.surplus_not_local
     ));
+
+    search::search_killed_primary(screen, &link, &mut facts).await?;
     screen.summary(&facts);
     facts.verdict()
 }

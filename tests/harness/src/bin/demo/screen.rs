@@ -86,6 +86,7 @@ impl Screen {
         row("deep check", format!("{compared} keys compared: {missed} missing, {mismatched} with a different value"));
         let (surplus, local) = (facts.reported("surplus"), facts.reported_local());
         row("", format!("{surplus} surplus, {local} of them created on the standby (expected, and kept)"));
+        row("search of killed primary", format!("{} of {} pods found", facts.pods_found, facts.pods));
         let ends = self.steps.iter().skip(1).map(|(at, _)| *at).chain([Instant::now()]);
         let seconds: Vec<String> = self
             .steps
