@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
+use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -15,7 +16,7 @@ use crate::daemon::clean_command;
 use crate::process::Process;
 use crate::tools;
 
-/// An `etcd-sync` command whose three streams are one terminal.
+/// A command whose three streams are one terminal.
 #[derive(Debug)]
 pub struct Terminal {
     process: Process,
@@ -32,11 +33,16 @@ impl Terminal {
 
     /// Starts a command with these environment variables.
     pub fn start_with(args: &[String], env: &[(&str, &str)]) -> Result<Terminal> {
+        Terminal::start_program(&tools::etcd_sync()?, args, env)
+    }
+
+    /// Starts another program.
+    pub fn start_program(program: &Path, args: &[String], env: &[(&str, &str)]) -> Result<Terminal> {
         let pty = openpty(None, None).context("open a terminal")?;
-        let mut command = clean_command(&tools::etcd_sync()?, env);
+        let mut command = clean_command(program, env);
         let stream = || anyhow::Ok(Stdio::from(pty.slave.try_clone()?));
         command.args(args).stdin(stream()?).stdout(stream()?).stderr(stream()?);
-        let process = Process::spawn("etcd-sync on a terminal", command)?;
+        let process = Process::spawn("a command on a terminal", command)?;
         drop(pty.slave);
         let mut screen = File::from(pty.master);
         let keyboard = screen.try_clone()?;

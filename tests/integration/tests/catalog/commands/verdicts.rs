@@ -1,0 +1,99 @@
+//! Situations in which an empty list from `unreplicated` would be wrong.
+
+use anyhow::Result;
+use etcd_sync_core::link::paused::{Pause, Paused};
+use etcd_sync_harness::catalog::{Catalog, PRIMARY, STANDBY};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::Link;
+
+use super::{Object, config_maps, document, items, kill_primary, link_with, says};
+
+const UNREPLICATED: &str = "unreplicated site-a";
+
+async fn streaming() -> Result<(Link, Daemon)> {
+    let link = link_with(&config_maps("shop", 5)).await?;
+    let daemon = link.daemon(&[])?;
+    link.await_caught_up(PATIENCE).await?;
+    Ok((link, daemon))
+}
+
+async fn stop(daemon: &Daemon) -> Result<()> {
+    daemon.terminate(PATIENCE).await.map(drop)
+}
+
+#[tokio::test]
+async fn other_rules_and_a_late_start_give_no_verdict() -> Result<()> {
+    let (link, daemon) = streaming().await?;
+    stop(&daemon).await?;
+    link.primary.delete(&config_maps("shop", 1)[0].key).await?;
+    Object::new("ConfigMap", "shop/late").put(&link.primary).await?;
+
+    let other_rules = Catalog::for_pair(&link, &["--rule=exclude secrets"])?;
+    other_rules.await_pair(&link).await?;
+    says(&other_rules.database, UNREPLICATED, 2, &["scope fingerprint"]).await?;
+
+    let late = Catalog::for_pair(&link, &["--secrets=omit"])?;
+    late.await_pair(&link).await?;
+    let reasons = ["The list is incomplete", "earlier deletions are unknown", "does not store secrets"];
+    says(&late.database, UNREPLICATED, 2, &reasons).await?;
+    let report = document(&late.database, UNREPLICATED, 2).await?;
+    assert_eq!(report["verdict"], "unknown");
+    assert_eq!(items(&report, &["/name", "/change"]), ["late created"]);
+    says(&late.database, "diff site-a site-b", 1, &["map-0000 only in site-b"]).await?;
+    says(&late.database, "diff site-a site-b secrets", 2, &["does not store the secrets"]).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_dead_primary_is_never_reported_as_replicated() -> Result<()> {
+    let (link, daemon) = streaming().await?;
+    let mut catalog = Catalog::for_pair(&link, &[])?;
+    let database = catalog.database.clone();
+    catalog.await_pair(&link).await?;
+    kill_primary(&link, &catalog).await?;
+    let report = document(&database, UNREPLICATED, 1).await?;
+    assert_eq!((report["verdict"].as_str(), items(&report, &[]).len()), (Some("stale"), 0));
+
+    catalog.stop().await?;
+    link.primary.restart_all().await?;
+    Object::new("ConfigMap", "shop/unseen").put(&link.primary).await?;
+    link.await_caught_up(PATIENCE).await?;
+    stop(&daemon).await?;
+    link.primary.kill_all()?;
+    catalog.restart().await?;
+    catalog.await_current(STANDBY, &link.standby).await?;
+    says(&database, UNREPLICATED, 2, &["behind the checkpoint"]).await.map(drop)
+}
+
+#[tokio::test]
+async fn paused_kinds_are_named_and_a_restored_primary_gives_no_verdict() -> Result<()> {
+    let (link, daemon) = streaming().await?;
+    let folder = tempfile::tempdir()?;
+    let backup = folder.path().join("backup.db");
+    link.primary.snapshot_save(&backup).await?;
+    let [first, second] = [0, 1].map(|index| config_maps("shop", 2).swap_remove(index));
+    first.with("data.after", "the backup").put(&link.primary).await?;
+    link.await_caught_up(PATIENCE).await?;
+    stop(&daemon).await?;
+    let mut catalog = Catalog::for_pair(&link, &[])?;
+
+    // Only an API server of another version makes the synchronizer write this record.
+    let paused = Paused([("cronjobs".to_owned(), Pause::Unserved { stored: "batch/v2".to_owned() })].into());
+    link.standby.put(&link.keys.paused_kinds, paused.encode()).await?;
+    catalog.await_pair(&link).await?;
+    says(&catalog.database, UNREPLICATED, 1, &["Paused kind", "cronjobs are stored as batch/v2"]).await?;
+    link.standby.delete(&link.keys.paused_kinds).await?;
+
+    let before = catalog.database.feed(PRIMARY).await?.position.timeline;
+    catalog.stop().await?;
+    link.primary.restore_in_place(&backup).await?;
+    second.with("data.after", "the restore").put(&link.primary).await?;
+    catalog.restart().await?;
+    catalog.await_feed(PRIMARY, "has a new timeline", |feed| feed.position.timeline > before).await?;
+    catalog.await_pair(&link).await?;
+    says(&catalog.database, UNREPLICATED, 2, &["another etcd history", "older than timeline"]).await?;
+
+    let newcomer = Catalog::for_pair(&link, &[])?;
+    newcomer.await_pair(&link).await?;
+    says(&newcomer.database, UNREPLICATED, 2, &["another etcd history", "lacks the replicated change"]).await.map(drop)
+}
