@@ -83,7 +83,7 @@ soak: export ETCD_SYNC_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM <<
 soak: require-tests soak-packages ## The packages, and the Rust tests in their long forms, with a random seed and the real Kubernetes 1.34 (hours, as root)
 	scripts/suite --soak
 	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-session --test simulation -- --nocapture
-	PROPTEST_RNG_SEED=$(ETCD_SYNC_SEED) PROPTEST_CASES=20000 cargo test --locked --release -p common-etcd-core -p etcd-sync-core -p etcd-sync-session -p etcd-sync-planner --lib
+	PROPTEST_RNG_SEED=$(ETCD_SYNC_SEED) PROPTEST_CASES=20000 cargo test --locked --release -p common-etcd-core -p etcd-sync-core -p etcd-sync-session -p etcd-sync-planner -p etcd-sync-catalog-core --lib
 
 .PHONY: soak-packages
 soak-packages: etcd-3.6 dist ## Install from the archive, the .deb and git, and synchronize two etcds with each (as root)
