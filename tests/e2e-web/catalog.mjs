@@ -78,9 +78,10 @@ async function paging() {
   await see("Objects 1 to 50");
   assert.deepEqual(await page.locator("thead th").allInnerTexts(), ["Name", "Namespace", "Cluster", "Ready", "Status", "Restarts", "Node", "Created"]);
   await checkThemes("the results");
-  await page.getByRole("link", { name: "Next" }).press("Enter");
+  await page.getByRole("link", { name: "Next page" }).press("Enter");
   await expectRows(Array.from({ length: 10 }, (_, index) => `web-5${index} shop site-a 1/1 Running`));
   assert.equal(await page.getByRole("link", { name: "Next" }).count(), 0);
+  assert.equal(await page.evaluate(() => document.activeElement.id), "results");
 
   // The keyboard opens an object, and returns to its row.
   await page.getByRole("link", { name: "web-57" }).press("Enter");

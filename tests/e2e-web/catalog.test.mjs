@@ -37,6 +37,7 @@ test("a difference of large unrelated texts is still correct", () => {
 test("lines far from a change are counted", () => {
   const shown = collapse(diffLines([..."abcdefgh"], [..."abcdXfgh"]), 1).map((line) => line.text ?? line);
   assert.deepEqual(shown, [3, "d", "e", "X", "f", 2]);
+  assert.equal(collapse(diffLines([..."abc"], [..."abX"]), 1)[0].text, "a");
 });
 
 test("YAML has the layout of kubectl", () => {

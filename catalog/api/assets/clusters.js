@@ -75,7 +75,7 @@ function card(cluster) {
     { class: "card cluster", "data-tone": tone },
     h("p", { class: "cluster-head" }, h("strong", {}, visible(name)), " ", h("span", { class: "muted" }, alias ?? ""), " ", badge(tone, state)),
     h("p", { class: "muted small" }, ...(lastContactMs ? ["Last seen ", age(lastContactMs), position] : ["Never seen"])),
-    reason && h("p", { class: "small" }, sentence(reason.replace(/^the /, "The "))),
+    reason && h("p", { class: "small" }, sentence(`Reason: ${reason}`)),
     fill && fill.total > 0 && h("progress", { value: fill.done, max: fill.total, "aria-label": `Keys read from ${visible(name)}` }),
   );
 }

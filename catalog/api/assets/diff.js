@@ -29,7 +29,7 @@ export function diffLines(before, after) {
 }
 
 /**
- * Replaces each run of unchanged lines that are not near a change with its length.
+ * Replaces each run of unchanged lines that are not near a change with its length. A single line stays.
  * @param {Edit[]} edits
  * @param {number} context the number of lines to keep on each side of a change
  * @returns {(Edit | number)[]}
@@ -37,10 +37,10 @@ export function diffLines(before, after) {
 export function collapse(edits, context) {
   /** @type {(Edit | number)[]} */
   const shown = [];
+  const far = edits.map((_, index) => edits.slice(Math.max(0, index - context), index + context + 1).every(({ sign }) => sign === " "));
   edits.forEach((line, index) => {
-    const near = edits.slice(Math.max(0, index - context), index + context + 1).some(({ sign }) => sign !== " ");
     const last = shown.at(-1);
-    if (near) shown.push(line);
+    if (!far[index] || !(far[index - 1] || far[index + 1])) shown.push(line);
     else if (typeof last === "number") shown[shown.length - 1] = last + 1;
     else shown.push(1);
   });

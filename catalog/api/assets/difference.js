@@ -71,7 +71,7 @@ function comparison([here, there], withStatus) {
   }
   const [before, after] = [here.object, there.object].map((object) => without(content(object, LOCAL_METADATA), withStatus ? [] : ["status"]));
   const diff = diffBlock(before, after);
-  const ignored = `Not compared: ${withStatus ? "" : "the status, "}the resource version, and redacted values such as the data of Secrets.`;
+  const ignored = `Not compared: ${withStatus ? "" : "the status, "}resourceVersion, managedFields, and redacted values such as the data of Secrets.`;
   if (!diff) return [empty("No differences in the compared fields.", ignored)];
   const legend = h(
     "p",

@@ -102,8 +102,8 @@ async function searchAll(route, query, signal) {
  * @param {Page} page
  */
 function resultsCard(route, number, { columns, rows, more }) {
-  /** @type {(label: string, target: number) => HTMLElement} */
-  const link = (label, target) => h("a", { href: href({ ...route, page: target > 1 ? String(target) : "" }), "data-focus": label }, label);
+  /** @type {(label: string, target: number, focus?: string) => HTMLElement} */
+  const link = (label, target, focus = label) => h("a", { href: href({ ...route, page: target > 1 ? String(target) : "" }), "data-focus": focus }, label);
   const pager = h("nav", { class: "controls", "aria-label": "Pages" }, number > 1 && link("Previous", number - 1), more && link("Next", number + 1));
   const first = (number - 1) * PAGE_SIZE + 1;
   const single = rows.length === 0 || (number === 1 && !more);
@@ -116,7 +116,8 @@ function resultsCard(route, number, { columns, rows, more }) {
   const headings = ["Name", "Namespace", "Cluster", ...columns, route.show === "deleted" ? "Deleted" : "Created"].map(visible);
   const head = h("thead", {}, h("tr", {}, ...headings.map((heading) => h("th", { scope: "col" }, heading))));
   const table = h("table", { "aria-labelledby": "summary" }, head, h("tbody", {}, ...rows.map((row) => tableRow(route, headings, row))));
-  return h("div", { class: "card flush" }, bar, h("div", { class: "scroll" }, table));
+  const footer = more && h("div", { class: "bar pager" }, link("Next page", number + 1, "Next"));
+  return h("div", { class: "card flush" }, bar, h("div", { class: "scroll" }, table), footer);
 }
 
 /**
