@@ -79,9 +79,13 @@ impl Sites {
 
     /// The same at these addresses.
     pub async fn at(vips: [VirtualIp; 2]) -> Result<Sites> {
+        Sites::with(vips, PairOptions::new()).await
+    }
+
+    /// The same with these options for the control planes.
+    pub async fn with(vips: [VirtualIp; 2], options: PairOptions) -> Result<Sites> {
         let etcd = |vip: &VirtualIp| ClusterOptions { tls: true, addresses: vec![vip.address()], ..Default::default() };
-        let mut options =
-            PairOptions { primary_etcd: etcd(&vips[0]), standby_etcd: etcd(&vips[1]), ..PairOptions::new() };
+        let mut options = PairOptions { primary_etcd: etcd(&vips[0]), standby_etcd: etcd(&vips[1]), ..options };
         for (plane, vip) in [&mut options.primary, &mut options.standby].into_iter().zip(&vips) {
             plane.addresses = vec![vip.address()];
             plane.encryption = Some(ENCRYPTION.into());

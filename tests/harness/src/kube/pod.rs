@@ -24,6 +24,9 @@ const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// What the image has beside the programs.
 const IMAGE_AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
+/// The programs of the image.
+pub(crate) const PROGRAMS: [&str; 3] = ["etcd-sync", "etcd-sync-monitor", "etcd-sync-catalog"];
+
 /// For the programs that build the tree.
 pub(crate) const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -57,7 +60,7 @@ exec chroot "$root" /dev/setpriv --reuid="$user" --regid="$group" --groups="$gro
 pub struct Node {
     /// `status.hostIP`.
     pub address: IpAddr,
-    /// What stands for folders of its file system.
+    /// The folders that stand for host paths and for the names of claims.
     pub folders: Vec<(String, PathBuf)>,
 }
 
@@ -103,8 +106,8 @@ impl Container {
         if spec["automountServiceAccountToken"] != false {
             mounts += &format!("{} {ACCOUNT} ro\n", files.account().await?.display());
         }
-        for (program, file) in [("etcd-sync", tools::etcd_sync()?), ("etcd-sync-monitor", tools::etcd_sync_monitor()?)]
-        {
+        let built = [tools::etcd_sync()?, tools::etcd_sync_monitor()?, tools::etcd_sync_catalog()?];
+        for (program, file) in PROGRAMS.into_iter().zip(built) {
             mounts += &format!("{} /usr/local/bin/{program} ro\n", file.display());
         }
         // The image has the authorities that everybody knows: of nobody here.
@@ -162,6 +165,20 @@ impl Container {
         format!("exec /usr/bin/env -i PATH={PATH} {} /usr/local/bin/{program} \"$@\"", words.join(" "))
     }
 
+    /// Writes the current files of a running pod's projected volumes.
+    pub(crate) async fn refresh_volumes(&self, plane: &ControlPlane, pod: &Value, node: &Node) -> Result<()> {
+        let (spec, namespace) = (&pod["spec"], text(&pod["metadata"], "namespace")?);
+        let fs_group = spec["securityContext"]["fsGroup"].as_u64();
+        let files = Files { plane, namespace: &namespace, spec, folder: self.folder.path(), fs_group, node };
+        for volume in spec["volumes"].as_array().into_iter().flatten() {
+            let folder = self.folder.path().join(format!("volume-{}", text(volume, "name")?));
+            if folder.exists() {
+                files.project(&volume["projected"], &folder).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Runs it to its end.
     pub async fn run(&self) -> Result<std::process::Output> {
         let mut command = tokio::process::Command::new(&self.command[0]);
@@ -187,7 +204,9 @@ impl Files<'_> {
         let volumes = self.spec["volumes"].as_array().context("there are volumes")?;
         let volume =
             volumes.iter().find(|volume| volume["name"] == name).with_context(|| format!("no volume {name}"))?;
-        if let Some(path) = volume["hostPath"]["path"].as_str() {
+        if let Some(path) =
+            volume["hostPath"]["path"].as_str().or(volume["persistentVolumeClaim"]["claimName"].as_str())
+        {
             let found = self.node.folders.iter().find(|(host, _)| host == path);
             return Ok((found.with_context(|| format!("nothing stands for {path}"))?.1.clone(), true));
         }
@@ -201,13 +220,18 @@ impl Files<'_> {
             return Ok((folder, true));
         }
         if volume["projected"].is_object() {
-            for source in volume["projected"]["sources"].as_array().into_iter().flatten() {
-                self.source(source, &folder, volume["projected"]["defaultMode"].as_u64()).await?;
-            }
+            self.project(&volume["projected"], &folder).await?;
             return Ok((folder, false));
         }
         self.source(volume, &folder, None).await?;
         Ok((folder, false))
+    }
+
+    async fn project(&self, projected: &Value, folder: &Path) -> Result<()> {
+        for source in projected["sources"].as_array().into_iter().flatten() {
+            self.source(source, folder, projected["defaultMode"].as_u64()).await?;
+        }
+        Ok(())
     }
 
     /// Writes the files of a ConfigMap, a Secret or a token.
@@ -265,11 +289,14 @@ impl Files<'_> {
         if let Some(folder) = file.parent() {
             fs::create_dir_all(folder)?;
         }
-        fs::write(file, content)?;
+        // A running program must never see a partly written file.
+        let new = self.folder.join("new-file");
+        fs::write(&new, content)?;
         let mode = if self.fs_group.is_some() { mode | 0o440 } else { mode };
-        fs::set_permissions(file, fs::Permissions::from_mode(u32::try_from(mode)?))?;
+        fs::set_permissions(&new, fs::Permissions::from_mode(u32::try_from(mode)?))?;
         let group = self.fs_group.map(u32::try_from).transpose()?;
-        chown(file, Some(0), group).context("root makes the files of a pod")
+        chown(&new, Some(0), group).context("root makes the files of a pod")?;
+        Ok(fs::rename(new, file)?)
     }
 }
 

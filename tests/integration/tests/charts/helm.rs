@@ -22,6 +22,7 @@ pub fn succeeded(output: Output) -> Result<Output> {
 /// helm with a home of its own.
 pub struct Helm {
     version: HelmVersion,
+    chart: &'static str,
     home: TempDir,
 }
 
@@ -33,7 +34,22 @@ impl Helm {
 
     /// The one of this version.
     pub fn of(version: HelmVersion) -> Result<Helm> {
-        Ok(Helm { version, home: tempfile::Builder::new().prefix("etcd-sync-helm-").tempdir()? })
+        Ok(Helm { version, chart: CHART, home: tempfile::Builder::new().prefix("etcd-sync-helm-").tempdir()? })
+    }
+
+    /// The same for another chart than the synchronizer's.
+    pub fn for_chart(self, chart: &'static str) -> Helm {
+        Helm { chart, ..self }
+    }
+
+    /// The chart's folder.
+    pub fn chart(&self) -> PathBuf {
+        file(self.chart)
+    }
+
+    /// The release has the chart's name.
+    pub fn release(&self) -> &'static str {
+        self.chart.trim_start_matches("charts/")
     }
 
     /// Runs it; whether that went well is the caller's to judge.
@@ -61,8 +77,8 @@ impl Helm {
 
     /// As [`Helm::render`], as text.
     pub fn text(&self, namespace: &str, args: &[&str]) -> Result<String> {
-        let chart = file(CHART);
-        let fixed = ["template", "etcd-sync", &chart.to_string_lossy(), "--namespace", namespace];
+        let chart = self.chart();
+        let fixed = ["template", self.release(), &chart.to_string_lossy(), "--namespace", namespace];
         let output = self.run(&[&fixed, args].concat())?;
         ensure!(output.status.success(), "helm template {args:?}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(String::from_utf8(output.stdout)?)
@@ -70,8 +86,8 @@ impl Helm {
 
     /// What it says when it refuses these values.
     pub fn refusal(&self, args: &[&str]) -> Result<String> {
-        let chart = file(CHART);
-        let fixed = ["template", "etcd-sync", &chart.to_string_lossy(), "--namespace", NAMESPACE];
+        let chart = self.chart();
+        let fixed = ["template", self.release(), &chart.to_string_lossy(), "--namespace", NAMESPACE];
         let output = self.run(&[&fixed, args].concat())?;
         ensure!(!output.status.success(), "it took {args:?}");
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())

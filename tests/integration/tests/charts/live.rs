@@ -13,9 +13,9 @@ use etcd_sync_harness::process::GO_SAVE_CPU;
 use etcd_sync_harness::sites::Site;
 use serde_json::Value;
 
+use crate::file;
 use crate::helm::{Helm, succeeded, validation_flags};
 use crate::release::told;
-use crate::{CHART, file};
 
 /// What people ask the monitor.
 pub const CHECK: &str =
@@ -57,16 +57,21 @@ impl Live {
     }
 
     async fn helm(&self, helm: &Helm, command: &str, values: &Value, more: &[&str]) -> Result<()> {
-        let (values, chart) = (helm.values("live.json", &values.to_string())?, file(CHART));
-        let args = [command, "etcd-sync", &chart.to_string_lossy(), "--values", &values.to_string_lossy()];
+        let (values, chart) = (helm.values("live.json", &values.to_string())?, helm.chart());
+        let args = [command, helm.release(), &chart.to_string_lossy(), "--values", &values.to_string_lossy()];
         let command = helm.at(&self.plane, &[&args[..], &["--timeout=4m"], validation_flags(), more].concat())?;
         let output = tokio::process::Command::from(command).kill_on_drop(true).output().await?;
         succeeded(output).map(drop).with_context(|| self.kubelet.logs(""))
     }
 
+    /// The logs of the pods whose names start with `prefix`.
+    pub fn logs(&self, prefix: &str) -> String {
+        self.kubelet.logs(prefix)
+    }
+
     /// `helm uninstall`.
     pub async fn uninstall(&self, helm: &Helm) -> Result<()> {
-        let command = helm.at(&self.plane, &["uninstall", "etcd-sync", "--wait", "--timeout=4m"])?;
+        let command = helm.at(&self.plane, &["uninstall", helm.release(), "--wait", "--timeout=4m"])?;
         let output = tokio::process::Command::from(command).kill_on_drop(true).output().await?;
         succeeded(output).map(drop).with_context(|| self.kubelet.logs("etcd-sync-before"))
     }

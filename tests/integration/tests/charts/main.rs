@@ -2,6 +2,7 @@
 
 mod bare;
 mod by_hand;
+mod catalog;
 mod console;
 mod contract;
 mod encryption;

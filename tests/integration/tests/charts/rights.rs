@@ -9,14 +9,16 @@ use etcd_sync_harness::sites::NAMESPACE;
 use serde_json::Value;
 
 use crate::helm::Helm;
-use crate::{documents, file};
+use crate::{catalog, documents, file};
 
 #[test]
 fn every_right_is_on_the_list() -> Result<()> {
     let everything = "--set=active_cluster_vip=192.0.2.1,drill.enabled=true,encryption.hostFile=/etc/kubernetes/encryption-provider.conf";
     let standby = rights(&Helm::new()?.render(NAMESPACE, &[everything])?)?;
     let primary = rights(&documents(&fs::read_to_string(file("charts/primary-account.yaml"))?)?)?;
-    let found = format!("On the standby\n{standby}\nOn the primary\n{primary}");
+    let everything = file(catalog::CHART).join("ci/postgres-values.yaml");
+    let catalog = rights(&catalog::helm()?.render(NAMESPACE, &["--values", &everything.to_string_lossy()])?)?;
+    let found = format!("On the standby\n{standby}\nOn the primary\n{primary}\nThe catalog, on the standby\n{catalog}");
     let list = file("tests/integration/tests/charts/rights.txt");
     if std::env::var_os("UPDATE_DOCS").is_some() {
         fs::write(&list, &found)?;

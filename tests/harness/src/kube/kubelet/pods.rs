@@ -45,6 +45,7 @@ struct Running {
     process: Process,
     name: String,
     address: IpAddr,
+    annotations: Value,
     restarts: u32,
     ready: bool,
     ends: bool,
@@ -95,6 +96,11 @@ impl Pods {
             // It may have ended by itself.
             let _ = running.process.signal(Signal::SIGTERM);
         }
+        // A kubelet updates volumes about once a minute, and at once when the pod changes.
+        if running.annotations != pod["metadata"]["annotations"] {
+            running.container.refresh_volumes(&self.plane, pod, &self.node).await?;
+            running.annotations = pod["metadata"]["annotations"].clone();
+        }
         let Some(ended) = running.process.exited()? else {
             let ready = running.is_ready(pod).await;
             if ready != std::mem::replace(&mut running.ready, ready) {
@@ -139,15 +145,18 @@ impl Pods {
             let port = listen.rsplit_once(':').context("an address has a port")?.1.to_owned();
             *listen = format!("{address}:{port}");
         }
-        for program in ["etcd-sync", "etcd-sync-monitor"] {
+        if container == "etcd-sync-catalog" {
+            made.environment.insert("ETCD_SYNC_BIND_ADDRESS".to_owned(), address.to_string());
+        }
+        for program in pod::PROGRAMS {
             install(&self.programs, &format!("{name}~{program}"), &made.script(program))?;
         }
         // Another pod of that name had its own.
         let log = log_file(self.folder.path(), name, container);
         let _ = std::fs::remove_file(&log);
         let process = spawn(&made, &log)?;
-        let name = name.to_owned();
-        Ok(Running { container: made, process, name, address, restarts: 0, ready: false, ends: false })
+        let (name, annotations) = (name.to_owned(), pod["metadata"]["annotations"].clone());
+        Ok(Running { container: made, process, name, address, annotations, restarts: 0, ready: false, ends: false })
     }
 }
 
@@ -158,6 +167,10 @@ impl Running {
         let Some(path) = container["readinessProbe"]["httpGet"]["path"].as_str() else { return true };
         let port = container["ports"][0]["containerPort"].as_u64().and_then(|port| u16::try_from(port).ok());
         let Some(port) = port else { return false };
+        if container["readinessProbe"]["httpGet"]["scheme"] == "HTTPS" {
+            // Each probe starts a process, so a pod that has become ready is not probed again until it restarts.
+            return self.ready || https_succeeds(SocketAddr::new(self.address, port), path).await;
+        }
         let probe = async {
             let mut stream = TcpStream::connect(SocketAddr::new(self.address, port)).await?;
             let request = format!("GET {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", self.address);
@@ -182,6 +195,13 @@ impl Running {
             "containerStatuses": [container],
         }})
     }
+}
+
+/// Probes without verifying the certificate, as a kubelet does.
+async fn https_succeeds(address: SocketAddr, path: &str) -> bool {
+    let mut curl = tokio::process::Command::new("curl");
+    curl.env_clear().env("PATH", pod::PATH).args(["--silent", "--fail", "--insecure", "--max-time", "5"]);
+    curl.arg(format!("https://{address}{path}")).kill_on_drop(true).output().await.is_ok_and(|run| run.status.success())
 }
 
 /// The next address of a pod, which no other pod of this machine has.
