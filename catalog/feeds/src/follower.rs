@@ -107,6 +107,10 @@ impl Follower {
         writer.resume.rewrite |= writer.resume.undecrypted && self.rows.decryption.is_configured();
         writer.commit().await?;
         writer.purge(site).await?;
+        if !writer.resume.purge.is_empty() {
+            warn!(cluster = site.name, "the current rows keep their old redaction until the cluster is read again");
+        }
+        self.mirror = Mirror::default();
         let kinds = self.store.kinds().await?;
         self.rows.reset_kinds(kinds.iter().filter(|(cluster, _)| *cluster == site.name).map(|(_, kind)| kind));
         Ok(writer)

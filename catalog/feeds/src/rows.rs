@@ -9,7 +9,7 @@ use etcd_sync_catalog_core::kind::{GroupResource, Kind};
 use etcd_sync_catalog_core::row::Row;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Reason};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::decryption::Decryption;
 use crate::site::Site;
@@ -94,13 +94,12 @@ impl RowBuilder {
 
 /// Whether two rows have the same object. `None` if one of them is flagged, and so has no content.
 pub(crate) fn same_content(a: &Row, b: &Row) -> Option<bool> {
-    // PostgreSQL may return the same JSON in another notation.
-    let parse = |row: &Row| serde_json::from_str::<Value>(&row.object.0).ok();
     if a.flag.is_some() || b.flag.is_some() {
         None
     } else if a.object == b.object {
         Some(true)
     } else {
-        Some(parse(a)? == parse(b)?)
+        // PostgreSQL may return the same JSON in another notation.
+        Some(decode::to_value(&a.object)? == decode::to_value(&b.object)?)
     }
 }

@@ -62,5 +62,6 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let writing = etcd_sync_catalog_controller::run(&controller, context, shutdown.clone(), as_leader);
     let serving = etcd_sync_catalog_api::serve(&server, local, store.clone(), shutdown);
     tokio::try_join!(writing.err_into::<anyhow::Error>(), serving.err_into())?;
+    store.close().await;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,1 +1,9 @@
-//! The etcd feed.
+//! The etcd feed, against etcd without Kubernetes.
+
+mod exactness;
+mod fixture;
+mod history;
+mod outages;
+mod pair;
+mod restores;
+mod values;

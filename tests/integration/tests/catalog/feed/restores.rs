@@ -1,0 +1,204 @@
+//! A restored cluster starts a new timeline, and another cluster is refused.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use common_runtime::clock::now_ms;
+use etcd_sync_catalog_core::feed::Alias;
+use etcd_sync_catalog_core::query::{Query, Start};
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::link::band::{BAND, BandMark};
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_harness::catalog::{Catalog, PRIMARY, STANDBY, pair_flags};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::Link;
+use tempfile::TempDir;
+
+use super::fixture::{CONFIG_MAPS, cluster_with_objects, ensure_exact, flags, put_config_maps, start};
+
+const BUMP: [&str; 2] = ["--bump-revision=1000000000", "--mark-compacted"];
+const ALARM: &str = "may have been restored";
+
+/// A cluster with a backup, and a catalog that follows it.
+struct Fixture {
+    cluster: Cluster,
+    catalog: Catalog,
+    backup_revision: Revision,
+    folder: TempDir,
+    timeline: i64,
+}
+
+impl Fixture {
+    async fn start() -> Result<Fixture> {
+        let (cluster, folder) = (cluster_with_objects(ClusterOptions::default(), 40).await?, tempfile::tempdir()?);
+        put_config_maps(&cluster, 0..10, "before the backup").await?;
+        cluster.snapshot_save(&folder.path().join("backup")).await?;
+        let (catalog, backup_revision) = (start(&cluster, &[])?, cluster.revision().await?);
+        catalog.await_current(PRIMARY, &cluster).await?;
+        Ok(Fixture { cluster, catalog, backup_revision, folder, timeline: 0 })
+    }
+
+    /// Writes changes that the backup lacks, and returns the revision at which the catalog has them.
+    async fn write_more(&self) -> Result<Revision> {
+        put_config_maps(&self.cluster, 5..15, "after the backup").await?;
+        Ok(self.catalog.await_current(PRIMARY, &self.cluster).await?.position.revision)
+    }
+
+    async fn restore(&self, flags: &[&str]) -> Result<()> {
+        self.cluster.restore_in_place_with(&self.folder.path().join("backup"), flags).await
+    }
+
+    /// Writes outside the watched keys until the cluster is at a revision.
+    async fn advance_to(&self, revision: Revision) -> Result<()> {
+        while self.cluster.revision().await? < revision {
+            self.cluster.put("/unwatched", "").await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the Raft log longer than the one before the restore, so that it proves nothing.
+    async fn hide_from_raft_log(&self) -> Result<()> {
+        let feed = self.catalog.database.feed(PRIMARY).await?;
+        let mark = &feed.resume["evidence"]["record"]["primaryRaft"];
+        let key = Bytes::from_static(b"/");
+        for _ in 0..mark["index"].as_i64().context("a Raft index is on record")? + self.backup_revision + 5 {
+            let compares = vec![Compare::ModRevision { key: key.clone(), revision: 1 }];
+            let success = vec![Op::Put { key: key.clone(), value: Bytes::new(), lease: 0 }];
+            self.cluster.client().txn(Txn { compares, success, failure: Vec::new() }).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the next timeline, and checks its reason and its rows.
+    async fn expect_timeline(&mut self, reasons: &[&str]) -> Result<()> {
+        self.timeline += 1;
+        self.catalog.await_feed(PRIMARY, "has a new timeline", |feed| feed.position.timeline >= self.timeline).await?;
+        let feed = ensure_exact(&self.catalog, &self.cluster).await?;
+        let reason = &feed.timeline_reason;
+        ensure!(feed.position.timeline == self.timeline, "{}", self.catalog.process.tail());
+        ensure!(reasons.iter().any(|expected| reason.contains(expected)), "expected {reasons:?}, found {reason}");
+        Ok(())
+    }
+
+    async fn restart_and_expect(&mut self, reasons: &[&str]) -> Result<()> {
+        self.catalog.restart().await?;
+        self.expect_timeline(reasons).await
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restores_that_the_revision_or_the_raft_log_reveal() -> Result<()> {
+    let mut fixture = Fixture::start().await?;
+
+    // Under the running catalog.
+    fixture.write_more().await?;
+    fixture.restore(&[]).await?;
+    fixture.expect_timeline(&["revision went back"]).await?;
+    fixture.catalog.process.wait_line(ALARM, PATIENCE).await?;
+    let lost = Query { removed: true, ..Query::default() };
+    let lost = fixture.catalog.database.store().await?.page(&lost, &Start::First, 100).await?.rows;
+    let names: Vec<&str> = lost.iter().map(|stored| stored.row.name.as_str()).collect();
+    ensure!(names == ["c10", "c11", "c12", "c13", "c14"], "the history must keep what the restore lost: {names:?}");
+
+    // The same backup again, overtaken and compacted while the catalog is away.
+    let head = fixture.write_more().await?;
+    fixture.catalog.kill()?;
+    fixture.restore(&[]).await?;
+    fixture.advance_to(head + 20).await?;
+    fixture.cluster.compact(head + 20).await?;
+    fixture.restart_and_expect(&["raft log", "another value", "another past"]).await?;
+
+    // With a bumped revision, under the running catalog and then while it is away.
+    fixture.write_more().await?;
+    fixture.restore(&BUMP).await?;
+    fixture.expect_timeline(&["raft log"]).await?;
+    fixture.write_more().await?;
+    fixture.catalog.kill()?;
+    fixture.restore(&["--bump-revision=2000000000", BUMP[1]]).await?;
+    fixture.restart_and_expect(&["raft log"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restores_that_only_the_keys_reveal() -> Result<()> {
+    let mut fixture = Fixture::start().await?;
+
+    // The last change is a deletion, which the other history has at the same revision.
+    fixture.write_more().await?;
+    let deleted_at = fixture.cluster.delete(format!("{CONFIG_MAPS}c0")).await?;
+    fixture.catalog.await_revision(PRIMARY, deleted_at).await?;
+    fixture.catalog.kill()?;
+    fixture.restore(&[]).await?;
+    put_config_maps(&fixture.cluster, 5..15, "another history").await?;
+    ensure!(fixture.cluster.delete(format!("{CONFIG_MAPS}c0")).await? == deleted_at);
+    fixture.hide_from_raft_log().await?;
+    fixture.restart_and_expect(&["another value"]).await?;
+
+    // The witness is compacted, and the only differing object is in no list of recent keys.
+    let mut fixture = Fixture::start().await?;
+    put_config_maps(&fixture.cluster, 20..50, "after the backup").await?;
+    let feed = fixture.catalog.await_current(PRIMARY, &fixture.cluster).await?;
+    fixture.catalog.kill()?;
+    let evidence = fixture.catalog.database.feed(PRIMARY).await?.resume["evidence"].to_string();
+    let unlisted = (20..50).find(|number| !evidence.contains(&format!("/c{number}\""))).context("all are listed")?;
+    fixture.restore(&[]).await?;
+    fixture.advance_to(fixture.backup_revision + unlisted as i64 - 20).await?;
+    put_config_maps(&fixture.cluster, [unlisted], "another history").await?;
+    fixture.advance_to(feed.position.revision + 5).await?;
+    fixture.hide_from_raft_log().await?;
+    fixture.cluster.compact(feed.position.revision + 5).await?;
+    fixture.restart_and_expect(&["another past"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_announced_bump_raises_no_alarm_and_a_new_cluster_id_is_followed() -> Result<()> {
+    let mut fixture = Fixture::start().await?;
+    let (band_key, backup) = (StateKeys::new("default").band, fixture.folder.path().join("marked"));
+    let revision = fixture.cluster.revision().await?;
+    fixture.cluster.put(&band_key, BandMark { format: 1, revision, bump: BAND, at_ms: now_ms() }.encode()).await?;
+    fixture.catalog.await_current(PRIMARY, &fixture.cluster).await?;
+    fixture.catalog.kill()?;
+    fixture.cluster.snapshot_save(&backup).await?;
+    fixture.cluster.restore_in_place_with(&backup, &[&format!("--bump-revision={BAND}"), BUMP[1]]).await?;
+    // The synchronizer deletes the marker when it sees the restore.
+    fixture.cluster.delete(&band_key).await?;
+    fixture.restart_and_expect(&["band"]).await?;
+    ensure!(!fixture.catalog.lines().iter().any(|line| line.contains(ALARM)));
+
+    // Other members have another cluster ID. The UID of kube-system identifies the cluster.
+    fixture.cluster = Cluster::restore(Path::new(&backup), ClusterOptions::default()).await?;
+    fixture.catalog.restart_with(&flags(&fixture.cluster, &[])).await?;
+    fixture.expect_timeline(&["cluster ID changed"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn swapped_names_are_refused_and_change_no_row() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    put_config_maps(&link.primary, 0..3, "primary").await?;
+    put_config_maps(&link.standby, 2..9, "standby").await?;
+    let mut catalog = Catalog::for_pair(&link, &[])?;
+    catalog.await_pair(&link).await?;
+    let before = [catalog.database.rows(PRIMARY).await?, catalog.database.rows(STANDBY).await?];
+
+    let swapped = link.flags(&["--primary-name", STANDBY, "--standby-name", PRIMARY]);
+    catalog.restart_with(&swapped).await?;
+    for ((known, rows), alias) in before.iter().zip([Alias::Primary, Alias::Standby]) {
+        let feed = catalog.await_feed(&known.cluster, "is refused", |feed| feed.problem.is_some()).await?;
+        let problem = feed.problem.unwrap_or_default();
+        let ids = before.each_ref().map(|(feed, _)| feed.etcd_cluster_id.as_str());
+        for part in [ids[0], ids[1], "--primary-name", "--standby-name", &format!("forget {}", known.cluster)] {
+            ensure!(problem.contains(part), "no {part} in {problem}");
+        }
+        ensure!((feed.position, feed.alias, feed.local) == (known.position, Some(alias), known.local));
+        ensure!(catalog.database.rows(&known.cluster).await?.1 == *rows);
+    }
+    let output = catalog.command(&[&["check".to_owned()], &swapped[..]].concat()).await?;
+    ensure!(output.code == Some(2) && output.says("swapped"), "{output:?}");
+
+    catalog.restart_with(&pair_flags(&link, &[])).await?;
+    catalog.await_pair(&link).await?;
+    ensure!(catalog.database.rows(PRIMARY).await?.1 == before[0].1);
+    Ok(())
+}

@@ -1,0 +1,121 @@
+//! Values that are unreadable, encrypted or secret.
+
+use anyhow::{Result, ensure};
+use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::query::Start;
+use etcd_sync_catalog_core::row::{Flag, Row};
+use etcd_sync_core::link::history::content_hash;
+use etcd_sync_harness::catalog::{Catalog, PRIMARY};
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kms_plugin::KmsPlugin;
+
+use super::fixture::{
+    CONFIG_MAPS, await_row, ensure_check_passes, flags, object, put_config_maps, row, start, value_of,
+};
+
+/// Valid base64, as in a Secret.
+const MARKER: &str = "TWFya2VyT2ZBU2VjcmV0";
+
+const NO_KEYS: &str = "apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration\n\
+                       resources:\n- resources: [configmaps]\n  providers:\n  - identity: {}\n";
+
+fn has_value(row: &Row, value: &str) -> bool {
+    row.flag.is_none() && value_of(row.object.0.as_bytes()).as_deref() == Some(value)
+}
+
+async fn versions(catalog: &Catalog, resource: &str, name: &str) -> Result<usize> {
+    let (store, resource) = (catalog.database.store().await?, GroupResource::new("", resource));
+    Ok(store.versions(PRIMARY, &resource, "shop", name, &Start::First, 100).await?.rows.len())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unreadable_values_are_flagged_and_read_again_with_new_keys() -> Result<()> {
+    let (cluster, folder) = (Cluster::start(ClusterOptions::default()).await?, tempfile::tempdir()?);
+    let (plugin, file) = (KmsPlugin::start(folder.path())?, folder.path().join("encryption.yaml"));
+    std::fs::write(&file, NO_KEYS)?;
+    let config = format!("--encryption-config={}", file.display());
+    let catalog = start(&cluster, &[&config])?;
+    catalog.await_current(PRIMARY, &cluster).await?;
+
+    let key = |name: &str| format!("{CONFIG_MAPS}{name}");
+    let encrypted = |key: &str, name| plugin.encrypt(key.as_bytes(), object("ConfigMap", name, "plain").as_bytes());
+    let flagged = [
+        ("garbage", format!("\x01{MARKER}").into_bytes(), Flag::Undecodable),
+        ("nul", object("ConfigMap", "nul", &format!("{MARKER}\0")).into_bytes(), Flag::CannotBeStored),
+        ("sealed", encrypted(&key("sealed"), "sealed")?, Flag::CannotBeDecrypted),
+    ];
+    for (name, value, _) in &flagged {
+        cluster.put(key(name), value).await?;
+    }
+    // A waiting value is bound to its live key.
+    let waiting = format!("/etcd-sync/default/waiting/{}", key("waits"));
+    cluster.put(&waiting, encrypted(&key("waits"), "waits")?).await?;
+    put_config_maps(&cluster, [1], "later").await?;
+    catalog.await_current(PRIMARY, &cluster).await?;
+    for (name, _, flag) in flagged {
+        let row = row(&catalog, PRIMARY, &key(name)).await?;
+        ensure!((row.flag, row.name.as_str()) == (Some(flag), name), "{row:?}");
+    }
+    ensure!(has_value(&row(&catalog, PRIMARY, &key("c1")).await?, "later"));
+
+    std::fs::write(&file, "not a configuration")?;
+    catalog.process.wait_line("previous encryption keys stay in use", PATIENCE).await?;
+
+    // The new file names a plugin that does not answer yet.
+    let (socket, moved) = (folder.path().join("kms.sock"), folder.path().join("moved.sock"));
+    std::fs::rename(&socket, &moved)?;
+    std::fs::write(&file, plugin.config(&["configmaps"]))?;
+    catalog.process.wait_line("cannot unwrap the data keys", PATIENCE).await?;
+    std::fs::rename(&moved, &socket)?;
+    await_row(&catalog, &key("sealed"), "is decrypted", |row| has_value(row, "plain")).await?;
+    await_row(&catalog, &waiting, "is decrypted", |row| row.waiting && has_value(row, "plain")).await?;
+
+    cluster.put(key("live"), encrypted(&key("live"), "live")?).await?;
+    let feed = catalog.await_current(PRIMARY, &cluster).await?;
+    ensure!(has_value(&row(&catalog, PRIMARY, &key("live")).await?, "plain") && feed.position.timeline == 0);
+    ensure_check_passes(&catalog, &flags(&cluster, &[&config])).await?;
+    catalog.ensure_absent(MARKER)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn redacted_values_are_never_stored_and_a_changed_list_rewrites_the_rows() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::default()).await?;
+    let (filled, watched) = (object("Secret", "filled", MARKER), object("Secret", "watched", MARKER));
+    cluster.put("/registry/secrets/shop/filled", &filled).await?;
+    put_config_maps(&cluster, [1], "first").await?;
+    let mut catalog = start(&cluster, &["--log-level=debug"])?;
+    catalog.await_current(PRIMARY, &cluster).await?;
+    put_config_maps(&cluster, [1], "second").await?;
+    for _ in 0..2 {
+        cluster.put("/registry/secrets/shop/watched", &watched).await?;
+    }
+    catalog.await_current(PRIMARY, &cluster).await?;
+    ensure!(has_value(&row(&catalog, PRIMARY, "/registry/secrets/shop/watched").await?, ""));
+    for text in [MARKER, &content_hash(filled.as_bytes()), &content_hash(watched.as_bytes())] {
+        catalog.ensure_absent(text)?;
+    }
+    ensure!(catalog.ensure_absent("second").is_err(), "the search must be able to find a stored value");
+    ensure!((versions(&catalog, "configmaps", "c1").await?, versions(&catalog, "secrets", "watched").await?) == (2, 2));
+
+    catalog.kill()?;
+    put_config_maps(&cluster, [1], "third").await?;
+    catalog.restart_with(&flags(&cluster, &["--exclude-data=configmaps"])).await?;
+    catalog.await_current(PRIMARY, &cluster).await?;
+    ensure!(has_value(&row(&catalog, PRIMARY, &format!("{CONFIG_MAPS}c1")).await?, ""));
+    ensure!((versions(&catalog, "configmaps", "c1").await?, versions(&catalog, "secrets", "watched").await?) == (1, 2));
+    // The check takes the redaction from the database.
+    ensure_check_passes(&catalog, &flags(&cluster, &[])).await?;
+
+    catalog.restart_with(&flags(&cluster, &[])).await?;
+    await_row(&catalog, &format!("{CONFIG_MAPS}c1"), "has its value again", |row| has_value(row, "third")).await?;
+
+    // An exclusion needs no contact with the cluster.
+    cluster.kill_all()?;
+    catalog.restart_with(&flags(&cluster, &["--secrets=omit"])).await?;
+    catalog.process.wait_line("the feed is interrupted", PATIENCE).await?;
+    let (feed, rows) = catalog.database.rows(PRIMARY).await?;
+    ensure!(feed.excluded_resources == ["secrets"] && rows.len() == 1, "{rows:?}");
+    ensure!(versions(&catalog, "secrets", "watched").await? == 0);
+    Ok(())
+}
