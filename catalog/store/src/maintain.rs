@@ -132,7 +132,7 @@ impl Store {
 
     /// Returns SQLite's free pages to the file system.
     async fn shrink_file(&self) -> Result<(), Error> {
-        let mut transaction = self.database.read().await?;
+        let mut transaction = self.database.read_quickly().await?;
         let pages = transaction.number("PRAGMA freelist_count", &[]).await?;
         transaction.commit().await?;
         for _ in (0..pages).step_by(VACUUM_PAGES as usize) {

@@ -30,9 +30,11 @@ impl Store {
         };
         let location = config::locate(args)?;
         let database = Database::connect(location, write).await?;
-        match access {
-            Access::Read => schema::check(&database).await?,
-            Access::Write(_) => schema::migrate(&database).await?,
+        let prepared = if write { schema::migrate(&database).await } else { schema::check(&database).await };
+        if let Err(error) = prepared {
+            // Otherwise a failed migration would hold its locks for a moment after this call.
+            database.close().await;
+            return Err(error);
         }
         Ok(Store { database: Arc::new(database), retention: Arc::new(retention), memory: Arc::default() })
     }

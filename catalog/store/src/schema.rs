@@ -40,7 +40,7 @@ pub(crate) async fn migrate(database: &Database) -> Result<(), Error> {
 
 /// Checks the schema without changing it.
 pub(crate) async fn check(database: &Database) -> Result<(), Error> {
-    let mut transaction = database.read().await?;
+    let mut transaction = database.read_quickly().await?;
     let stored = stored_version(&mut transaction).await?;
     transaction.commit().await?;
     require_current(stored)

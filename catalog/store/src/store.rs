@@ -69,9 +69,9 @@ impl Store {
         self.database.close().await;
     }
 
-    /// Runs one statement that only reads.
+    /// Runs one statement that reads a few rows.
     pub(crate) async fn read_once(&self, sql: &str, values: &[Value<'_>]) -> Result<Vec<Record>, Error> {
-        let mut transaction = self.database.read().await?;
+        let mut transaction = self.database.read_quickly().await?;
         let records = transaction.run(sql, values).await?;
         transaction.commit().await?;
         Ok(records)

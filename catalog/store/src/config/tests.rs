@@ -1,1 +1,111 @@
+use std::time::Duration;
 
+use super::*;
+
+/// Resolves a storage configuration with these variables.
+fn from_text(text: impl AsRef<[u8]>, variables: &[(&str, &str)]) -> Result<Location, String> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), text).unwrap();
+    from_args(StorageArgs { database: None, storage_config: Some(file.path().to_owned()) }, variables)
+}
+
+fn from_args(args: StorageArgs, variables: &[(&str, &str)]) -> Result<Location, String> {
+    resolve(&args, &|name| variables.iter().find(|(own, _)| *own == name).map(|(_, value)| (*value).to_owned()))
+}
+
+/// A file's name, or `user:password@host:port/database`.
+fn describe(location: Result<Location, String>) -> String {
+    match location.unwrap() {
+        Location::Sqlite(path) => path.display().to_string(),
+        Location::Postgres(server) => {
+            let (options, url) =
+                (&server.options, sqlx::ConnectOptions::to_url_lossy(&server.options.clone().host("h")));
+            let password = percent_encoding::percent_decode_str(url.password().unwrap_or_default()).decode_utf8_lossy();
+            let (user, host, port) = (options.get_username(), options.get_host(), options.get_port());
+            format!("{user}:{password}@{host}:{port}/{}", options.get_database().unwrap_or_default())
+        }
+    }
+}
+
+#[test]
+fn urls_name_files_and_servers() {
+    for (url, expected) in [
+        ("sqlite:catalog.db", "catalog.db"),
+        (" SQLite:///var/a b.db", "/var/a b.db"),
+        ("file:test.db?_busy_timeout=5000", "test.db"),
+        ("sqlite:file:///a%20b.db", "/a b.db"),
+        ("postgres://ann:p%40ss@db:6432/catalog?sslmode=disable", "ann:p@ss@db:6432/catalog"),
+        ("postgresql://ann:a/b@c#d?@[::1]:5433/catalog", "ann:a/b@c#d?@::1:5433/catalog"),
+        ("postgres://db:1/catalog?user=ann@example.com&password=x", "ann@example.com:x@db:1/catalog"),
+        ("postgres://ann@db:1/catalog", "ann:variable@db:1/catalog"),
+    ] {
+        assert_eq!(describe(from_args(StorageArgs::url(url), &[("DB_PASSWORD", "variable")])), expected);
+    }
+    assert_eq!(describe(from_args(StorageArgs::default(), &[])), DEFAULT_FILE);
+}
+
+#[test]
+fn variables_override_the_file_or_replace_it() {
+    let text =
+        "type: postgres\nhost: db\nport: 5433\nuser: ann\npassword: 007\ndatabase: catalog\nlog: {stdout: true}\n";
+    assert_eq!(describe(from_text(text, &[])), "ann:007@db:5433/catalog");
+    assert_eq!(
+        describe(from_text(text, &[("DB_PASSWORD", "new"), ("DB_HOST", "other")])),
+        "ann:new@other:5433/catalog"
+    );
+    let dsn = "type: postgres\ndsn: host=db port = 1 user=ann password='a \\'b' dbname=catalog\n";
+    assert_eq!(describe(from_text(dsn, &[("DB_PASSWORD", "unused")])), "ann:a 'b@db:1/catalog");
+    assert_eq!(describe(from_args(StorageArgs::default(), &[("DB_TYPE", "sqlite3"), ("DB_DSN", "x.db")])), "x.db");
+}
+
+#[test]
+fn pool_and_server_settings_are_applied() {
+    let text = "type: postgres\ndatabase: c\nsslMode: verify-full\nparams: {search_path: own, lock_timeout: 5}\n\
+        connPool: {maxIdleConns: 2, maxOpenConns: 7, connMaxLifetime: 1h30m}\n";
+    let Ok(Location::Postgres(server)) = from_text(text, &[]) else { panic!("not PostgreSQL") };
+    assert_eq!((server.connections_max, server.lifetime), (7, Duration::from_secs(5400)));
+    assert_eq!(server.options.get_options(), Some("-c lock_timeout=5 -c search_path=own"));
+    assert!(matches!(server.options.get_ssl_mode(), sqlx::postgres::PgSslMode::VerifyFull));
+}
+
+#[test]
+fn files_are_read_as_people_save_them() {
+    for text in [
+        "type: sqlite\ndsn: file:test.db\nlg:\n  stdout: true\n  slowThreshold: 100ms\n",
+        "\u{feff}type: sqlite\r\ndsn: file:test.db\r\n",
+        "---\ntype: SQLite3 # comment\ndsn: \"file:test.db\"\npassword:\nconnPool:\n---\n",
+        "{\"type\": \"sqlite\", \"dsn\": \"test.db\"}",
+    ] {
+        assert_eq!(describe(from_text(text, &[])), "test.db", "{text:?}");
+    }
+}
+
+#[test]
+fn errors_say_what_is_wrong_without_quoting_a_password() {
+    let nested = format!("type: sqlite\ndsn: a\nlog: {}{}", "[".repeat(100), "]".repeat(100));
+    let aliases = (0..30).map(|n| format!("a{}: &a{0} [*a{n}, *a{n}]\n", n + 1)).collect::<String>();
+    for (text, expected) in [
+        ("type: mysql\n", "MySQL is not supported"),
+        ("", "the type is missing"),
+        ("type: hunter2\n", "the type is unknown"),
+        ("type: sqlite\n", "needs a dsn"),
+        ("type: sqlite\ndsn: 'file::memory:'\n", "needs the name of a file"),
+        ("type: postgres\npassword: hunter2\n", "name of a database"),
+        ("type: postgres\npassword: [hunter2\n", "line 2"),
+        ("type: postgres\npassword: a\npassword: hunter2\n", "line 3"),
+        ("type: postgres\ndsn: hunter2\n", "postgres:// URL"),
+        ("type: postgres\ndsn: password=a hunter2 host=b\n", "invalid name"),
+        ("type: postgres\ndsn: postgres://ann:hunter2/catalog\n", "port must be a number"),
+        ("type: postgres\ndatabase: c\nsslMode: hunter2\n", "verify-full"),
+        ("type: postgres\ndatabase: c\nconnPool: {maxIdleConns: 41}\n", "maxIdleConns"),
+        ("type: sqlite\n---\ndsn: hunter2\n", "several YAML documents"),
+        (&nested, "64 levels"),
+        (&format!("a0: &a0 x\n{aliases}"), "aliases"),
+        (&"#".repeat((1 << 20) + 1), "larger than 1024 KiB"),
+    ] {
+        let Err(error) = from_text(text, &[]) else { panic!("accepted: {expected}") };
+        assert!(error.contains(expected) && !error.contains("hunter2"), "{expected}: {error}");
+    }
+    let at_the_limit = format!("type: sqlite\ndsn: a.db\n{}", "#".repeat((1 << 20) - 23));
+    assert_eq!(describe(from_text(at_the_limit, &[])), "a.db");
+}

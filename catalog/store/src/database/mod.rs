@@ -16,7 +16,7 @@ use crate::error::{Error, unavailable};
 
 /// The pools of connections to one database.
 pub(crate) enum Database {
-    Sqlite { path: PathBuf, readers: SqlitePool, writer: Option<SqlitePool> },
+    Sqlite { path: PathBuf, readers: SqlitePool, quick_reader: SqlitePool, writer: Option<SqlitePool> },
     Postgres(PgPool),
 }
 
@@ -27,8 +27,8 @@ impl Database {
             Location::Sqlite(path) => {
                 let failed = |error| unavailable(format!("cannot open the database {path:?}: {error}"));
                 let writer = if write { Some(sqlite::writer(&path).await.map_err(failed)?) } else { None };
-                let readers = sqlite::readers(&path).await.map_err(failed)?;
-                Ok(Database::Sqlite { path, readers, writer })
+                let [readers, quick_reader] = sqlite::readers(&path).await.map_err(failed)?;
+                Ok(Database::Sqlite { path, readers, quick_reader, writer })
             }
             Location::Postgres(server) => Ok(Database::Postgres(postgres::pool(*server).await?)),
         }
@@ -48,6 +48,14 @@ impl Database {
             Database::Postgres(pool) => {
                 Transaction::postgres(pool).await?.begin("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await
             }
+        }
+    }
+
+    /// Like [`Database::read`], for a few rows. It does not wait for slow queries that occupy SQLite's readers.
+    pub async fn read_quickly(&self) -> Result<Transaction, Error> {
+        match self {
+            Database::Sqlite { quick_reader, .. } => Transaction::sqlite(quick_reader).await?.begin("BEGIN").await,
+            Database::Postgres(_) => self.read().await,
         }
     }
 
@@ -74,8 +82,9 @@ impl Database {
     /// Waits until all connections are closed.
     pub async fn close(&self) {
         match self {
-            Database::Sqlite { readers, writer, .. } => {
+            Database::Sqlite { readers, quick_reader, writer, .. } => {
                 readers.close().await;
+                quick_reader.close().await;
                 // The last connection moves the write-ahead log into the file, if it can write.
                 if let Some(writer) = writer {
                     writer.close().await;

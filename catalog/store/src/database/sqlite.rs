@@ -44,8 +44,8 @@ pub(super) async fn writer(path: &Path) -> Result<SqlitePool, Error> {
     }
 }
 
-/// Opens an existing file for reading.
-pub(super) async fn readers(path: &Path) -> Result<SqlitePool, Error> {
+/// Opens an existing file for reading, and returns a pool for queries and one with a single connection.
+pub(super) async fn readers(path: &Path) -> Result<[SqlitePool; 2], Error> {
     match fs::metadata(path) {
         Ok(metadata) if metadata.is_file() => {}
         Ok(_) => return Err(unavailable("it is not a file: name the database's file with --database")),
@@ -71,7 +71,8 @@ pub(super) async fn readers(path: &Path) -> Result<SqlitePool, Error> {
         result => result?,
     }
     // A connection loads the planner's statistics only when it opens.
-    Ok(pool().max_connections(READERS).max_lifetime(Duration::from_secs(600)).connect_lazy_with(options))
+    let pool = pool().max_lifetime(Duration::from_secs(600));
+    Ok([READERS, 1].map(|size| pool.clone().max_connections(size).connect_lazy_with(options.clone())))
 }
 
 /// Only the owner can read a new file, because it holds the objects in plain text.

@@ -2,7 +2,7 @@
 
 use etcd_sync_catalog_core::feed::{Feed, FillProgress};
 use etcd_sync_catalog_core::kind::GroupResource;
-use etcd_sync_catalog_core::row::Position;
+use etcd_sync_catalog_core::row::{Ended, Position};
 
 use super::ledger::Ledger;
 use super::trim::{DELETE_BYTES_MAX, DELETE_ROWS_MAX, Trim};
@@ -77,6 +77,8 @@ impl Store {
         let stored = transaction.run("SELECT state FROM catalog_feeds WHERE cluster = $1", &[cluster.into()]).await?;
         let source = stored.first().and_then(|row| record::feed(row, 0).ok()).unwrap_or_default().source;
         ledger.position = Position { timeline: ledger.position.timeline + 1, revision: 0 };
+        // The rows go without a history, which begins again with the next position.
+        ledger.lose(Ended { position: ledger.position, time_ms: 0, deleted: true });
         let feed = Feed {
             cluster: cluster.to_owned(),
             source,

@@ -1,4 +1,9 @@
 //! The catalog's database, on SQLite and on PostgreSQL.
 
+mod faults;
+mod history;
+mod migrations;
+mod plans;
 mod queries;
 mod support;
+mod writes;

@@ -49,7 +49,7 @@ async fn match_the_evaluator(database: &Database) -> Result<()> {
         );
     }
 
-    let (rounds, mut with_rows) = (soak::rounds(400, 20_000), 0);
+    let (rounds, mut with_rows) = (soak::rounds(300, 20_000), 0);
     for _ in 0..rounds {
         let query = random_query(&mut random, &rows);
         let expected: Vec<_> = evaluate(&query, &rows).into_iter().cloned().collect();

@@ -91,6 +91,23 @@ impl Database {
         Store::open(&StorageArgs::url(&self.url), Access::Read).await
     }
 
+    /// The database as SQL statements.
+    pub fn dump(&self) -> Result<String> {
+        let dump = if self.file().is_some() { self.sql(".dump")? } else { Postgres::dump(&self.url)? };
+        let is_statement = |line: &&str| !line.is_empty() && !line.starts_with("--") && !line.starts_with('\\');
+        Ok(dump.lines().filter(is_statement).flat_map(|line| [line, "\n"]).collect())
+    }
+
+    /// Whether PostgreSQL's tables, or any byte of SQLite's files, have this text.
+    pub fn contains(&self, text: &str) -> Result<bool> {
+        let Some(file) = self.file() else { return Ok(self.dump()?.contains(text)) };
+        // Closing the file in this process would release SQLite's locks on it.
+        let found =
+            Command::new("grep").args(["-qaF", text]).arg(&file).arg(format!("{}-wal", file.display())).status()?;
+        ensure!(matches!(found.code(), Some(0 | 1)), "grep failed");
+        Ok(found.success())
+    }
+
     /// Runs statements with the engine's own client.
     pub fn sql(&self, statements: &str) -> Result<String> {
         let Some(file) = self.file() else { return Postgres::sql(&self.url, statements) };

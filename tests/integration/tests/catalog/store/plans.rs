@@ -1,0 +1,141 @@
+//! The frequent queries use their indexes, and a slow query can be cancelled.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::query::{Query, Start, parse_fields, parse_list};
+use etcd_sync_catalog_core::row::{Change, Position};
+use etcd_sync_catalog_store::Sweep;
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use futures_util::future::join_all;
+use serde_json::json;
+
+use super::support::{Database, apply, feed, on_both_engines, put, row};
+
+on_both_engines!(statements: frequent_queries_use_indexes, dropped_queries_are_cancelled);
+
+const OBJECTS: i64 = 9_000;
+
+async fn frequent_queries_use_indexes(database: &Database) -> Result<()> {
+    let store = database.writer().await?;
+    store.begin_fill("c", "", None, false).await?;
+    let changes: Vec<_> = (0..OBJECTS).map(object).collect();
+    for batch in changes.chunks(2000) {
+        apply(&store, &feed("c", 1, OBJECTS), batch).await?;
+    }
+    store.sweep(Sweep { cluster: "c", from: "", until: None, began: Position::default(), now_ms: 0 }).await?;
+    if database.file().is_none() {
+        // Autovacuum empties the pending lists of GIN indexes in the same way.
+        database.sql("VACUUM resources")?;
+    }
+
+    // The resource, the parameters, and parts of SQLite's and PostgreSQL's plan for the second page.
+    let mut failures = String::new();
+    for (resource, parameters, sqlite, postgres) in [
+        (
+            "pods",
+            "",
+            "resources_list (group=? AND resource=? AND (namespace,name,cluster)>(?,?,?))",
+            "ROW(namespace, name, cluster) >=",
+        ),
+        ("pods", "clusters=c", "(namespace,name,cluster)>(?,?,?)", "ROW(namespace, name, cluster) >="),
+        (
+            "pods",
+            "namespaces=ns-1",
+            "resources_list (group=? AND resource=? AND namespace=? AND (name,cluster)>(?,?))",
+            "ROW(name, cluster) >=",
+        ),
+        ("", "", "resources_all ((namespace,name,cluster)>(?,?,?))", "using resources_all"),
+        (
+            "pods",
+            "orderby=created_at desc",
+            "resources_created (group=? AND resource=? AND created_ms<?)",
+            "Backward using resources_created",
+        ),
+        ("pods", "orderby=name", "resources_name (name>?)", "using resources_name"),
+        ("", "names=o-3,o-6", "resources_name (name=?", "resources_name"),
+        ("pods", "labelSelector=app=app-3", "USING INTEGER PRIMARY KEY (rowid=?)", "resources_labels"),
+        (
+            "pods",
+            "labelSelector=tier=web",
+            "(name=? AND value=? AND resource_id=?)",
+            "ROW(namespace, name, cluster) >=",
+        ),
+        ("pods", "fieldSelector=spec.nodeName=node-3", "resources_node (<expr>=?", "resources_node"),
+        (
+            "events",
+            "fieldSelector=involvedObject.name=node-4",
+            "resources_event_name (<expr>=?",
+            "resources_event_name",
+        ),
+        ("events", "fieldSelector=involvedObject.uid=node-4", "resources_event_uid (<expr>=?", "resources_event_uid"),
+        ("pods", "clusters=c&ownerUID=uid-10", "resources_owner (owner_uid=? AND cluster=?)", "resources_owner"),
+        (
+            "pods",
+            "clusters=c&ownerName=o-2&ownerSeniority=2",
+            "resources_owner (owner_uid=? AND cluster=?)",
+            "resources_owner",
+        ),
+    ] {
+        let pairs: Vec<_> =
+            parameters.split('&').filter_map(|pair| pair.split_once('=')).map(|(k, v)| (k.into(), v.into())).collect();
+        let mut query = parse_list(&pairs)?.query;
+        query.resources.extend((!resource.is_empty()).then(|| GroupResource::new("", resource)));
+        let Some(cursor) = store.page(&query, &Start::First, 1).await?.next else {
+            panic!("{parameters} has one page")
+        };
+        let plan = store.explain(&query, &Start::After(cursor), 20).await?;
+        let expected = if database.file().is_some() { sqlite } else { postgres };
+        let scans = ["SCAN r", "SCAN c", "SCAN l", "Seq Scan on resources"].iter().any(|scan| plan.contains(scan));
+        if scans || !plan.contains(expected) {
+            failures += &format!("{resource}?{parameters}:\n{plan}\n\n");
+        }
+    }
+    ensure!(failures.is_empty(), "{failures}");
+    Ok(())
+}
+
+async fn dropped_queries_are_cancelled(database: &Database) -> Result<()> {
+    let store = database.writer().await?;
+    let changes: Vec<_> =
+        (1..=20).map(|n| put(&format!("pods/shop/{n}"), n, json!({"list": vec![0; 100_000]}))).collect();
+    apply(&store, &feed("c", 1, 20), &changes).await?;
+    // Each would run for many minutes, and four occupy all readers of SQLite.
+    let slow = Query { fields: parse_fields(&["list[]!=1"; 100].join(","))?, ..Query::default() };
+    let meanwhile = async {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        store.ping().await?;
+        store.usage("c").await
+    };
+    tokio::select! {
+        counts = join_all([(); 4].map(|()| store.count(&slow, &Start::First))) => panic!("the queries ended: {counts:?}"),
+        usage = meanwhile => assert_eq!(usage?.rows, 20),
+    }
+    assert_eq!(store.count(&Query::default(), &Start::First).await?, 20);
+    if database.file().is_some() {
+        // A reader that still ran would keep the write-ahead log from being emptied.
+        apply(&store, &feed("c", 1, 21), &[]).await?;
+        assert_eq!(database.sql("PRAGMA wal_checkpoint(TRUNCATE)")?, "0|0|0");
+        return Ok(());
+    }
+    await_until("the statements end", PATIENCE, || async {
+        let running =
+            "SELECT query FROM pg_stat_activity WHERE state = 'active' AND application_name = 'etcd-sync-catalog'";
+        Ok(Some(database.sql(running)?).filter(|running| !running.is_empty()))
+    })
+    .await
+}
+
+/// Pods, events and ReplicaSets in turn. Object N controls the objects from 5N to 5N + 4.
+fn object(n: i64) -> Change {
+    let (resource, node) = (["pods", "events", "replicasets.apps"][n as usize % 3], format!("node-{}", n % 1000));
+    let labels = json!({"tier": "web", "app": format!("app-{}", n % 1000)});
+    let metadata = json!({"uid": format!("uid-{n}"), "labels": labels});
+    let object =
+        json!({"metadata": metadata, "spec": {"nodeName": node}, "involvedObject": {"name": node, "uid": node}});
+    let mut new = row(&format!("{resource}/ns-{}/o-{n}", n % 5), n + 1, object);
+    (new.row.owner_uid, new.row.created_ms) = (format!("uid-{}", n / 5), n * 1000);
+    Change::Put(Box::new(new))
+}
