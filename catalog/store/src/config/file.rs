@@ -74,6 +74,7 @@ pub(super) struct Pool {
 /// Reads the file, and warns about unknown keys. An error never quotes the file, which can contain a password.
 pub(super) fn read(path: &Path) -> Result<Config, String> {
     let text = read_text(path, CONFIG_BYTES_MAX).map_err(|error| error.to_string())?;
+    check_expanded_size(&text)?;
     let describe = |error| match error {
         YamlError::Invalid { .. } if text.contains('\u{a0}') => {
             "it has a non-breaking space: replace it with a normal one".to_owned()
@@ -110,6 +111,24 @@ impl Config {
                 *field = value;
             }
         }
+    }
+}
+
+/// Applies the file's size limit also to the values that aliases repeat. Other errors are left to the parser.
+fn check_expanded_size(text: &str) -> Result<(), String> {
+    let budget = serde_saphyr::budget! { max_total_scalar_bytes: CONFIG_BYTES_MAX as usize };
+    let options = serde_saphyr::options! { budget: budget };
+    let Err(error) = serde_saphyr::from_multiple_with_options::<IgnoredAny>(text, options) else { return Ok(()) };
+    let mut cause = error.without_snippet();
+    while let serde_saphyr::Error::AliasError { error, .. } = cause {
+        cause = error.without_snippet();
+    }
+    match cause {
+        serde_saphyr::Error::Budget { .. } => Err(
+            "with aliases expanded, it exceeds 1 MiB, 64 levels or 250,000 values: check that this is the right file"
+                .into(),
+        ),
+        _ => Ok(()),
     }
 }
 

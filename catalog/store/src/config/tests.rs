@@ -100,6 +100,7 @@ fn errors_say_what_is_wrong_without_quoting_a_password() {
         ("type: postgres\ndatabase: c\nconnPool: {maxIdleConns: 41}\n", "maxIdleConns"),
         ("type: sqlite\n---\ndsn: hunter2\n", "several YAML documents"),
         (&nested, "64 levels"),
+        (&format!("type: sqlite\ndsn: &a {}\nlog: [*a, *a]\n", "x".repeat(400_000)), "1 MiB"),
         (&format!("a0: &a0 x\n{aliases}"), "aliases"),
         (&"#".repeat((1 << 20) + 1), "larger than 1024 KiB"),
     ] {
