@@ -93,7 +93,7 @@ fn desired(clusters: Option<&Objects>, lists: Option<&Objects>, name: &str) -> O
     Some(Desired::new(clusters?.get(name)?.clone(), |list| lists.map(|lists| lists.get(list).cloned())))
 }
 
-/// Yields all objects of a resource after each complete list and each change. Objects that are being deleted are left out.
+/// Yields all objects of a resource after each complete list and each change. Objects that are being deleted are omitted.
 fn objects(local: &kube::Client, resource: ApiResource) -> impl Stream<Item = Objects> + use<> {
     let events = watcher::watcher(Api::<DynamicObject>::all_with(local.clone(), &resource), watcher::Config::default());
     let (mut current, mut listed, mut logged) = (Objects::new(), Objects::new(), None);

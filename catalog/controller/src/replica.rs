@@ -1,5 +1,6 @@
 //! Decides what runs in this process. The Lease selects one replica, and the role decides whether the controller may write.
 
+use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,17 +67,22 @@ pub async fn run<E: std::error::Error + Send + Sync + 'static>(
     let feeds = feed::Shared { store, decoder, limits: args.limits };
     let shared = Arc::new(cluster::Shared { local, namespace, pair_names, gates, feeds });
 
-    let control = async |stop| {
-        control(&shared, permission.clone(), stop).await;
+    let control = async |term| {
+        // A replica that lost the Lease must not write a last status, which could replace that of the new leader.
+        tokio::select! {
+            biased;
+            () = deposed(term, shutdown.clone()) => {}
+            () = control(&shared, permission.clone(), shutdown.clone()) => {}
+        }
         Ok(())
     };
     let work = async {
         let election = election.as_ref();
         if is_shared {
             let both = async |stop: Shutdown| try_join(as_leader(stop.clone()), control(stop)).await.map(drop);
-            lead(election, shutdown, both).await
+            lead(election, shutdown.clone(), both).await
         } else {
-            try_join(as_leader(shutdown.clone()), lead(election, shutdown, control)).await.map(drop)
+            try_join(as_leader(shutdown.clone()), lead(election, shutdown.clone(), control)).await.map(drop)
         }
     };
     tokio::select! {
@@ -123,6 +129,15 @@ async fn lead(
         }
         drop(guard);
         timeout(STOP_TIMEOUT, work).await.unwrap_or(Ok(()))?;
+    }
+}
+
+/// Returns if a term ends for another reason than the shutdown of the process.
+async fn deposed(mut term: Shutdown, mut shutdown: Shutdown) {
+    tokio::select! {
+        biased;
+        () = shutdown.requested() => pending().await,
+        () = term.requested() => {}
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::future::pending;
 use std::time::Duration;
 
 use common_runtime::clock;
@@ -11,7 +10,7 @@ use kube::Api;
 use kube::api::{DynamicObject, Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 use tracing::warn;
 
 use super::settings::{Refusal, Settings};
@@ -20,6 +19,9 @@ use crate::feed::{Health, Phase, Progress, State};
 
 /// The shortest time between two updates, which also limits the writes that a flapping cluster causes in the local one.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// An unchanged status is sent again after this time, in case something else overwrote it. An equal status causes no write to etcd.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The verdict on one generation of the spec.
 #[derive(Clone, Debug)]
@@ -67,10 +69,15 @@ impl StatusWriter {
         mut state: watch::Receiver<State>,
     ) -> Infallible {
         let mut backoff = Backoff::exponential(WRITE_INTERVAL, Duration::from_secs(30));
+        let mut repeat_at = Instant::now();
         loop {
             let current = validation.borrow_and_update().clone();
             let status = current.map(|current| render(&current, &state.borrow_and_update(), &self.written, &now()));
-            if let Some(status) = status.filter(|status| *status != self.written) {
+            let is_due = Instant::now() >= repeat_at;
+            if is_due {
+                repeat_at = Instant::now() + REPEAT_INTERVAL;
+            }
+            if let Some(status) = status.filter(|status| is_due || *status != self.written) {
                 match self.write(status).await {
                     Ok(()) => backoff.reset(),
                     Err(error) => warn!("{error}"),
@@ -81,7 +88,7 @@ impl StatusWriter {
             tokio::select! {
                 Ok(()) = validation.changed() => {}
                 Ok(()) = state.changed() => {}
-                else => pending().await,
+                () = sleep_until(repeat_at) => {}
             }
         }
     }

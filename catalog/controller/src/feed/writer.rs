@@ -191,14 +191,15 @@ impl<'a> Writer<'a> {
 
     async fn commit(&self, pending: &mut Pending) -> Result<(), Stop> {
         let store = &self.shared.store;
-        if !pending.changes.is_empty() && store.space() != Space::Enough {
+        let is_running = self.state.borrow().phase == Phase::Running;
+        if is_running && store.space() != Space::Enough {
             return Err(Stop::NoSpace);
         }
         let is_filling = pending.describe(&self.state.borrow());
         let Pending { feed, changes, kinds, .. } = &*pending;
         store.apply(Batch { feed, changes, kinds, now_ms: now_ms() }).await?;
         (pending.changes, pending.kinds, pending.bytes) = (Vec::new(), Vec::new(), 0);
-        if self.state.borrow().phase != Phase::Running {
+        if !is_running {
             return Ok(());
         }
         let usage = store.usage(self.name).await?;

@@ -30,7 +30,7 @@ pub struct Splitter {
     envelope: Vec<u8>,
     object: Vec<u8>,
     depth: usize,
-    /// Whether the open value at the second level is an array.
+    /// Whether the current value at the second level is an array.
     in_array: bool,
     in_object: bool,
     in_string: bool,

@@ -1,6 +1,6 @@
 //! The life of a PediaCluster.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use etcd_sync_catalog_core::kind::GroupResource;
@@ -203,9 +203,13 @@ async fn limits_are_inclusive(site: &Site, catalog: &mut Catalog) -> Result<()> 
 }
 
 async fn a_full_disk_pauses_the_feed(site: &Site, catalog: &mut Catalog) -> Result<()> {
-    catalog.restart_with(&site.flags(&[FLAGS[2], "--database-reserve=100%"])).await?;
+    catalog.restart_with(&site.flags(&[FLAGS[2], "--database-reserve=99%"])).await?;
     site.await_condition("edge", "SynchroRunning", "Shutdown", "--database-reserve").await?;
-    assert!(stored(catalog, "edge", "configmaps").await?.iter().any(|object| object["metadata"]["name"] == "one-more"));
+    site.api().create(&objects::config_map(NAMESPACE, "no-space", &[])).await?;
+    site.await_condition("edge", "ClusterHealthy", "Healthy", "").await?;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let objects = stored(catalog, "edge", "configmaps").await?;
+    assert!(!objects.is_empty() && objects.iter().all(|object| object["metadata"]["name"] != "no-space"));
     Ok(())
 }
 

@@ -47,6 +47,7 @@ async fn only_the_holder_of_the_lease_writes() -> Result<()> {
     first.process.resume()?;
     first.process.wait_line("lost the Lease", PATIENCE).await?;
     await_copied(&second, "c").await?;
+    site.await_ready("edge").await?;
     assert!(holder().await?.context("no holder")?.starts_with("second_"));
 
     // Deleting a PediaCluster with the name of a cluster of the pair keeps that cluster's rows.
