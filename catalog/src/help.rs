@@ -59,7 +59,7 @@ pub const HELP: Help = Help {
                 ("List the changes that a failover would lose", "etcd-sync-catalog unreplicated site-a"),
                 ("Print them for a script", "etcd-sync-catalog unreplicated primary -o json"),
             ],
-            exit_codes: &[(0, "All known changes are replicated."), (1, "Some are not."), NO_VERDICT],
+            exit_codes: &[(0, "All known changes are replicated."), (1, "Some are not, or a feed is stale."), NO_VERDICT],
         },
         Page {
             command: "etcd-sync-catalog impact",
@@ -68,7 +68,7 @@ pub const HELP: Help = Help {
                 ("Count what ran on a cluster", "etcd-sync-catalog impact site-a"),
                 ("Print the counts for a script", "etcd-sync-catalog impact primary -o json"),
             ],
-            exit_codes: &[(0, "Success."), (1, "The feed is stale."), ERROR],
+            exit_codes: &[(0, "Success."), (1, "A feed is stale."), NO_VERDICT],
         },
         Page {
             command: "etcd-sync-catalog diff",
@@ -80,7 +80,7 @@ pub const HELP: Help = Help {
                 ),
                 ("Compare ConfigMaps", "etcd-sync-catalog diff primary standby configmaps"),
             ],
-            exit_codes: &[(0, "No differences."), (1, "Differences."), NO_VERDICT],
+            exit_codes: &[(0, "No differences."), (1, "Differences, or a stale feed."), NO_VERDICT],
         },
         Page {
             command: "etcd-sync-catalog history",

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use common_runtime::clock;
-use etcd_sync_catalog_core::decode::built_in_kinds;
+use etcd_sync_catalog_core::decode::{built_in_kinds, to_value};
 use etcd_sync_catalog_core::feed::{self, Feed};
 use etcd_sync_catalog_core::kind::{GroupResource, Kind};
 use etcd_sync_catalog_core::pair::{Freshness, Joiner, NoVerdict, Replication, Sides};
 use etcd_sync_catalog_core::query::{Query, Start, Waiting, check_text, resolve_kind};
 use etcd_sync_catalog_core::row::StoredRow;
 use etcd_sync_catalog_store::{Access, StorageArgs, Store};
+use serde_json::Value;
 
 use crate::output::warn;
 
@@ -41,6 +42,11 @@ pub struct Rows<'a> {
 /// The wall clock in Unix milliseconds.
 pub fn now_ms() -> i64 {
     clock::now_ms() as i64
+}
+
+/// Parses a row's object.
+pub fn object_of(stored: &StoredRow) -> Result<Value> {
+    to_value(&stored.row.object).with_context(|| format!("the row {:?} is damaged", stored.row.key))
 }
 
 impl Reader {

@@ -170,7 +170,7 @@ impl Report<'_> {
         }
         lines.extend(assessed.iter().map(Freshness::seen));
         self.printer.footer(lines)?;
-        self.printer.fields(&json!({"summary": self.summary}))?;
+        self.printer.fields(&json!({"summary": self.summary, "notCompared": ["status", "redacted values"]}))?;
         self.printer.finish()?;
         Ok(self.summary)
     }

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::Common;
 use crate::output::{EXIT_ATTENTION, Output, Printer, note, patch, summarize};
-use crate::reader::{PAGE_ROWS, Reader, now_ms};
+use crate::reader::{PAGE_ROWS, Reader, now_ms, object_of};
 
 const COLUMNS: [&str; 5] = ["TIMELINE", "REVISION", "TIME", "EVENT", "FIELDS"];
 
@@ -108,7 +108,7 @@ async fn print_one(printer: Printer, mut versions: Versions<'_>, at: At, horizon
     };
     while let Some(version) = versions.next().await? {
         if at.selects(&version, timeline) {
-            printer.only(&serde_json::from_str::<Value>(&version.row.object.0)?)?;
+            printer.only(&object_of(&version)?)?;
             return Ok(true);
         }
     }
@@ -163,7 +163,7 @@ fn events(version: &StoredRow, old: Option<&Value>, new: &Value) -> Result<Vec<E
         },
         waiting: row.waiting,
         fields: old.map(|old| changed_fields(old, new)).unwrap_or_default(),
-        object: Some(serde_json::from_str(&row.object.0)?),
+        object: Some(object_of(version)?),
     };
     Ok(deletion.into_iter().chain([write]).collect())
 }

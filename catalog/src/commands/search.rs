@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::kind::GroupResource;
 use etcd_sync_catalog_core::pair::Freshness;
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::Common;
 use crate::output::{EXIT_ATTENTION, Printer, note, warn};
-use crate::reader::{Reader, now_ms};
+use crate::reader::{Reader, now_ms, object_of};
 
 const COLUMNS: [&str; 8] = ["CLUSTER", "KIND", "NAMESPACE", "NAME", "STATUS", "NODE", "AGE", "LAST-SEEN"];
 
@@ -82,6 +82,10 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let feeds: Vec<_> = reader.feeds.iter().filter(|feed| is_selected(feed)).collect();
     let resources = args.resources(&reader, &feeds)?;
     query.owner = args.owner(&reader)?;
+    for feed in feeds.iter().filter(|_| args.removed) {
+        let since = query::format_time(reader.store.horizon(&feed.cluster).await?.time_ms);
+        note(&format!("Deletions in {} before {since} may be missing.", feed.cluster));
+    }
     let assessed = reader.assess(feeds);
 
     let mut printer = Printer::new(common.output, &COLUMNS);
@@ -89,7 +93,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let mut found = false;
     for resource in resources {
         let mut rows = reader.rows(Query { resources: vec![resource], ..query.clone() });
-        while !printer.is_closed()
+        while !(found && printer.is_closed())
             && let Some(stored) = rows.next().await?
         {
             found = true;
@@ -169,7 +173,8 @@ fn requirement(path: &str, operator: Operator) -> Result<Requirement<FieldPath>>
 
 fn print(printer: &mut Printer, stored: &StoredRow, assessed: &[Freshness]) -> Result<()> {
     let row = &stored.row;
-    let object = annotated(stored).with_context(|| format!("the row {:?} is damaged", row.key))?;
+    let mut object = object_of(stored)?;
+    annotate(&mut object, stored);
     let age = Duration::from_millis(u64::try_from(now_ms() - row.created_ms).unwrap_or(0));
     let age = if row.created_ms > 0 { common_text::short_age(age) } else { String::new() };
     let seen =
@@ -180,17 +185,15 @@ fn print(printer: &mut Printer, stored: &StoredRow, assessed: &[Freshness]) -> R
         .item(&object, &[&stored.cluster, &kind, &row.namespace, &row.name, status(stored, &object), node, &age, &seen])
 }
 
-/// The object, with annotations for the facts that only the catalog knows.
-fn annotated(stored: &StoredRow) -> Option<Value> {
-    let mut object: Value = serde_json::from_str(&stored.row.object.0).ok()?;
-    let annotations = object.pointer_mut("/metadata/annotations")?.as_object_mut()?;
+/// Adds the facts that only the catalog knows. Every stored object has annotations, because one names its cluster.
+fn annotate(object: &mut Value, stored: &StoredRow) {
+    let Some(Value::Object(annotations)) = object.pointer_mut("/metadata/annotations") else { return };
     if stored.row.waiting {
         annotations.insert("catalog.etcd-sync.io/waiting".to_owned(), "true".into());
     }
     if let Some(ended) = stored.ended {
         annotations.insert("catalog.etcd-sync.io/deleted-at".to_owned(), query::format_time(ended.time_ms).into());
     }
-    Some(object)
 }
 
 fn status<'a>(stored: &StoredRow, object: &'a Value) -> &'a str {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use crate::decode::to_value;
 use crate::feed::{Alias, Feed};
 use crate::row::{CLUSTER_ANNOTATION, Row, StoredRow};
 
@@ -50,9 +51,9 @@ pub struct Joiner<'a> {
     current: Sides,
 }
 
-/// The object without the ignored fields.
+/// The object without the ignored fields; null if the row is damaged.
 pub fn comparable(row: &Row, ignore: Ignore) -> Value {
-    let mut object: Value = serde_json::from_str(&row.object.0).unwrap_or_default();
+    let mut object = to_value(&row.object).unwrap_or_default();
     let mut remove = |parent: &str, keys: &[&str]| {
         if let Some(Value::Object(members)) = object.pointer_mut(parent) {
             members.retain(|key, _| !keys.contains(&key.as_str()));
@@ -94,10 +95,11 @@ impl Sides {
             (Some(_), None) => return Comparison::OnlyLeft,
             (None, _) => return Comparison::OnlyRight,
         };
-        if left.flag.is_some() || right.flag.is_some() {
+        let (old, new) = (comparable(left, ignore), comparable(right, ignore));
+        if left.flag.is_some() || right.flag.is_some() || old.is_null() || new.is_null() {
             return Comparison::Unknown;
         }
-        let fields = changed_fields(&comparable(left, ignore), &comparable(right, ignore));
+        let fields = changed_fields(&old, &new);
         if fields.is_empty() { Comparison::Same } else { Comparison::Differs(fields) }
     }
 }
@@ -183,6 +185,13 @@ mod tests {
     fn objects_without_content_are_never_the_same() {
         let side = |cluster| Some(with(row(cluster, "web", 1, json!({})), |row| row.flag = Some(Flag::Undecodable)));
         assert_eq!(Sides { left: side("a"), right: side("b") }.compare(Ignore::Status), Comparison::Unknown);
+    }
+
+    #[test]
+    fn deeply_nested_objects_are_compared() {
+        let side = |leaf: u8| Some(row("a", "web", 1, (0..200).fold(json!(leaf), |inner, _| json!({"a": inner}))));
+        let compare = |left, right| Sides { left: side(left), right: side(right) }.compare(Ignore::Status);
+        assert_eq!((compare(1, 1), compare(1, 2)), (Comparison::Same, Comparison::Differs(vec![["a"; 200].join(".")])));
     }
 
     #[test]

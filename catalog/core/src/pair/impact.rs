@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::compare::{Comparison, Ignore, Sides};
 use super::replication::Replication;
+use crate::decode::to_value;
 use crate::row::Row;
 
 /// The standby's state of an object.
@@ -58,7 +59,7 @@ pub fn runs_pods(row: &Row) -> bool {
         ("batch", "jobs") => |object| object["spec"]["suspend"] != true && !is_finished(object),
         _ => return false,
     };
-    row.deleted_ms.is_none() && asks(&serde_json::from_str(&row.object.0).unwrap_or_default())
+    row.deleted_ms.is_none() && asks(&to_value(&row.object).unwrap_or_default())
 }
 
 impl Fate {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::model::{Column, FieldPath, Operator, Owner, OwnerId, PathStep, Query, Requirement, Waiting};
+use crate::decode::to_value;
 use crate::row::{Position, StoredRow};
 
 /// The most digits of a value that `<` and `>` compare. Longer numbers could overflow in a database.
@@ -84,7 +85,7 @@ fn object_matches(query: &Query, stored: &StoredRow) -> bool {
     if query.labels.is_empty() && query.fields.is_empty() && query.any_field.is_empty() {
         return true;
     }
-    let object: Value = serde_json::from_str(&stored.row.object.0).unwrap_or_default();
+    let object = to_value(&stored.row.object).unwrap_or_default();
     let label_holds = |label: &Requirement<String>| {
         let value = object["metadata"]["labels"].get(&label.key).filter(|value| value.is_string());
         holds(&label.operator, value.as_slice())

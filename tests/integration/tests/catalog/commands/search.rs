@@ -20,21 +20,22 @@ const HOSTILE: &str = "evil\u{1b}[2J\u{9b}";
 
 #[tokio::test]
 async fn the_commands_need_only_the_sqlite_file() -> Result<()> {
-    check_commands(Database::sqlite()?).await
-}
-
-#[tokio::test]
-async fn the_commands_read_postgres() -> Result<()> {
-    let postgres = Postgres::start().await?;
-    check_commands(Database::at(postgres.url())).await
-}
-
-async fn check_commands(database: Database) -> Result<()> {
+    let database = Database::sqlite()?;
     let revisions = record_and_lose_both_clusters(&database).await?;
     check_flags(&database).await?;
     check_formats(&database).await?;
     check_refusals(&database).await?;
     check_history(&database, revisions).await?;
+    check_forget(&database).await
+}
+
+#[tokio::test]
+async fn the_commands_read_postgres() -> Result<()> {
+    let postgres = Postgres::start().await?;
+    let database = Database::at(postgres.url());
+    record_and_lose_both_clusters(&database).await?;
+    check_flags(&database).await?;
+    says(&database, "history primary cm shop/settings", 0, &["changed data.mode"]).await?;
     check_forget(&database).await
 }
 
@@ -57,6 +58,7 @@ async fn record_and_lose_both_clusters(database: &Database) -> Result<[i64; 3]> 
         Object::new("CronJob", "bank/report").with("spec.jobTemplate.spec.template.spec", pod_spec("nginx:1.27")),
         Object::new("ConfigMap", &format!("odd/{HOSTILE}")),
         Object::new("ConfigMap", "odd/100%"),
+        Object::new("ConfigMap", "deep/nested").with("extra", (0..200).fold(json!("leaf"), |inner, _| json!([inner]))),
         deployment,
         set,
     ];
@@ -70,7 +72,7 @@ async fn record_and_lose_both_clusters(database: &Database) -> Result<[i64; 3]> 
     let deleted = link.primary.delete(&settings.key).await?;
     catalog.await_pair(&link).await?;
     let status = document(database, "status", 0).await?;
-    let expected = [format!("site-a primary etcd current {}", BULK + 8), "site-b standby etcd current 1".to_owned()];
+    let expected = [format!("site-a primary etcd current {}", BULK + 9), "site-b standby etcd current 1".to_owned()];
     assert_eq!(items(&status, &["/cluster", "/alias", "/source", "/state", "/rows"]), expected);
     kill_primary(&link, &catalog).await?;
     catalog.kill()?;
@@ -124,6 +126,7 @@ async fn check_formats(database: &Database) -> Result<()> {
     for format in ["table", "json", "yaml"] {
         let output = says(database, &format!("search evil -o {format}"), 0, &["[2J"]).await?;
         ensure!(!output.stdout.contains(|c: char| c.is_control() && c != '\n'), "{output:?}");
+        says(database, &format!("search nested -o {format}"), 0, &["deep"]).await?;
     }
 
     let mut search = tokio::process::Command::new(tools::etcd_sync_catalog()?);
@@ -185,7 +188,7 @@ async fn check_forget(database: &Database) -> Result<()> {
         terminal.wait_for("Type site-a to continue", PATIENCE).await?;
         terminal.type_line(answer)?;
         let (status, shown) = terminal.wait(PATIENCE).await?;
-        ensure!(status.code() == Some(code) && shown.contains(&format!("{} objects", BULK + 8)), "{shown}");
+        ensure!(status.code() == Some(code) && shown.contains(&format!("{} objects", BULK + 9)), "{shown}");
         let feeds = database.store().await?.feeds().await?;
         assert_eq!(feeds.iter().map(|feed| &feed.cluster).collect::<Vec<_>>(), clusters);
     }
