@@ -8,7 +8,7 @@ use crate::decode::to_value;
 use crate::feed::{Alias, Feed};
 use crate::row::{CLUSTER_ANNOTATION, Row, StoredRow};
 
-/// The fields that a comparison leaves out, besides those that the catalog and etcd add.
+/// The fields that a comparison omits, besides those that the catalog and etcd add.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ignore {
     /// None, for versions of one object.
