@@ -275,6 +275,7 @@ impl Session {
         }
         match (&mut self.stage, purpose) {
             (_, ReadFor::Record(commit)) => self.on_record(commit, result),
+            (_, ReadFor::Waiting(key)) => shared.loss_guard().on_waiting_read(key, result),
             (Stage::Planning(planning), ReadFor::Walk(ask)) => planning.on_page(shared, ask, result),
             (Stage::Copying(copying), ReadFor::Walk(ask)) => copying.on_page(shared, ask, result),
             (Stage::Copying(copying), ReadFor::Owner(side, key)) => copying.on_owner(shared, side, &key, result),

@@ -49,6 +49,7 @@ mod sweep;
 mod telling;
 mod throttle;
 mod trail;
+mod waiting_saves;
 
 pub use brake::{BrakeLimits, container_of_crd, directory_of};
 pub use catch_up::{BACKLOG_LEAST, CatchUp};

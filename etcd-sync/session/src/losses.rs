@@ -1,17 +1,19 @@
 //! What a copy would take away: proved to be right, covered by the operator's answer, saved before, or not done.
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
-use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
+use etcd_sync_core::etcd::request::{Op, Page};
 use etcd_sync_core::link::provenance::Origin;
 use etcd_sync_core::link::question::Losses;
 use foldhash::HashMap;
 
+use super::batch::Write;
 use super::context::Context;
 use super::examine::Change;
 use super::history::HistoryState;
 use super::standby::StandbyState;
-use super::{Ended, Refusal, Stats};
+use super::waiting_saves::WaitingSaves;
+use super::{Ended, ReadFailure, Refusal, Stats};
 
 /// Values saved on the standby at most, all copies together: so many keys, and so many bytes.
 pub const SAVED_KEYS_MAX: u64 = 1_000;
@@ -32,6 +34,7 @@ pub(super) struct LossTally {
     /// Values that only the standby has. The sweep saves them, unless a watched change replaces them first.
     surplus: HashMap<Bytes, Bytes>,
     surplus_bytes: u64,
+    pub(super) waiting: WaitingSaves,
 }
 
 impl LossTally {
@@ -51,18 +54,42 @@ impl LossTally {
 
     /// What saving adds to a transaction that writes the key: operations, and bytes.
     pub(super) fn save_cost(&self, key: &Bytes) -> (usize, usize) {
-        self.saves.get(key).map_or((0, 0), |value| (1, key.len() + value.len()))
+        self.save(key).map_or((0, 0), |value| (1, key.len() + value.len()))
     }
 
-    /// Forgets the value of a key that was replaced or deleted.
-    pub(super) fn forget(&mut self, key: &Bytes) {
-        self.saves.remove(key);
-        self.take_surplus(key);
+    /// The value to save when the key is written. A key has one saved entry, so a waiting value, which came from the
+    /// primary, takes precedence over the live object beside it.
+    pub(super) fn save(&self, key: &Bytes) -> Option<&Bytes> {
+        self.waiting.value(key).or_else(|| self.saves.get(key))
+    }
+
+    /// Removes and returns the value of [`Self::save`].
+    pub(super) fn take_save(&mut self, key: &Bytes) -> Option<Bytes> {
+        let live = self.saves.remove(key);
+        self.waiting.value(key).cloned().inspect(|_| self.waiting.remove(key)).or(live)
+    }
+
+    /// Forgets the values that an applied write replaced or deleted. Call it before `standby` is updated.
+    pub(super) fn forget(&mut self, standby: &StandbyState, write: &Write) {
+        if standby.changes_live(write) {
+            self.saves.remove(write.key());
+            self.take_surplus(write.key());
+        }
+        if !matches!(write, Write::Clear { .. }) {
+            self.waiting.remove(write.key());
+        }
+    }
+
+    /// Keeps track of a surplus value that the copy moves from its live key to the waiting entry.
+    pub(super) fn on_moved_to_waiting(&mut self, key: &Bytes) {
+        if self.take_surplus(key).is_some() {
+            self.waiting.add_surplus(key);
+        }
     }
 
     /// Frees the values that are still held when a copy ends. Their keys were left unchanged.
     pub(super) fn forget_all(&mut self) {
-        (self.saves, self.surplus, self.surplus_bytes) = Default::default();
+        (self.saves, self.surplus, self.surplus_bytes, self.waiting) = Default::default();
     }
 
     fn take_surplus(&mut self, key: &Bytes) -> Option<Bytes> {
@@ -120,6 +147,13 @@ impl LossPolicy<'_> {
         !is_proved && !self.is_covered(key)
     }
 
+    /// Whether the key's waiting value must be saved before a page replaces it with `primary`.
+    pub(super) fn must_save_waiting(&self, primary: &KeyValue) -> bool {
+        self.standby.waiting.get(&primary.key).is_some_and(|entry| {
+            self.is_older(primary) && self.must_save(&primary.key, entry.changed) && !entry.is(&primary.value)
+        })
+    }
+
     /// Refuses if `losses` exceed the deletion guard for `scope` mirrored keys. `is_final`: all keys are counted in both.
     pub(super) fn check_limit(&self, losses: &Losses, scope: u64, is_final: bool) -> Result<(), Ended> {
         // What rejoin accepted for this copy is known; the limit is for what comes on top.
@@ -168,8 +202,65 @@ impl LossGuard<'_> {
         Ok(())
     }
 
-    /// Saves a held value with the watched change that replaces it.
+    /// Like [`Self::on_surplus`], for the waiting values in the range of a page. `primary` has the page's keys.
+    pub(super) fn on_surplus_waiting(&mut self, range: &KeyRange, primary: &[KeyValue]) -> Result<(), Ended> {
+        if self.policy.history.trust.floor != Revision::MAX {
+            return Ok(());
+        }
+        for (key, _, changed) in self.policy.standby.surplus_waiting(range, primary) {
+            if self.policy.must_save(&key, changed) {
+                self.tally.waiting.add_surplus(&key);
+                self.guard_waiting()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Saves the key's waiting value, if necessary, with the write of a page that replaces or deletes it.
+    pub(super) fn on_waiting_replaced(&mut self, primary: &KeyValue) -> Result<(), Ended> {
+        if !self.policy.must_save_waiting(primary) {
+            return Ok(());
+        }
+        self.tally.waiting.want(&primary.key);
+        self.guard_waiting()
+    }
+
+    /// Takes the answer to the read of a waiting value.
+    pub(super) fn on_waiting_read(&mut self, key: Bytes, result: Result<Page, ReadFailure>) -> Result<(), Ended> {
+        // The sweep has saved and deleted it meanwhile.
+        if !self.tally.waiting.is_reading(&key) {
+            return Ok(());
+        }
+        let page =
+            result.map_err(|_| Ended::Again { force_copy: true, why: "cannot read a value that must be saved" })?;
+        match page.kvs.first() {
+            Some(entry) => {
+                self.count_saved(&entry.value)?;
+                self.tally.waiting.on_read(key, entry.value.clone());
+            }
+            None => self.tally.waiting.remove(&key),
+        }
+        Ok(())
+    }
+
+    /// Bounds the number of tracked waiting values. Each one counts as saved only when it is read.
+    fn guard_waiting(&self) -> Result<(), Ended> {
+        match self.tally.waiting.len() as u64 {
+            ..=SAVED_KEYS_MAX => Ok(()),
+            keys => self.tally.guard_saving(keys, 0, &self.tally.unapproved),
+        }
+    }
+
+    /// Saves a surplus value, live or waiting, with the watched change that replaces it.
     pub(super) fn on_change(&mut self, change: &Change) -> Result<(), Ended> {
+        if let Change::Put(KeyValue { key, .. }, _)
+        | Change::Wait(KeyValue { key, .. })
+        | Change::LeavesScope(KeyValue { key, .. })
+        | Change::Delete(key) = change
+            && self.tally.waiting.is_surplus(key)
+        {
+            self.tally.waiting.want(key);
+        }
         let (Change::Put(KeyValue { key, .. }, _) | Change::Delete(key)) = change else { return Ok(()) };
         let Some(value) = self.tally.take_surplus(key) else { return Ok(()) };
         self.count_saved(&value)?;

@@ -51,6 +51,8 @@ pub(super) enum ReadFor {
     Damage(Side, Bytes),
     /// A value to be saved before its key is deleted.
     Save(Bytes),
+    /// The waiting value of a key, to be saved before it is replaced.
+    Waiting(Bytes),
     /// What the brake must know of the standby.
     Brake(Query),
     /// The record, which this commit moves.

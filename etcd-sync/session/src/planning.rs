@@ -59,6 +59,10 @@ impl Planning {
         for (key, _, changed) in shared.standby.surplus_waiting(&chunk.range, &chunk.follow) {
             self.count_deletion(&shared.loss_policy(), &key, changed, 0);
         }
+        if self.deep {
+            let replaced = chunk.follow.iter().filter(|primary| shared.loss_policy().must_save_waiting(primary));
+            self.to_save.0 += replaced.count() as u64;
+        }
         for joined in join(chunk) {
             match joined {
                 Joined::Both(standby, primary) => {

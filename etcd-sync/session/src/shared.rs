@@ -98,19 +98,23 @@ impl Shared {
     /// Commits the next ledger entries or queued changes during a copy, and returns whether there were any. Requires
     /// that no commit is in flight.
     pub(super) fn try_commit_batch(&mut self) -> bool {
+        if self.losses.waiting.read_wanted(&self.ctx, &mut self.out) {
+            return true;
+        }
         // The record's own claim stands until the sweep has checked everything.
         let known = self.standby.checkpoint.seen;
         let Some(seen) = self.committer().try_commit_ledger(known) else { return true };
         let Shared { ctx, standby, feed, losses, .. } = self;
         let limits = ctx.config.limits;
         // A write with a value to save takes a whole transaction, because the batcher does not count that value's bytes.
-        let cost = |write: &Write| match losses.saves.contains_key(write.key()) {
+        let cost = |write: &Write| match losses.save(write.key()).is_some() {
             true => limits.ops,
             false => standby.ops_most(write),
         };
         let Some(batch) = feed.batcher.next(limits, cost) else { return false };
-        let replaced = batch.writes.iter().filter(|write| standby.changes_live(write)).map(Write::key);
-        let ops = replaced.filter_map(|key| Some(save_op(ctx, key, losses.saves.get(key)?.clone()))).collect();
+        let replaces = |write: &&Write| standby.changes_live(write) || losses.waiting.value(write.key()).is_some();
+        let replaced = batch.writes.iter().filter(replaces).map(Write::key);
+        let ops = replaced.filter_map(|key| Some(save_op(ctx, key, losses.save(key)?.clone()))).collect();
         // Changes that pages already hold are passed over, so the last one here is no witness.
         self.committer().commit_batch(batch, None, seen, ops, vec![]);
         true

@@ -28,11 +28,9 @@ use etcd_sync_core::walk::{Ask, Chunk, Joined, PageBudget, Walk, WalkOptions, jo
 use self::pages::Pages;
 use self::release::OwnerReads;
 use self::send::Outbox;
-use super::context::Context;
 use super::examine::{Verdict, member, take_page};
 use super::output::ReadFor;
 use super::shared::Shared;
-use super::standby::StandbyState;
 use super::trail::{Next, Trail};
 use super::{Ended, ReadFailure, SessionConfig};
 use crate::batch::{Batcher, Live, Write};
@@ -170,6 +168,7 @@ impl Copying {
         self.trail.key_sets.add(&chunk.range, &chunk.lead, shared.ctx.config.part_keys_max);
         let done = self.pass_owners(&chunk);
         let is_barrier = self.barriers.contains(&chunk.range.end);
+        shared.loss_guard().on_surplus_waiting(&chunk.range, &chunk.lead)?;
         for joined in join(chunk) {
             match joined {
                 Joined::Lead(kv) | Joined::Both(kv, _) if done.contains(&kv.key) => {}
@@ -188,7 +187,7 @@ impl Copying {
                 }
                 Joined::Follow(standby) => {
                     shared.loss_guard().on_surplus(&standby)?;
-                    self.take_volume(&shared.ctx, &shared.standby, &standby);
+                    self.take_volume(shared, &standby);
                 }
             }
         }
@@ -205,6 +204,7 @@ impl Copying {
     fn on_difference(&mut self, shared: &mut Shared, kv: KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
         let verdict = shared.classifier().examine_content(&kv)?;
         if matches!(verdict, Verdict::Filtered | Verdict::LeavesScope) && shared.standby.waiting.holds(&kv.key) {
+            shared.loss_guard().on_waiting_replaced(&kv)?;
             self.outbox.enqueue(vec![Write::Forget { key: Bytes::copy_from_slice(&kv.key) }]);
         }
         let is_mirrored = |standby| shared.standby.is_mirrored(&shared.ctx, Some(&kv), standby);
@@ -228,6 +228,7 @@ impl Copying {
             Verdict::Filtered | Verdict::Paused | Verdict::LeavesScope => return Ok(()),
         };
         shared.loss_guard().on_older(&kv, standby)?;
+        shared.loss_guard().on_waiting_replaced(&kv)?;
         match header.and_then(|header| member(&shared.ctx.scope, &kv, &header)) {
             Some(member) => self.families.buffer(member),
             None => self.outbox.enqueue_put(&kv),
@@ -257,15 +258,17 @@ impl Copying {
             shared.out.stats.equal += 1;
             return Ok(());
         }
+        shared.loss_guard().on_waiting_replaced(kv)?;
         self.enqueue_waiting(kv, live);
         shared.standby.guard_ledger()
     }
 
     /// A live volume that only the standby has, mirrored once: it waits until the sweep has decided about it. Were it live when its claim
     /// goes, the standby's driver would destroy what may be in use.
-    fn take_volume(&mut self, ctx: &Context, state: &StandbyState, standby: &KeyValue) {
-        let is_volume = kind_of(&ctx.scope, &standby.key).is_some_and(|kind| kind.until == Until::Promotion);
-        if is_volume && state.is_mirrored(ctx, None, standby) {
+    fn take_volume(&mut self, shared: &mut Shared, standby: &KeyValue) {
+        let is_volume = kind_of(&shared.ctx.scope, &standby.key).is_some_and(|kind| kind.until == Until::Promotion);
+        if is_volume && shared.standby.is_mirrored(&shared.ctx, None, standby) {
+            shared.losses.on_moved_to_waiting(&standby.key);
             self.enqueue_waiting(standby, Live::Goes);
         }
     }

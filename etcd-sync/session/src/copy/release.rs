@@ -195,6 +195,7 @@ impl Copying {
         (read.done, read.uid) = (kv.mod_revision, header.uid.clone());
         if !equal {
             shared.loss_guard().on_older(&kv, standby.as_ref())?;
+            shared.loss_guard().on_waiting_replaced(&kv)?;
             self.families.buffer(member_of(&kv, &header, content::owners(&header)));
         }
         self.trail.update_newest(&kv.key, kv.mod_revision, Some(&kv.value));

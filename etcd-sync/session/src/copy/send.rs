@@ -124,7 +124,7 @@ impl Outbox {
             for write in next.drain(..) {
                 bytes += write.size_bytes() + losses.save_cost(write.key()).1;
                 self.bytes -= write.size_bytes();
-                if let Some(value) = losses.saves.remove(write.key()) {
+                if let Some(value) = losses.take_save(write.key()) {
                     ops.push(save_op(ctx, write.key(), value.clone()));
                     puts.saves.push((write.key().clone(), value));
                 }
@@ -168,6 +168,9 @@ impl Copying {
 
     /// Sends what is queued, in full transactions while more pages are coming.
     pub(super) fn commit_puts(&mut self, shared: &mut Shared) {
+        if shared.losses.waiting.read_wanted(&shared.ctx, &mut shared.out) {
+            return;
+        }
         let is_full = self.is_full(&shared.ctx.config);
         let walk = &self.walk;
         if shared.pipeline.moves_checkpoint() || (self.late_puts && !shared.pipeline.in_flight.is_empty()) {

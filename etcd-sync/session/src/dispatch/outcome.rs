@@ -41,9 +41,7 @@ impl Session {
             Flight::Batch(batch) => {
                 let Batch { checkpoint, value, writes, purpose, sent_ms, .. } = *batch;
                 shared.pipeline.fastest_commit_ms = shared.pipeline.fastest_commit_ms.min(shared.ctx.now.ms - sent_ms);
-                for write in writes.iter().filter(|write| shared.standby.changes_live(write)) {
-                    shared.losses.forget(write.key());
-                }
+                writes.iter().for_each(|write| shared.losses.forget(&shared.standby, write));
                 shared.repair().on_written_over(&writes, reply.revision);
                 shared.standby.on_applied(&shared.ctx.scope, &writes, reply.revision);
                 shared.out.count_writes(&shared.ctx, &writes, checkpoint.revision);
