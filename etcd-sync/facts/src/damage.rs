@@ -10,7 +10,7 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::foreign::Touch;
-use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
@@ -188,17 +188,52 @@ impl<'a> History<'a> {
 
     /// What was done to a key that others changed first at this revision.
     async fn judge_key(&self, trail: &Trail<'_>, key: &Bytes, revision: Revision) -> Result<Option<Damaged>> {
-        let (before, own) = tokio::try_join!(
+        let (before, own, checkpoint) = tokio::try_join!(
             at(self.standby, key.clone(), revision - 1),
-            at(self.standby, self.keys.local_entry(key), revision - 1)
+            at(self.standby, self.keys.local_entry(key), revision - 1),
+            at(self.standby, self.keys.checkpoint.clone(), revision - 1)
         )?;
         // What was not there before, or was the standby's own, is no copy.
         let Some(before) = before.filter(|_| own.is_none()) else { return Ok(None) };
+        let created = before.create_revision;
+        // An entry that is older than the object is about an earlier object of that name.
+        let is_about_it = |entry: KeyValue| entry.mod_revision >= created;
         let on_record = async || at(self.standby, self.keys.edited_entry(key), 0).await;
-        match trail.may_be_copy(before.create_revision) || on_record().await?.is_some() {
+        let may_be_copy = trail.may_be_copy(created) || on_record().await?.is_some_and(is_about_it);
+        let checkpoint = checkpoint.and_then(|kv| Checkpoint::decode(&kv.value).ok());
+        match may_be_copy && !self.is_unlisted_local(&before, checkpoint.as_ref()).await? {
             true => self.compare(before).await,
             false => Ok(None),
         }
+    }
+
+    /// Whether an object is local although the ledger did not list it at the time of `checkpoint`. The leader writes an
+    /// entry only after its watch reports the creation, and may write none if the object is already deleted by then.
+    async fn is_unlisted_local(&self, object: &KeyValue, checkpoint: Option<&Checkpoint>) -> Result<bool> {
+        if checkpoint.is_some_and(|checkpoint| object.create_revision <= checkpoint.seen) {
+            return Ok(false);
+        }
+        let is_streaming = checkpoint.is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming);
+        match tokio::try_join!(self.is_own(object.create_revision), self.is_own(object.mod_revision))? {
+            (Some(true), _) | (_, Some(true)) => Ok(false),
+            (Some(false), Some(false)) if is_streaming => Ok(true),
+            // The history is compacted, or a copy was running, which adopts objects that both clusters have.
+            _ => Ok(at(self.standby, self.keys.local_entry(&object.key), 0).await?.is_some()),
+        }
+    }
+
+    /// Whether a synchronizer of this link wrote a revision of the standby; `None` if the revision is compacted.
+    async fn is_own(&self, revision: Revision) -> Result<Option<bool>> {
+        for mark in [&self.keys.checkpoint, &self.keys.copied] {
+            let page = match self.standby.read(ReadRange::single(mark.clone(), true, revision)).await {
+                Err(Error::Compacted { .. }) => return Ok(None),
+                page => page.context("the standby cannot be read")?,
+            };
+            if page.kvs.iter().any(|kv| kv.mod_revision == revision) {
+                return Ok(Some(true));
+            }
+        }
+        Ok(Some(false))
     }
 
     /// What was done to a key since it held this value; `None`: nothing that matters.

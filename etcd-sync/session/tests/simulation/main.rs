@@ -124,8 +124,8 @@ fn a_restored_copy_does_not_outlive_its_deletion() {
     World::new(1_025_379).run();
 }
 
-/// A command restores a Job of the standby's own controller, and then the primary changes its Job of that name.
+/// A Job of the standby's own controller changes before the ledger lists it, and the primary has a Job of that name.
 #[test]
-fn a_restored_namesake_is_deleted_first() {
+fn an_unlisted_namesake_is_deleted_first() {
     World::new(1_041_889).run();
 }

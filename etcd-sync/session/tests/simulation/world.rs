@@ -941,7 +941,21 @@ impl World {
         }
         // What was the standby's own is no copy.
         let (before, own) = (first? - 1, keys.local_entry(key));
-        if self.standby.at(&own, before).is_some() { None } else { Some(self.standby.at(key, before)?.value.clone()) }
+        let object = self.standby.at(key, before)?;
+        let is_local = self.standby.at(&own, before).is_some() || self.is_unlisted_local(object, before);
+        (!is_local).then(|| object.value.clone())
+    }
+
+    /// Whether an object is local although the ledger did not list it at `revision`, as `repair` decides it.
+    fn is_unlisted_local(&self, object: &KeyValue, revision: Revision) -> bool {
+        let keys = &self.daemons[0].keys;
+        let checkpoint = self.standby.at(&keys.checkpoint, revision).and_then(|kv| Checkpoint::decode(&kv.value).ok());
+        let is_covered = checkpoint.as_ref().is_some_and(|checkpoint| object.create_revision <= checkpoint.seen);
+        if is_covered || self.is_own_revision(object.create_revision) || self.is_own_revision(object.mod_revision) {
+            return false;
+        }
+        checkpoint.is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming)
+            || self.standby.get(&keys.local_entry(&object.key)).is_some()
     }
 
     /// The primary makes or changes an object that belongs to a claim.

@@ -1,6 +1,8 @@
 //! What others did to the standby when the primary was gone already.
 
 use anyhow::{Result, ensure};
+use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::terminal::Terminal;
 
@@ -72,6 +74,45 @@ async fn what_was_deleted_here_is_missed_and_can_be_put_back() -> Result<()> {
     ensure!(done.is_complete(), "{done:?}");
     let late = repair(&["--yes"]).await?;
     ensure!(late.code == Some(1), "a promoted cluster is no standby: {late:?}");
+    Ok(())
+}
+
+/// The leader's watch lags: it records new local keys after others have already changed them, and then it dies.
+#[tokio::test]
+async fn repair_leaves_local_objects_that_the_ledger_listed_late() -> Result<()> {
+    let [copy, edited, replaced, deleted] =
+        ["copy", "edited", "replaced", "deleted"].map(|name| format!("/registry/configmaps/apps/{name}"));
+    let value = |uid, size| object("ConfigMap", uid, "").replace("\"size\":1", &format!("\"size\":{size}"));
+    let (link, daemon) = caught_up().await?;
+    link.primary.put(&copy, value("copy", 1)).await?;
+    link.await_caught_up(PATIENCE).await?;
+    kill_leader(&link, &daemon).await?;
+    for key in [&edited, &replaced, &deleted] {
+        link.standby.put(key, value("local", 1)).await?;
+    }
+    let seen = link.standby.revision().await?;
+    for key in [&copy, &replaced, &deleted] {
+        link.standby.delete(key).await?;
+    }
+    link.standby.put(&edited, value("local", 2)).await?;
+    link.standby.put(&replaced, value("second", 1)).await?;
+    let checkpoint = Checkpoint { seen, ..link.checkpoint().await?.context("no checkpoint")? };
+    let entries = [&edited, &replaced].map(|key| (link.keys.local_entry(key.as_bytes()), Default::default()));
+    let writes = entries.into_iter().chain([(link.keys.checkpoint.clone(), checkpoint.encode())]);
+    let success = writes.map(|(key, value)| Op::Put { key, value, lease: 0 }).collect();
+    link.standby.client().txn(Txn { success, ..Txn::default() }).await?;
+
+    let repaired = link.run("repair", &["--yes"]).await?;
+    ensure!(repaired.is_complete(), "{repaired:?}");
+    for (key, expected) in [
+        (copy, Some(value("copy", 1))),
+        (edited, Some(value("local", 2))),
+        (replaced, Some(value("second", 1))),
+        (deleted, None),
+    ] {
+        let found = link.standby.get(&key).await?.map(|kv| kv.value);
+        ensure!(found == expected.map(Into::into), "{key} is wrong: {repaired:?}");
+    }
     Ok(())
 }
 
