@@ -122,9 +122,6 @@ impl Freshness {
             let of_total = if total > 0 { format!(" of {total}") } else { String::new() };
             text += &format!(" Only {done}{of_total} keys have been read, so objects can be missing or outdated.");
         }
-        if self.source == Source::Mirror {
-            text += " Everything that was not replicated is absent, including pods, nodes, events and Leases.";
-        }
         Some(text)
     }
 }
@@ -161,7 +158,7 @@ mod tests {
     fn a_warning_names_every_shortcoming() {
         let feed = Feed { fill: Some(FillProgress { done: 1, total: 9 }), source: Source::Mirror, ..feed(300_000) };
         let warning = Freshness::of(&feed, NOW_MS).warning().unwrap();
-        for part in ["no contact", "5m ago (2026-01-01T23:55:00Z)", "1 of 9 keys", "pods, nodes"] {
+        for part in ["is incomplete", "5m ago (2026-01-01T23:55:00Z)", "1 of 9 keys", "pods, nodes"] {
             assert!(warning.contains(part), "{warning}");
         }
     }
