@@ -100,9 +100,11 @@ mod tests {
         for name in command.get_subcommands().map(clap::Command::get_name) {
             assert!(HELP.page(&format!("{PROGRAM} {name}")).is_some(), "{name}");
             assert!(HELP.groups.iter().any(|(_, names)| names.contains(&name)), "{name}");
+            let short = parse([PROGRAM, name, "-h"], &Environment::new()).unwrap_err().to_string();
+            assert!(short.lines().count() <= common_runtime::help::LINES, "{short}");
         }
         for (_, example) in HELP.pages.iter().flat_map(|page| page.examples) {
-            parse(example.split(' '), &Environment::new()).unwrap_or_else(|error| panic!("{example}: {error}"));
+            Cli::try_parse_from(example.split(' ')).unwrap_or_else(|error| panic!("{example}: {error}"));
         }
     }
 }

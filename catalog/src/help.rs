@@ -10,7 +10,7 @@ pub const HELP: Help = Help {
         ("Operation", &["run", "status", "check", "forget", "kubeconfig"]),
         ("Clusterpedia's components", &["apiserver", "clustersynchro-manager"]),
     ],
-    shared_headings: &[],
+    shared_headings: &["Stored data", "API server", "Kubernetes", "PediaClusters", "Leader election", "Role"],
     pages: &[
         Page {
             command: "etcd-sync-catalog",
@@ -135,7 +135,7 @@ pub const HELP: Help = Help {
         },
         Page {
             command: "etcd-sync-catalog apiserver",
-            own_headings: &[],
+            own_headings: &["API server", "Kubernetes"],
             examples: [
                 ("Serve a shared database", "etcd-sync-catalog apiserver --storage-config storage.yaml"),
                 (
@@ -147,7 +147,7 @@ pub const HELP: Help = Help {
         },
         Page {
             command: "etcd-sync-catalog clustersynchro-manager",
-            own_headings: &[],
+            own_headings: &["Kubernetes", "PediaClusters"],
             examples: [
                 (
                     "Write to a shared database",

@@ -17,7 +17,7 @@ pub(super) struct Probe {
     pub raft: Option<RaftReading>,
 }
 
-/// An endless stream of probes. Failures are left out, because the watch decides whether the cluster is healthy.
+/// An endless stream of probes. Failures are omitted, because the watch decides whether the cluster is healthy.
 pub(super) fn stream(etcd: &Etcd) -> impl Stream<Item = Probe> + Send {
     stream::unfold(1, move |count: u64| async move {
         loop {

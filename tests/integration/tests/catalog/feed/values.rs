@@ -43,7 +43,7 @@ async fn unreadable_values_are_flagged_and_read_again_with_new_keys() -> Result<
     let flagged = [
         ("garbage", format!("\x01{MARKER}").into_bytes(), Flag::Undecodable),
         ("nul", object("ConfigMap", "nul", &format!("{MARKER}\0")).into_bytes(), Flag::CannotBeStored),
-        ("sealed", encrypted(&key("sealed"), "sealed")?, Flag::CannotBeDecrypted),
+        ("encrypted", encrypted(&key("encrypted"), "encrypted")?, Flag::CannotBeDecrypted),
     ];
     for (name, value, _) in &flagged {
         cluster.put(key(name), value).await?;
@@ -68,7 +68,7 @@ async fn unreadable_values_are_flagged_and_read_again_with_new_keys() -> Result<
     std::fs::write(&file, plugin.config(&["configmaps"]))?;
     catalog.process.wait_line("cannot unwrap the data keys", PATIENCE).await?;
     std::fs::rename(&moved, &socket)?;
-    await_row(&catalog, &key("sealed"), "is decrypted", |row| has_value(row, "plain")).await?;
+    await_row(&catalog, &key("encrypted"), "is decrypted", |row| has_value(row, "plain")).await?;
     await_row(&catalog, &waiting, "is decrypted", |row| row.waiting && has_value(row, "plain")).await?;
 
     cluster.put(key("live"), encrypted(&key("live"), "live")?).await?;
