@@ -1,5 +1,6 @@
 //! The decoder against the sample objects of Kubernetes, and against real API servers.
 
+mod flagged;
 mod planes;
 mod samples;
 
