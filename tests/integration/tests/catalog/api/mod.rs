@@ -1,1 +1,10 @@
-//! The API server.
+//! The API server, through curl and kubectl.
+
+mod certificates;
+mod client;
+mod history;
+mod limits;
+mod planes;
+mod queries;
+mod responses;
+mod seed;

@@ -1,0 +1,75 @@
+//! Old versions and deleted objects.
+
+use anyhow::{Context, Result};
+use etcd_sync_catalog_core::query::format_time;
+use etcd_sync_harness::catalog::{Database, PRIMARY};
+use serde_json::{Value, json};
+
+use super::client::{R, Server, encode};
+use super::seed::{Seed, object};
+
+#[tokio::test]
+async fn versions_are_served_back_to_the_start_of_the_history() -> Result<()> {
+    let mut seed = Seed::new(Database::sqlite()?).await?;
+    let (began_ms, mut map) = (seed.now_ms, object("v1/ConfigMap", "shop/settings"));
+    let mut revisions = Vec::new();
+    for value in ["a", "b", "c"] {
+        seed.now_ms += 10_000;
+        map["data"] = json!({"value": value});
+        revisions.push(seed.put(PRIMARY, std::slice::from_ref(&map)).await?);
+        seed.put(PRIMARY, &[object("v1/ConfigMap", "shop/other")]).await?;
+    }
+    seed.now_ms += 10_000;
+    seed.delete(PRIMARY, &map).await?;
+    let server = Server::start(&seed.database, &[]).await?;
+    let (curl, maps) = (&server.admin, format!("{R}/clusters/site-a/api/v1/namespaces/shop/configmaps"));
+    let values = async |path: String| {
+        let list = curl.json(&path).await?;
+        anyhow::Ok(
+            list["items"]
+                .as_array()
+                .context("no items")?
+                .iter()
+                .map(|item| item["data"]["value"].clone())
+                .collect::<Value>(),
+        )
+    };
+    let label = |text: &str| format!("labelSelector={}", encode(&format!("search.etcd-sync.io/{text}")));
+
+    curl.refused(&format!("{maps}/settings"), 404, "not found").await?;
+    for parameter in ["removed=true", &label("removed=true")] {
+        assert_eq!(values(format!("{maps}?{parameter}")).await?, json!(["c"]));
+    }
+    for parameter in ["versions=true", &label("versions=true")] {
+        assert_eq!(values(format!("{maps}/settings?{parameter}")).await?, json!(["c", "b", "a"]));
+    }
+    let first = curl.json(&format!("{maps}/settings?versions=true&limit=2&withRemainingCount=true")).await?;
+    assert_eq!(first["metadata"]["remainingItemCount"], 1);
+    let token = first["metadata"]["continue"].as_str().context("no token")?;
+    assert_eq!(values(format!("{maps}/settings?versions=true&continue={token}")).await?, json!(["a"]));
+    let annotation =
+        |item: usize, name| &first["items"][item]["metadata"]["annotations"][format!("catalog.etcd-sync.io/{name}")];
+    let time = |after_ms| format_time(began_ms + after_ms).replace('Z', ".000Z");
+    assert_eq!(
+        [annotation(0, "deleted-at"), annotation(1, "replaced-at")],
+        [&json!(time(40_000)), &json!(time(30_000))]
+    );
+
+    for (parameter, value) in [
+        (format!("at=revision:{}", revisions[1] - 1), "a"),
+        (format!("at=revision:{}", revisions[1]), "b"),
+        (format!("at={}", began_ms + 29_999), "b"),
+        (format!("at={}", time(30_000)), "c"),
+        (label(&format!("at={}", began_ms + 10_000)), "a"),
+    ] {
+        assert_eq!(curl.json(&format!("{maps}/settings?{parameter}")).await?["data"]["value"], value, "{parameter}");
+    }
+    curl.refused(&format!("{maps}/settings?at={}", began_ms + 40_000), 404, "retained history").await?;
+    curl.refused(&format!("{maps}/never?versions=true"), 404, "not found").await?;
+    curl.refused(&format!("{maps}?at=revision:101"), 400, "name of an object").await?;
+    let oldest = format!("the oldest available time is {}", format_time(began_ms));
+    for at in [(began_ms - 1).to_string(), "revision:99".to_owned()] {
+        curl.refused(&format!("{maps}/settings?at={at}"), 410, &oldest).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,134 @@
+//! The limits of the HTTP server.
+
+use std::process::Stdio;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::catalog::{Database, PRIMARY};
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::postgres::Postgres;
+use serde_json::json;
+use sqlx::{Connection, PgConnection};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
+
+use super::client::{Curl, R, Server};
+use super::seed::{Seed, object};
+
+/// Makes curl print only the status code of each response, on stderr, which it does not buffer.
+const ONLY_CODES: [&str; 4] = ["--output", "/dev/null", "--write-out", "%{stderr}%{http_code} %header{retry-after}\n"];
+
+async fn with_one_pod(database: Database, flags: &[&str]) -> Result<Server> {
+    let mut seed = Seed::new(database).await?;
+    seed.put(PRIMARY, &[object("v1/Pod", "shop/web")]).await?;
+    Server::start(&seed.database, flags).await
+}
+
+#[tokio::test]
+async fn sizes_are_accepted_up_to_their_limits() -> Result<()> {
+    let server = with_one_pod(Database::sqlite()?, &[]).await?;
+    let pods = format!("{R}/api/v1/pods");
+    let url = |bytes: usize| format!("{pods}?x={}", "a".repeat(bytes - pods.len() - 3));
+    for protocol in ["--http1.1", "--http2"] {
+        let curl = server.admin.with(&[protocol]);
+        curl.json(&url(60 << 10)).await?;
+        curl.refused(&url((60 << 10) + 1), 414, "61441 bytes, and the limit is 61440").await?;
+    }
+    let curl = server.admin.with(&["--http1.1"]).header("Host: a").header("User-Agent:").header("Accept:");
+    let rest = format!("GET {pods} HTTP/1.1\r\nHost: a\r\nX: \r\n\r\n").len();
+    let padded = |bytes: usize| curl.header(&format!("X: {}", "a".repeat(bytes - rest)));
+    padded(128 << 10).json(&pods).await?;
+    padded((128 << 10) + 1).refused(&pods, 431, "131073 bytes, and the limit is 131072").await?;
+
+    let list = |count: usize, item: &str, separator: &str| vec![item; count].join(separator);
+    let parameters: [(usize, &dyn Fn(usize) -> String); 5] = [
+        (32 << 10, &|bytes| format!("fieldSelector=a={}", "b".repeat(bytes - 2))),
+        (100, &|count| format!("labelSelector={}", list(count, "a", ","))),
+        (2_000, &|count| format!("names={}", list(count, "a", ","))),
+        (32, &|count| format!("fieldSelector={}", list(count, "a", "."))),
+        (16, &|count| format!("clusters=site-a&ownerName=a&ownerSeniority={count}")),
+    ];
+    for (limit, parameter) in parameters {
+        server.admin.json(&format!("{pods}?{}", parameter(limit))).await?;
+        let message = format!("is {}, and the limit is {limit}", limit + 1);
+        server.admin.refused(&format!("{pods}?{}", parameter(limit + 1)), 400, &message).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_user_gets_a_burst_and_then_a_steady_rate() -> Result<()> {
+    let server = Server::start(&Database::sqlite()?, &[]).await?;
+    let (requests, started) = (1_500, Instant::now());
+    let curl = server.admin.with(&ONLY_CODES).with(&["--parallel"]);
+    let codes = String::from_utf8(curl.command(&format!("{R}/version?[1-{requests}]")).output().await?.stderr)?;
+    let count = |code| codes.lines().filter(|line| line.trim() == code).count();
+    // On a slow machine the client stays below the rate, and this holds too.
+    let allowed = 1_000..=1_001 + (200.0 * started.elapsed().as_secs_f64()) as usize;
+    ensure!(allowed.contains(&count("200")), "{} requests were answered, not {allowed:?}", count("200"));
+    assert_eq!(count("200") + count("429 1"), requests);
+    let files = (server.file("other.crt"), server.file("other.key"));
+    server.authority.issue("other", Some("system:masters"), &files.0, &files.1)?;
+    Curl::new(server.catalog.port()).certificate(&files).json(&format!("{R}/version")).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_blocked_database_fills_the_queue_and_times_queries_out() -> Result<()> {
+    let postgres = Postgres::start().await?;
+    let server = with_one_pod(Database::at(postgres.url()), &["--query-timeout=10m"]).await?;
+    let mut blocker = PgConnection::connect(&postgres.url()).await?;
+    let lock = "BEGIN; LOCK TABLE resources IN ACCESS EXCLUSIVE MODE";
+    sqlx::raw_sql(lock).execute(&mut blocker).await?;
+    let curl = server.admin.with(&ONLY_CODES).with(&["--parallel", "--parallel-max", "300", "--max-time", "300"]);
+    let mut curl = curl.command(&format!("{R}/api/v1/pods?x=[1-273]")).stderr(Stdio::piped()).spawn()?;
+    let mut codes = BufReader::new(curl.stderr.take().context("no stderr")?).lines();
+    assert_eq!(codes.next_line().await?.as_deref(), Some("429 1"));
+    let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted";
+    let mut observer = PgConnection::connect(&postgres.url()).await?;
+    let observer = tokio::sync::Mutex::new(&mut observer);
+    await_true("16 queries run", PATIENCE, || async {
+        Ok(sqlx::query_scalar::<_, i64>(waiting).fetch_one(&mut **observer.lock().await).await? == 16)
+    })
+    .await?;
+    assert_eq!(server.admin.get("/readyz").await?.status, 200);
+    sqlx::raw_sql("COMMIT").execute(&mut blocker).await?;
+    for _ in 0..272 {
+        assert_eq!(codes.next_line().await?.as_deref(), Some("200 "));
+    }
+
+    let server = Server::start(&server.catalog.database, &["--query-timeout=1s"]).await?;
+    sqlx::raw_sql(lock).execute(&mut blocker).await?;
+    server.admin.refused(&format!("{R}/api/v1/pods"), 504, "--query-timeout").await?;
+    drop(postgres);
+    assert_eq!(server.admin.get("/readyz").await?.status, 503);
+    assert_eq!(server.admin.get("/healthz").await?.status, 200);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_client_that_stops_reading_is_disconnected() -> Result<()> {
+    let mut seed = Seed::new(Database::sqlite()?).await?;
+    // The list must exceed what the sockets of both sides can buffer.
+    for number in 0..40 {
+        let mut map = object("v1/ConfigMap", &format!("shop/large-{number}"));
+        map["data"] = json!({"text": "a".repeat(1 << 20)});
+        seed.put(PRIMARY, &[map]).await?;
+    }
+    let server = Server::start(&seed.database, &[]).await?;
+    let mut clients = Vec::new();
+    for protocol in ["--http1.1", "--http2"] {
+        let mut curl = server.admin.with(&[protocol]).command(&format!("{R}/api/v1/configmaps"));
+        clients.push(curl.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?);
+    }
+    tokio::time::sleep(std::time::Duration::from_secs(25)).await;
+    await_true("both queries have ended", PATIENCE, || async {
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        Ok(server.admin.get("/metrics").await?.body.contains("etcd_sync_catalog_queries_total 2\n"))
+    })
+    .await?;
+    for mut client in clients {
+        let received = client.stdout.take().context("no stdout")?.read_to_end(&mut Vec::new()).await?;
+        ensure!(received > 0 && !client.wait().await?.success(), "the client got {received} bytes and no error");
+    }
+    Ok(())
+}

@@ -1,0 +1,4 @@
+//! Tests with real control planes.
+
+mod access;
+mod failure;
