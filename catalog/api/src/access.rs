@@ -71,12 +71,15 @@ pub async fn grant(
     selected: &[&Feed],
     wanted: Wanted<'_>,
 ) -> Result<Granted> {
-    if selected.is_empty() || wanted.resources.is_empty() {
+    if wanted.resources.is_empty() {
+        visible(context, selected).await?.into_iter().for_each(|feed| context.warnings.add_for(feed, context.now_ms));
         return Ok(Granted::default());
     }
     let mut granted = Granted { clusters: Vec::new(), resources: wanted.resources.to_vec() };
     let mut refusal = None;
-    for &feed in selected {
+    // The pair comes first, because its refusal names the kind, and does not reveal a PediaCluster.
+    let (others, pair): (Vec<&Feed>, Vec<&Feed>) = selected.iter().partition(|feed| feed.source == Source::Kubernetes);
+    for feed in pair.into_iter().chain(others) {
         match (Check { context, reader, feeds, feed, wanted }).allowed_resources().await? {
             Ok(allowed) => {
                 granted.resources.retain(|resource| allowed.contains(resource));

@@ -6,13 +6,21 @@ use std::time::Duration;
 use axum::response::{IntoResponse, Response};
 use common_runtime::metrics::{CONTENT_TYPE, Registry};
 use etcd_sync_catalog_store::{self as store, Store};
-use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{counter, describe_gauge, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 const OBJECTS: &str = "etcd_sync_catalog_objects";
 const FLAGGED_ROWS: &str = "etcd_sync_catalog_flagged_rows";
 const QUERIES: &str = "etcd_sync_catalog_queries_total";
 const QUERY_SECONDS: &str = "etcd_sync_catalog_query_seconds";
+
+const DESCRIPTIONS: [(&str, &str); 5] = [
+    (QUERIES, "API requests that read the database"),
+    (QUERY_SECONDS, "Time from the admission of such a request to its last row"),
+    ("etcd_sync_catalog_lag_revisions", "Revisions of a cluster that are not stored yet"),
+    ("etcd_sync_catalog_lag_seconds", "Time since the feed was last known to be current"),
+    ("etcd_sync_catalog_unknown_fields_total", "Protobuf fields that the decoder does not know"),
+];
 
 const BUCKET_SECONDS: [f64; 10] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 30.0];
 
@@ -28,8 +36,10 @@ static RECORDED: LazyLock<PrometheusHandle> = LazyLock::new(|| {
     let handle = recorder.handle();
     // Only this function sets one.
     let _ = metrics::set_global_recorder(recorder);
-    describe_counter!(QUERIES, "API requests that read the database");
-    describe_histogram!(QUERY_SECONDS, "Time from the admission of such a request to its last row");
+    // The exporter looks a description up by name, whatever the metric's type.
+    for (name, help) in DESCRIPTIONS.into_iter().chain(store::METRICS) {
+        describe_gauge!(name, help);
+    }
     counter!(QUERIES).absolute(0);
     handle
 });

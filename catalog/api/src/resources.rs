@@ -33,7 +33,10 @@ pub async fn serve(context: &Context<'_>, cluster: Option<&str>, path: &Objects<
     let reader = context.api.database.reader()?;
     let feeds = reader.run(Store::feeds).await?;
     let selected = clusters::selected(context, &feeds, cluster, &options)?;
-    let visible = access::visible(context, &clusters::in_path(&feeds, cluster)?).await?;
+    let visible = match cluster {
+        Some(_) => selected.clone(),
+        None => access::visible(context, &Vec::from_iter(&feeds)).await?,
+    };
     let resource = stored_resource(path.group, path.resource);
     let target = target(&reader, &visible, &resource, path).await;
     let target = target.inspect_err(|_| warn_if_single(context, cluster, &visible))?;
