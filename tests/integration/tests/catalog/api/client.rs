@@ -46,6 +46,10 @@ pub struct Kubectl {
 
 impl Server {
     pub async fn start(database: &Database, more: &[&str]) -> Result<Server> {
+        Server::start_command(database, "apiserver", more).await
+    }
+
+    pub async fn start_command(database: &Database, command: &str, more: &[impl AsRef<str>]) -> Result<Server> {
         let folder = tempfile::tempdir()?;
         let file = |name: &str| folder.path().join(name);
         let authority = Authority::create(&file("ca.crt"))?;
@@ -53,8 +57,8 @@ impl Server {
         authority.issue("catalog", None, &file("server.crt"), &file("server.key"))?;
         let files = [("client-ca", "ca.crt"), ("tls-cert", "server.crt"), ("tls-private-key", "server.key")];
         let mut flags = files.map(|(flag, name)| format!("--{flag}-file={}", file(name).display())).to_vec();
-        flags.extend(more.iter().map(|flag| flag.to_string()));
-        let catalog = Catalog::start(database.clone(), "apiserver", &flags, &[])?;
+        flags.extend(more.iter().map(|flag| flag.as_ref().to_owned()));
+        let catalog = Catalog::start(database.clone(), command, &flags, &[])?;
         await_serving(&catalog).await?;
         let admin = Curl::new(catalog.port()).certificate(&(file("admin.crt"), file("admin.key")));
         Ok(Server { catalog, authority, admin, folder })

@@ -10,7 +10,8 @@ use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::postgres::Postgres;
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, Command};
 
 use super::client::{Curl, R, Server};
 use super::seed::{Seed, object};
@@ -24,6 +25,36 @@ async fn with_one_pod(database: Database, flags: &[&str]) -> Result<Server> {
     Server::start(&seed.database, flags).await
 }
 
+/// Sends bytes over TLS as the administrator. The response is the process's output.
+async fn send(server: &Server, protocol: &str, request: &[u8]) -> Result<Child> {
+    let mut command = Command::new("openssl");
+    command.args(["s_client", "-quiet", "-alpn", protocol, "-cert", "admin.crt", "-key", "admin.key", "-connect"]);
+    command.arg(format!("127.0.0.1:{}", server.catalog.port())).current_dir(server.folder.path()).kill_on_drop(true);
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+    child.stdin.as_mut().context("no stdin")?.write_all(request).await?;
+    Ok(child)
+}
+
+/// Requests a path over HTTP/2 and reads all frames, but never widens the flow control window. Returns when the server
+/// resets the stream.
+async fn await_reset(server: &Server, path: &str) -> Result<()> {
+    const RST_STREAM: u8 = 3;
+    let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+    // In HPACK: GET, https, the authority "a", and the path.
+    let fields = [&[0x82, 0x87, 1, 1, b'a', 4, path.len() as u8], path.as_bytes()].concat();
+    let headers = [0, 0, fields.len() as u8, 1, 5, 0, 0, 0, 1];
+    let request = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &settings, &headers, &fields].concat();
+    let mut client = send(server, "h2", &request).await?;
+    let (frames, mut head, mut received) = (client.stdout.as_mut().context("no stdout")?, [0; 9], 0);
+    while head[3] != RST_STREAM {
+        frames.read_exact(&mut head).await.context("the connection ended before the stream")?;
+        let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
+        received += frames.read_exact(&mut vec![0; length]).await?;
+    }
+    ensure!(received >= usize::from(u16::MAX), "the stream was reset after only {received} bytes");
+    Ok(())
+}
+
 #[tokio::test]
 async fn sizes_are_accepted_up_to_their_limits() -> Result<()> {
     let server = with_one_pod(Database::sqlite()?, &[]).await?;
@@ -34,11 +65,14 @@ async fn sizes_are_accepted_up_to_their_limits() -> Result<()> {
         curl.json(&url(60 << 10)).await?;
         curl.refused(&url((60 << 10) + 1), 414, "61441 bytes, and the limit is 61440").await?;
     }
-    let curl = server.admin.with(&["--http1.1"]).header("Host: a").header("User-Agent:").header("Accept:");
-    let rest = format!("GET {pods} HTTP/1.1\r\nHost: a\r\nX: \r\n\r\n").len();
-    let padded = |bytes: usize| curl.header(&format!("X: {}", "a".repeat(bytes - rest)));
-    padded(128 << 10).json(&pods).await?;
-    padded((128 << 10) + 1).refused(&pods, 431, "131073 bytes, and the limit is 131072").await?;
+    // curl cannot send a head of this size.
+    for (bytes, expected) in [(128 << 10, "200 OK"), ((128 << 10) + 1, "131073 bytes, and the limit is 131072")] {
+        let start = format!("GET {pods} HTTP/1.1\r\nHost: a\r\nConnection: close\r\nX: ");
+        let request = format!("{start}{}\r\n\r\n", "a".repeat(bytes - start.len() - 4));
+        let response = send(&server, "http/1.1", request.as_bytes()).await?.wait_with_output().await?.stdout;
+        let response = String::from_utf8(response)?;
+        ensure!(response.contains(expected), "{response}");
+    }
 
     let list = |count: usize, item: &str, separator: &str| vec![item; count].join(separator);
     let parameters: [(usize, &dyn Fn(usize) -> String); 5] = [
@@ -84,10 +118,9 @@ async fn a_blocked_database_fills_the_queue_and_times_queries_out() -> Result<()
     let mut codes = BufReader::new(curl.stderr.take().context("no stderr")?).lines();
     assert_eq!(codes.next_line().await?.as_deref(), Some("429 1"));
     let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted";
-    let mut observer = PgConnection::connect(&postgres.url()).await?;
-    let observer = tokio::sync::Mutex::new(&mut observer);
+    let observer = tokio::sync::Mutex::new(PgConnection::connect(&postgres.url()).await?);
     await_true("16 queries run", PATIENCE, || async {
-        Ok(sqlx::query_scalar::<_, i64>(waiting).fetch_one(&mut **observer.lock().await).await? == 16)
+        Ok(sqlx::query_scalar::<_, i64>(waiting).fetch_one(&mut *observer.lock().await).await? == 16)
     })
     .await?;
     assert_eq!(server.admin.get("/readyz").await?.status, 200);
@@ -120,10 +153,10 @@ async fn a_client_that_stops_reading_is_disconnected() -> Result<()> {
         let mut curl = server.admin.with(&[protocol]).command(&format!("{R}/api/v1/configmaps"));
         clients.push(curl.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?);
     }
-    tokio::time::sleep(std::time::Duration::from_secs(25)).await;
-    await_true("both queries have ended", PATIENCE, || async {
+    tokio::time::timeout(PATIENCE, await_reset(&server, &format!("{R}/api/v1/configmaps"))).await??;
+    await_true("all three queries have ended", PATIENCE, || async {
         tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-        Ok(server.admin.get("/metrics").await?.body.contains("etcd_sync_catalog_queries_total 2\n"))
+        Ok(server.admin.get("/metrics").await?.body.contains("etcd_sync_catalog_queries_total 3\n"))
     })
     .await?;
     for mut client in clients {

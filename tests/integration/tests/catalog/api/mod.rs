@@ -2,6 +2,7 @@
 
 mod certificates;
 mod client;
+mod failed_primary;
 mod history;
 mod limits;
 mod planes;

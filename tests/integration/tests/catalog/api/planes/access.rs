@@ -33,7 +33,7 @@ const MATRIX: [(&str, &[Case]); 6] = [
         // May read the pair's paths, and no objects.
         "visitor",
         &[
-            ("/api/v1/namespaces/shop/pods", Err("cannot")),
+            ("/api/v1/namespaces/shop/pods", Err("list resource \"pods\"")),
             ("/clusters/site-b/api/v1/namespaces/shop/pods/web", Err("get resource \"pods\" named \"web\"")),
             ("/clusters/edge/api/v1/pods", Err("\"resources/edge\"")),
             ("~/any?groups=*", Err("cannot")),
