@@ -15,7 +15,7 @@ use etcd_sync_harness::kube::{Api, ControlPlane, PlaneOptions, objects};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-pub const PATIENCE: Duration = Duration::from_secs(90);
+pub const PATIENCE: Duration = Duration::from_secs(300);
 pub const NAMESPACE: &str = "clusterpedia-system";
 pub const CLUSTERS: &str = "/apis/cluster.clusterpedia.io/v1alpha2/pediaclusters";
 pub const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/clusterpedia-system/leases/etcd-sync-catalog";

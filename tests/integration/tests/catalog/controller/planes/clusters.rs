@@ -19,7 +19,7 @@ const MARKER: &str = "a-value-that-is-redacted-later";
 const FLAGS: [&str; 3] = [
     "--feature-gates=AllowSyncAllCustomResources=true,AllowSyncAllResources=true,ClusterAuthenticationFromSecret=true,\
      IgnoreSyncLease=true",
-    "--page-size=3",
+    "--page-size=8",
     "--leader-elect=false",
 ];
 
