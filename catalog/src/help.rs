@@ -59,7 +59,11 @@ pub const HELP: Help = Help {
                 ("List the changes that a failover would lose", "etcd-sync-catalog unreplicated site-a"),
                 ("Print them for a script", "etcd-sync-catalog unreplicated primary -o json"),
             ],
-            exit_codes: &[(0, "All known changes are replicated."), (1, "Some are not, or a feed is stale."), NO_VERDICT],
+            exit_codes: &[
+                (0, "All known changes are replicated."),
+                (1, "Some are not, or a feed is stale."),
+                NO_VERDICT,
+            ],
         },
         Page {
             command: "etcd-sync-catalog impact",

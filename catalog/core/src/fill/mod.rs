@@ -5,8 +5,6 @@ mod history;
 mod identity;
 mod layout;
 mod sequencer;
-#[cfg(test)]
-mod simulation;
 
 pub use history::{Evidence, EvidenceTracker, HistoryMatch, Observation};
 pub use identity::Identity;

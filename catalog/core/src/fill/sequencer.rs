@@ -123,7 +123,7 @@ impl Sequencer {
         self.fill.as_ref().is_some_and(|fill| matches!(fill.read, Read::Idle))
     }
 
-    /// The read to send now. Changes are held back until its response or failure is passed in.
+    /// The read to send now. Changes are buffered until its response or failure is passed in.
     pub fn next_read(&mut self) -> Option<ReadRange> {
         let fill = self.fill.as_mut().filter(|fill| matches!(fill.read, Read::Idle))?;
         let (id, request) = fill.pager.next_read(Backlog::default())?;

@@ -7,9 +7,8 @@ use std::ops::AddAssign;
 use bytes::Bytes;
 use common_etcd_core::kv::{Event, KeyValue, Revision};
 use common_etcd_core::request::{Page, ReadRange};
+use etcd_sync_catalog_core::fill::{Layout, Sequencer, Step, row_key};
 use etcd_sync_core::link::state::StateKeys;
-
-use super::{Layout, Sequencer, Step, row_key};
 
 /// The directories of the keys. The last three hold no objects.
 const DIRECTORIES: [&str; 10] = [
