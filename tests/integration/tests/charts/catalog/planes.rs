@@ -10,6 +10,7 @@ use etcd_sync_harness::kube::objects::{APPS, config_map, namespace};
 use etcd_sync_harness::kube::{Api, NODE, PairOptions, path};
 use etcd_sync_harness::postgres::Postgres;
 use etcd_sync_harness::sites::{Sites, decoded, secret};
+use etcd_sync_harness::soak;
 use etcd_sync_harness::virtual_ip::VirtualIp;
 use serde_json::{Value, json};
 
@@ -18,7 +19,7 @@ use crate::helm::Helm;
 use crate::live::Live;
 use crate::release::told;
 use crate::schemas::Schemas;
-use crate::{NAMESPACE, template};
+use crate::{NAMESPACE, object, template};
 
 const HOST_PATH: &str = "/var/lib/etcd-sync-catalog";
 const CRD: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/pediaclusters.cluster.clusterpedia.io";
@@ -69,13 +70,17 @@ impl Installation<'_> {
 
     async fn run(&self) -> Result<()> {
         self.renderings_are_valid().await?;
+        for storage in node_storage().into_iter().chain([json!({}), postgres_storage()]) {
+            self.pods_are_restricted(&storage).await.with_context(|| storage.to_string())?;
+        }
         self.install_and_upgrade(&json!({})).await.context("claim")?;
         self.rule_changes_take_effect().await.context("rules")?;
         self.standby.uninstall(&self.helm).await?;
         self.api().need(&format!("/api/v1/namespaces/{NAMESPACE}/persistentvolumeclaims/{NAME}")).await?;
 
         self.only_own_crds_are_accepted().await.context("CRDs")?;
-        for storage in [json!({"type": "hostPath", "hostPath": {"node": NODE}}), json!({"type": "emptyDir"})] {
+        // These differ from a claim only in their volume, so only `make soak` installs them.
+        for storage in node_storage().into_iter().filter(|_| soak::is_enabled()) {
             self.install_and_upgrade(&storage).await.with_context(|| storage.to_string())?;
             self.standby.uninstall(&self.helm).await?;
         }
@@ -83,8 +88,7 @@ impl Installation<'_> {
         let postgres = Postgres::start().await?;
         let config = json!({"type": "postgres", "dsn": postgres.url()}).to_string();
         secret(&self.sites.pair, "database", &[("storage-config.yaml", config.into_bytes())]).await?;
-        let storage = json!({"type": "postgres", "postgres": {"existingSecret": "database"}});
-        self.install_and_upgrade(&storage).await.context("PostgreSQL")?;
+        self.install_and_upgrade(&postgres_storage()).await.context("PostgreSQL")?;
         self.await_output(&format!("kubectl get --raw {PRICES}"), "\"prices\"").await.context("APIService")?;
         self.namespaces_can_be_deleted_without_the_api_service().await
     }
@@ -123,7 +127,6 @@ impl Installation<'_> {
     async fn install_and_upgrade(&self, storage: &Value) -> Result<()> {
         self.standby.install(&self.helm, &self.values(storage, "24h"), &[]).await?;
         self.await_rollout().await?;
-        self.pods_are_restricted(storage["type"] == "hostPath").await?;
         self.await_output(&self.query_as_user().await?, "\"prices\"").await?;
 
         let certificate = format!("/api/v1/namespaces/{NAMESPACE}/secrets/etcd-sync-catalog-tls");
@@ -168,9 +171,11 @@ impl Installation<'_> {
     }
 
     /// The profile `restricted` forbids a host path, but nothing else in the pod.
-    async fn pods_are_restricted(&self, has_host_path: bool) -> Result<()> {
-        let deployment = self.api().need(&format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments/{NAME}")).await?;
-        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": NAME}, "spec": template(&deployment)["spec"]});
+    async fn pods_are_restricted(&self, storage: &Value) -> Result<()> {
+        let values = self.helm.values("restricted.json", &self.values(storage, "24h").to_string())?;
+        let objects = self.helm.render(NAMESPACE, &["--values", &values.to_string_lossy()])?;
+        let (deployment, has_host_path) = (object(&objects, "Deployment", NAME)?, storage["type"] == "hostPath");
+        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": NAME}, "spec": template(deployment)["spec"]});
         let answer = self.api().request("POST", "/api/v1/namespaces/restricted/pods?dryRun=All", Some(&pod)).await?;
         let only_violation = r#": restricted volume types (volume "database" uses restricted volume type "hostPath")"#;
         ensure!(
@@ -213,7 +218,7 @@ impl Installation<'_> {
         // A changed pod gets its new files at once.
         let refresh = |app: &str| format!("kubectl -n {NAMESPACE} annotate pod -l app={app} refresh=1");
         self.standby.typed(&refresh(NAME)).await?;
-        self.await_output(&format!("{unreplicated} 2>&1; test $? = 2"), "scope").await?;
+        self.await_output(&format!("{unreplicated} || true"), "the synchronizer's scope fingerprint is").await?;
         self.standby.typed(&refresh("etcd-sync")).await?;
         self.await_output(&unreplicated, "").await
     }
@@ -273,4 +278,12 @@ impl Installation<'_> {
         })
         .await
     }
+}
+
+fn node_storage() -> [Value; 2] {
+    [json!({"type": "hostPath", "hostPath": {"node": NODE}}), json!({"type": "emptyDir"})]
+}
+
+fn postgres_storage() -> Value {
+    json!({"type": "postgres", "postgres": {"existingSecret": "database"}})
 }
