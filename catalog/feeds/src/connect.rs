@@ -96,7 +96,8 @@ pub(crate) async fn connect(
 /// Reads a cluster's identity and newest revision.
 pub(crate) async fn identify(site: &Site, etcd: &Etcd, rows: &mut RowBuilder) -> Result<(Identity, Revision), Error> {
     let header = etcd.identity().await?;
-    let mut identity = Identity { cluster_id: cluster_id_text(header.cluster_id), ..Identity::default() };
+    let prefix = site.scope.kubernetes_prefixes().next().unwrap_or_default().to_owned();
+    let mut identity = Identity { cluster_id: cluster_id_text(header.cluster_id), prefix, ..Identity::default() };
     for key in identity_keys(site) {
         if let (Some(kv), _) = etcd.get(&key).await? {
             rows.decryption.prepare([&kv].into_iter()).await;
@@ -106,7 +107,7 @@ pub(crate) async fn identify(site: &Site, etcd: &Etcd, rows: &mut RowBuilder) ->
     Ok((identity, header.revision))
 }
 
-/// Fails if a cluster has none of the recorded identifiers.
+/// Fails if a cluster is not the recorded one.
 pub(crate) fn check_identity(site: &Site, resume: &Resume, found: &Identity) -> Result<(), Box<OtherCluster>> {
     let Some(known) = resume.identity.clone().filter(|known| !known.matches(found)) else { return Ok(()) };
     Err(Box::new(OtherCluster { name: site.name.clone(), side: site.side.name(), known, found: found.clone() }))
@@ -123,6 +124,7 @@ pub(crate) fn update_identity(identity: &mut Identity, kv: &KeyValue, rows: &mut
     let identifier = |text: &[u8]| {
         Some(row_key(text).chars().take(IDENTIFIER_CHARS_MAX).collect::<String>()).filter(|text| !text.is_empty())
     };
+    identity.has_kube_system |= kv.key != IDENTITY;
     if kv.key == IDENTITY {
         identity.sync_id = identifier(&kv.value);
     } else if let Some(header) = rows.decryption.decrypt(&kv.key, kv).ok().and_then(|v| common_object::header(&v).ok())

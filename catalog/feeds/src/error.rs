@@ -55,7 +55,8 @@ pub(crate) enum Interruption {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the rows of {name} are from another cluster ({known}) than the one at --{side}-endpoints ({found}). Check whether \
-     --primary-name and --standby-name are swapped. If the cluster was replaced, run `etcd-sync-catalog forget {name}`"
+     --primary-name and --standby-name are swapped. If the cluster was wiped or replaced, the rows are its last \
+     record; when you no longer need them, run `etcd-sync-catalog forget {name}`"
 )]
 pub(crate) struct OtherCluster {
     pub name: String,

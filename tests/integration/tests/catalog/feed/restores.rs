@@ -202,3 +202,20 @@ async fn swapped_names_are_refused_and_change_no_row() -> Result<()> {
     ensure!(catalog.database.rows(PRIMARY).await?.1 == before[0].1);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wiped_cluster_with_the_same_id_changes_no_row_until_it_is_restored() -> Result<()> {
+    let mut fixture = Fixture::start().await?;
+    fixture.write_more().await?;
+    let (known, rows) = fixture.catalog.database.rows(PRIMARY).await?;
+    fixture.cluster.wipe().await?;
+    let is_refusal = |problem: &String| {
+        problem.contains(&format!("(etcd cluster {} without the namespace kube-system)", known.etcd_cluster_id))
+    };
+    fixture.catalog.await_feed(PRIMARY, "is refused", |feed| feed.problem.as_ref().is_some_and(is_refusal)).await?;
+    let (feed, kept) = fixture.catalog.database.rows(PRIMARY).await?;
+    ensure!(feed.position == known.position && kept == rows);
+
+    fixture.restore(&[]).await?;
+    fixture.expect_timeline(&["revision went back"]).await
+}
