@@ -101,7 +101,8 @@ pub(super) fn plan<'a>(
                 }
                 continue;
             }
-            (Some(old), _) if !is_omitted(retention, old, next) => {
+            // A row of an earlier timeline is the last record of the cluster before its restore.
+            (Some(old), _) if old.position(timeline).timeline < timeline || !is_omitted(retention, old, next) => {
                 let deleted = next.is_none_or(|new| is_another_object(old, &new.row));
                 let ended = Ended { position, time_ms: now_ms, deleted };
                 match retention.has_history() {

@@ -15,6 +15,7 @@ on_both_engines!(
     size_limit_takes_old_versions_first,
     busy_cluster_keeps_the_history_of_a_failed_one,
     noisy_changes_are_excluded,
+    new_timeline_keeps_excluded_resources,
     horizon_follows_without_a_history,
 );
 
@@ -103,6 +104,16 @@ async fn noisy_changes_are_excluded(database: &Database) -> Result<()> {
     apply(&store, &feed("c", 1, 6), &[node(6, false)]).await?;
     apply(&store, &feed("c", 1, 10), &[node(7, false), node(8, true), node(9, true), delete("nodes//n1", 10)]).await?;
     assert_eq!(summarize(&versions(&store, "c", "nodes//n1").await?), "n1@9 n1@7");
+    Ok(())
+}
+
+async fn new_timeline_keeps_excluded_resources(database: &Database) -> Result<()> {
+    let store = database.writer().await?;
+    let node = |revision| put("nodes//n1", revision, json!({"status": revision}));
+    apply(&store, &feed("c", 0, 9), &[put("events/shop/crash", 8, json!({})), node(9)]).await?;
+    apply(&store, &feed("c", 1, 3), &[delete("events/shop/crash", 1), node(2), node(3)]).await?;
+    assert_eq!(summary(&store, &Query { removed: true, ..Query::default() }).await?, "crash@8");
+    assert_eq!(summarize(&versions(&store, "c", "nodes//n1").await?), "n1@3 n1@9");
     Ok(())
 }
 
