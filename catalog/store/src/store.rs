@@ -1,8 +1,10 @@
 //! The handle of an open database.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use etcd_sync_catalog_core::row::Position;
 
 use crate::database::{Database, Engine, Record, Value};
 use crate::error::Error;
@@ -46,8 +48,8 @@ pub enum Space {
 #[derive(Default)]
 pub(crate) struct Memory {
     pub fills: Fills,
-    /// The clusters for which this process has committed a batch.
-    pub written: HashSet<String>,
+    /// The position of the last batch that this process has committed, by cluster.
+    pub written: HashMap<String, Position>,
     /// The number of changes since the planner's statistics were renewed.
     pub unanalyzed: u64,
     pub space: Space,

@@ -44,8 +44,8 @@ pub struct Batch<'a> {
 impl Store {
     /// Commits a batch. Without changes, it only saves the feed's state. A row that the database rejects is flagged.
     ///
-    /// A batch is refused if its position is behind the stored one, or if another process has forgotten the cluster.
-    /// After any error, the feed must continue from its stored state.
+    /// A batch is refused if its position is behind the stored one, if another process has forgotten the cluster, or if
+    /// the database has lost earlier batches. After any error, the feed must continue from its stored state.
     pub async fn apply(&self, batch: Batch<'_>) -> Result<(), Error> {
         let (began, cluster) = (Instant::now(), &batch.feed.cluster);
         match self.attempt(batch, true).await {
@@ -56,7 +56,7 @@ impl Store {
             result => result?,
         }
         let mut memory = self.memory();
-        memory.written.insert(cluster.clone());
+        memory.written.insert(cluster.clone(), batch.feed.position);
         memory.unanalyzed += batch.changes.len() as u64;
         metrics::counter!(CHANGES_TOTAL, "cluster" => cluster.clone()).increment(batch.changes.len() as u64);
         if !batch.changes.is_empty() {
@@ -127,18 +127,28 @@ impl Store {
         ledger.save(transaction, cluster, Some(feed)).await
     }
 
-    /// Refuses the batch of a writer that another process has overtaken.
+    /// Refuses the batch of a writer that another process has overtaken, or whose commits the database has lost.
     fn fence(&self, stored: Option<&Ledger>, batch: Batch<'_>) -> Result<(), Error> {
         let Feed { cluster, position, fill, .. } = batch.feed;
         let starts_over =
             batch.changes.is_empty() && (position.revision == 0 || fill.is_some_and(|fill| fill.done == 0));
+        let written = self.memory().written.get(cluster).copied();
         match stored {
             Some(stored) if *position < stored.position => Err(unavailable(format!(
                 "the database has {cluster:?} at revision {} of timeline {}, but this feed is at revision {} of timeline {}: \
                  check that only one catalog writes this cluster",
                 stored.position.revision, stored.position.timeline, position.revision, position.timeline
             ))),
-            None if self.memory().written.contains(cluster) && !starts_over => Err(unavailable(format!(
+            // The pool reconnects silently, also to a replica or a backup that lacks the last commits.
+            Some(stored) if written.is_some_and(|written| stored.position < written) => {
+                self.memory().written.remove(cluster);
+                Err(unavailable(format!(
+                    "the database has lost the last changes of {cluster:?}, as after a failover to a replica, so they \
+                     are read again from revision {}",
+                    stored.position.revision
+                )))
+            }
+            None if written.is_some() && !starts_over => Err(unavailable(format!(
                 "another process deleted the data of {cluster:?}, so its feed must start again"
             ))),
             _ => Ok(()),

@@ -19,6 +19,7 @@ on_both_engines!(
     snapshot_ignores_later_batches,
     writers_take_turns,
     overtaken_writer_is_refused,
+    lost_commits_are_noticed,
     forget_deletes_one_cluster,
     table_has_the_upstream_columns,
 );
@@ -177,6 +178,20 @@ async fn overtaken_writer_is_refused(database: &Database) -> Result<()> {
     assert!(error.contains("must start again"), "{error}");
     old.begin_fill("c", "", None, false).await?;
     Ok(apply(&old, &feed("c", 0, 4), &[put("pods/shop/b", 4, json!({}))]).await?)
+}
+
+async fn lost_commits_are_noticed(database: &Database) -> Result<()> {
+    let store = database.writer().await?;
+    let changes = [1, 2, 3].map(|revision| put(&format!("pods/shop/p{revision}"), revision, json!({})));
+    apply(&store, &feed("c", 1, 1), &changes[..1]).await?;
+    apply(&store, &feed("c", 1, 2), &changes[1..2]).await?;
+    // The state of a replica that lacks the second batch.
+    database.sql("DELETE FROM resources WHERE revision = 2; UPDATE catalog_feeds SET revision = 1, row_count = 1")?;
+    let error = apply(&store, &feed("c", 1, 3), &changes[2..]).await.unwrap_err().to_string();
+    assert!(error.contains("lost the last changes"), "{error}");
+    apply(&store, &feed("c", 1, 3), &changes[1..]).await?;
+    assert_eq!(summary(&store, &Query::default()).await?, "p1@1 p2@2 p3@3");
+    Ok(())
 }
 
 async fn forget_deletes_one_cluster(database: &Database) -> Result<()> {
