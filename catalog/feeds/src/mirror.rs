@@ -7,7 +7,7 @@ use bytes::Bytes;
 use common_etcd::Etcd;
 use common_etcd_core::kv::{KeyRange, KeyValue, Revision};
 use common_etcd_core::request::ReadRange;
-use etcd_sync_catalog_core::feed::{FillProgress, Source};
+use etcd_sync_catalog_core::feed::{Feed, FillProgress, Source};
 use etcd_sync_catalog_store::{Error as StoreError, Space};
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
@@ -40,7 +40,7 @@ impl Mirror {
         rows: &mut RowBuilder,
     ) -> Result<(), StoreError> {
         let is_recent = self.finished.is_some_and(|(_, at)| at.elapsed() < REFRESH_INTERVAL);
-        let is_needed = writer.resume.identity.is_none() && !is_recent && writer.store.space() != Space::Full;
+        let is_needed = is_replaceable(&writer.feed) && !is_recent && writer.store.space() != Space::Full;
         let Some(standby) = site.standby.as_ref().filter(|_| is_needed) else { return Ok(()) };
         match self.fill(site, standby, writer, rows).await {
             Ok(()) => Ok(()),
@@ -97,6 +97,11 @@ impl Mirror {
     }
 }
 
+/// Whether a feed has no rows from the cluster itself. This does not rely on `Feed::resume`, which can be unreadable.
+fn is_replaceable(feed: &Feed) -> bool {
+    feed.source == Source::Mirror || feed.position.revision == 0
+}
+
 /// The standby's newest revision that holds only replicated data, with its checkpoint. `None`: no copy is complete.
 async fn last_replicated(site: &Site, standby: &Etcd) -> Result<Option<(Revision, Checkpoint)>, Interruption> {
     let (role, head) = standby.get(&site.keys.role).await?;
@@ -130,5 +135,21 @@ fn add_copy(site: &Site, writer: &mut Writer, rows: &mut RowBuilder, kv: &KeyVal
     if let Some(decoded) = rows.build(site, &live).filter(|decoded| decoded.row.row.in_scope == Some(true)) {
         let kinds = rows.new_kinds(site, &decoded);
         writer.put(decoded, kinds);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_sync_catalog_core::row::Position;
+
+    use super::*;
+
+    #[test]
+    fn a_mirror_never_replaces_the_primarys_own_rows() {
+        let resume = serde_json::json!({ "identity": "from another release" });
+        let followed = Feed { position: Position { timeline: 0, revision: 7 }, resume, ..Feed::default() };
+        assert!(!is_replaceable(&followed));
+        assert!(is_replaceable(&Feed { source: Source::Mirror, ..followed }));
+        assert!(is_replaceable(&Feed::default()));
     }
 }
