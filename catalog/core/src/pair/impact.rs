@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::compare::{Comparison, Ignore, Sides};
 use super::replication::Replication;
 use crate::decode::to_value;
+use crate::kind::GroupResource;
 use crate::row::Row;
 
 /// The standby's state of an object.
@@ -75,6 +76,9 @@ impl Fate {
         // Only the checkpoint tells whether a redacted or unreadable value has arrived.
         let has_arrived = replication.map(|replication| replication.change(object).is_none());
         let is_equal = match sides.compare(Ignore::Status) {
+            Comparison::Same if object.row.resource == GroupResource::new("", "secrets") => {
+                has_arrived == Some(true) && replication.is_some_and(|link| !link.may_have_skipped(&object.row))
+            }
             Comparison::Same => has_arrived != Some(false),
             Comparison::Unknown => has_arrived == Some(true) && replication.is_some_and(|link| !link.skips_changes()),
             _ => false,

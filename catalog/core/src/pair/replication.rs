@@ -194,6 +194,11 @@ impl Replication {
         !self.paused_kinds.is_empty() || !self.too_large.is_empty()
     }
 
+    /// Whether the standby may lack a row's changes from before the checkpoint.
+    pub fn may_have_skipped(&self, row: &Row) -> bool {
+        self.too_large.contains(&row.key) || self.paused_kinds.0.contains_key(&row.resource.to_string())
+    }
+
     /// Classifies a current row, or the last version of a deleted one. `None`: it is replicated, or not in scope.
     pub fn change(&self, stored: &StoredRow) -> Option<ChangeKind> {
         let kind = match (stored.ended.is_some(), stored.row.create_revision > self.applied.revision) {

@@ -3,6 +3,8 @@ use serde_json::{Value, json};
 use super::*;
 use crate::feed::{FillProgress, TimelineStart};
 use crate::pair::samples::{row, with};
+use crate::pair::{Fate, Sides};
+use crate::query::parse_group_resource;
 use crate::row::Ended;
 
 const KEY: &str = "/registry/deployments/shop/web";
@@ -116,6 +118,21 @@ fn skipped_changes_are_named() {
     let edited = [("l/edited//big", json!({"valueBytes": 9}).to_string()), ("l/edited//other", String::new())];
     assert!(find(&primary(), json!({}), &[paused]).unwrap().skips_changes() && !streaming().skips_changes());
     assert_eq!(find(&primary(), json!({}), &edited).unwrap().too_large, ["/big"]);
+}
+
+#[test]
+fn a_secret_counts_as_replicated_only_if_the_checkpoint_covers_it() {
+    let secret =
+        |cluster| with(row(cluster, "web", 1, json!({})), |row| row.resource = parse_group_resource("secrets"));
+    let sides = Sides { left: Some(secret("a")), right: Some(secret("b")) };
+    let fate = |entry: (&str, Value)| {
+        Fate::of(&sides, Some(&find(&primary(), json!({}), &[(entry.0, entry.1.to_string())]).unwrap()))
+    };
+    let pause = json!({"why": "unreadable", "key": KEY, "problem": "no key"});
+    assert_eq!(fate(("l/paused-kinds", json!({"jobs.batch": pause}))), Some(Fate::Replicated));
+    assert_eq!(fate(("l/paused-kinds", json!({"secrets": pause}))), Some(Fate::Different));
+    assert_eq!(fate((&format!("l/edited/{KEY}"), json!({"valueBytes": 9}))), Some(Fate::Different));
+    assert_eq!(Fate::of(&sides, None), Some(Fate::Different));
 }
 
 #[test]
