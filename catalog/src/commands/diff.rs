@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use common_text::count;
-use etcd_sync_catalog_core::feed::Feed;
+use etcd_sync_catalog_core::feed::{Feed, Source};
 use etcd_sync_catalog_core::pair::{Comparison, Freshness, Ignore, Sides, State, comparable, partner};
 use etcd_sync_catalog_core::row::StoredRow;
 use serde::Serialize;
@@ -94,6 +94,13 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         for excluded in feed.excluded_resources.iter().filter(is_selected) {
             warn(&format!("the catalog does not store the {excluded} of {}", feed.cluster));
             is_complete &= args.kind.is_none();
+        }
+        // Unlike an etcd feed, a PediaCluster's feed reads only the resources that it names.
+        if feed.source == Source::Kubernetes {
+            for unread in resources.difference(&reader.resources(&[feed])) {
+                warn(&format!("the catalog does not store the {unread} of {}", feed.cluster));
+                is_complete &= args.kind.is_none();
+            }
         }
     }
     report.printer.fields(&json!({"feeds": assessed}))?;

@@ -1,8 +1,12 @@
-//! Situations in which an empty list from `unreplicated` would be wrong.
+//! Situations in which an empty list from `unreplicated` or `diff` would be wrong.
 
 use anyhow::Result;
+use common_runtime::clock::now_ms;
+use etcd_sync_catalog_core::feed::{Feed, Source};
+use etcd_sync_catalog_core::kind::{GroupResource, Kind};
+use etcd_sync_catalog_store::{Access, Batch, StorageArgs, Store, WriteArgs};
 use etcd_sync_core::link::paused::{Pause, Paused};
-use etcd_sync_harness::catalog::{Catalog, PRIMARY, STANDBY};
+use etcd_sync_harness::catalog::{Catalog, Database, PRIMARY, STANDBY};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::link::Link;
@@ -96,4 +100,18 @@ async fn paused_kinds_are_named_and_a_restored_primary_gives_no_verdict() -> Res
     let newcomer = Catalog::for_pair(&link, &[])?;
     newcomer.await_pair(&link).await?;
     says(&newcomer.database, UNREPLICATED, 2, &["another etcd history", "lacks the replicated change"]).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_kind_that_no_feed_reads_is_not_reported_as_equal() -> Result<()> {
+    let database = Database::sqlite()?;
+    let store = Store::open(&StorageArgs::url(database.url()), Access::Write(&WriteArgs::default())).await?;
+    let kinds = [Kind { resource: GroupResource::new("", "pods"), ..Kind::default() }];
+    for cluster in ["one", "two"] {
+        let now_ms = now_ms().cast_signed();
+        let feed =
+            Feed { cluster: cluster.into(), source: Source::Kubernetes, last_contact_ms: now_ms, ..Feed::default() };
+        store.apply(Batch { feed: &feed, changes: &[], kinds: &kinds, now_ms }).await?;
+    }
+    says(&database, "diff one two secrets", 2, &["does not store the secrets of one"]).await.map(drop)
 }
