@@ -85,7 +85,7 @@ impl Daemon {
             look.set_replaced(Replaced::Recreated(checkpoint.applied()));
         }
         let (mut values, mut bytes) = (Vec::new(), 0);
-        let mut collect = |kv: &KeyValue, loss: Loss| {
+        let collect = |kv: &KeyValue, loss: Loss| {
             ensure!(
                 !terms.only_if_restored || loss == Loss::Replaced,
                 "{} is still deleted on the primary",
@@ -105,10 +105,7 @@ impl Daemon {
             );
             Ok(())
         };
-        look.losses(&mut collect).await?;
-        if terms.only_if_restored {
-            look.waiting_losses(collect).await?;
-        }
+        look.losses(collect).await?;
         Ok(values)
     }
 }

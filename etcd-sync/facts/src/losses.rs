@@ -1,5 +1,7 @@
 //! What a yes to a question would take away: both clusters key by key.
 
+use std::collections::HashSet;
+
 use anyhow::{Context, Result};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
@@ -81,14 +83,28 @@ impl<'a> Look<'a> {
         self.judge.replaced = replaced;
     }
 
-    /// Gives every value of the standby that would be lost, in key order.
+    /// Gives every value of the standby that would be lost. A waiting value comes under its object's key, and takes
+    /// precedence over a live object there, because a key is saved only once.
     ///
     /// # Errors
     /// Why one of the clusters cannot be read, or what `each` gave.
     pub async fn losses(&self, mut each: impl FnMut(&KeyValue, Loss) -> Result<()>) -> Result<()> {
         let judge = &self.judge;
+        let waiting = waiting_values(&self.pair.standby, &self.pair.keys).await?;
         self.pages(judge.scope.ranges(), |mut chunk| {
-            chunk.lead.retain(|kv| judge.is_in_scope(kv));
+            let mut reported = HashSet::new();
+            let first = waiting.partition_point(|kv| kv.key < chunk.range.start);
+            for kv in waiting[first..].iter().take_while(|kv| chunk.range.contains(&kv.key)) {
+                let loss = match chunk.follow.binary_search_by(|primary| primary.key.cmp(&kv.key)) {
+                    Ok(index) => judge.judge(kv, Some(&chunk.follow[index])),
+                    Err(_) => Some(Loss::Deleted),
+                };
+                if let Some(loss) = loss {
+                    each(kv, loss)?;
+                    reported.insert(&kv.key);
+                }
+            }
+            chunk.lead.retain(|kv| judge.is_in_scope(kv) && !reported.contains(&kv.key));
             chunk.follow.retain(|kv| judge.is_in_scope(kv));
             for joined in join(chunk) {
                 let (standby, primary) = match joined {
@@ -103,23 +119,6 @@ impl<'a> Look<'a> {
             Ok(())
         })
         .await
-    }
-
-    /// The same for the values that wait for the promotion, under the keys that they would get.
-    ///
-    /// # Errors
-    /// Why one of the clusters cannot be read, or what `each` gave.
-    pub async fn waiting_losses(&self, mut each: impl FnMut(&KeyValue, Loss) -> Result<()>) -> Result<()> {
-        for waiting in waiting_values(&self.pair.standby, &self.pair.keys).await? {
-            let primary = self.pair.primary.get(&waiting.key).await?.0;
-            self.encryption.unwrap_keys(primary.as_slice()).await;
-            let loss =
-                if primary.is_some() { self.judge.judge(&waiting, primary.as_ref()) } else { Some(Loss::Deleted) };
-            if let Some(loss) = loss {
-                each(&waiting, loss)?;
-            }
-        }
-        Ok(())
     }
 
     /// Both sides in lockstep at their newest revisions, the standby first.

@@ -78,6 +78,8 @@ pub struct Item {
     uid: String,
     owners: Vec<String>,
     closed: bool,
+    /// Whether the object must not be live on a standby.
+    pub waits: bool,
 }
 
 impl Item {
@@ -92,6 +94,7 @@ impl Item {
             uid: header.map_or(String::new(), |header| header.uid.clone()),
             owners: owners.into_iter().map(|owner| owner.uid).collect(),
             closed,
+            waits: false,
         }
     }
 
@@ -133,6 +136,8 @@ pub enum State {
     OnPrimary,
     /// Not in scope: refused.
     OutOfScope,
+    /// The object must not be live on a standby: refused.
+    Waits,
     /// It was put back and is gone again.
     Vanished,
 }
@@ -154,6 +159,10 @@ impl State {
             }
             State::OnPrimary => "skipped: the primary has the key, so the synchronizer copies it",
             State::OutOfScope => "refused: not in scope with the current flags (--prefix, --rule, ...)",
+            State::Waits => {
+                "refused: the standby's controllers would act on it, and could destroy a real volume; restore it on \
+                 the primary (docs/troubleshooting.md#restoring-single-keys)"
+            }
             State::Vanished => {
                 "restored, but deleted again: the standby's garbage collector still treats its owner as deleted; \
                  restart the standby's kube-controller-manager, then run the command again"

@@ -15,6 +15,7 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+use etcd_sync_core::link::waiting::waits;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Decoded};
 use etcd_sync_planner::prune::standby;
@@ -219,7 +220,9 @@ async fn item(scope: &Scope, encryption: &Encryption, kv: &KeyValue) -> Item {
     }
     encryption.unwrap_keys(from_ref(kv)).await;
     let Decoded { header, undecryptable } = content::decode(&encryption.keyring, kv);
-    Item::new(kv, header.as_ref(), undecryptable)
+    let mut item = Item::new(kv, header.as_ref(), undecryptable);
+    item.waits = waits(scope, &kv.key, header.as_ref());
+    item
 }
 
 /// What the standby has on record, if the keys of the file may be put back into it.
@@ -261,7 +264,10 @@ impl Work<'_> {
             let item = &self.items[i];
             let (found, _) = self.pair.standby.get(&item.key).await?;
             let on_primary = found.is_none() && self.primary.has(&item.key).await?;
-            anyhow::Ok(item.state(self.scope, found.as_ref(), on_primary))
+            anyhow::Ok(match item.state(self.scope, found.as_ref(), on_primary) {
+                State::Absent if item.waits && !self.serves => State::Waits,
+                state => state,
+            })
         };
         let states = iter(0..self.items.len()).map(state).buffered(READS_AT_ONCE);
         states.try_collect().await.context("the clusters cannot be read: nothing was restored")

@@ -18,6 +18,8 @@ use etcd_sync_harness::terminal::Terminal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::waiting::volume;
+
 const OTHER_HISTORY: &str = "history is not the one this standby was synchronized from";
 
 /// In every value of these tests, and in no output but the file of saved values.
@@ -245,6 +247,35 @@ async fn the_values_go_through_a_pipe() -> Result<()> {
     let restored = link.run("restore", &[&file, "--yes"]).await?;
     ensure!(restored.code == Some(0) && restored.stdout.contains("20  restored"), "{restored:?}");
     assert_eq!(link.difference().await?.surplus, config_keys(40)[20..]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn waiting_volumes_are_saved_and_never_restored_on_the_standby() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let fixture = Fixture { link, folder: tempfile::tempdir()?, kept: 20, all: 20 };
+    let link = &fixture.link;
+    let [older, newer, created] =
+        [("a", "old"), ("a", "new"), ("b", "new")].map(|(name, disk)| volume(name, disk, None));
+    fill(&link.primary, &config_keys(fixture.kept)).await?;
+    link.primary.put(&older.0, older.1).await?;
+    link.primary.snapshot_save(&fixture.folder.path().join("snapshot.db")).await?;
+    for (key, value) in [&newer, &created] {
+        link.primary.put(key, value.clone()).await?;
+    }
+    let daemon = link.daemon(&[])?;
+    daemon.wait_line("Start Sync update", PATIENCE).await?;
+    fixture.restore_primary(&daemon).await?;
+
+    fixture.accept("saved.jsonl").await?;
+    let file = fixture.file("saved.jsonl");
+    let saved = saved_keys::whole(Path::new(&file));
+    ensure!(saved.len() == 2, "{} values were saved", saved.len());
+
+    link.await_caught_up(PATIENCE).await.with_context(|| daemon.tail())?;
+    let restored = link.run("restore", &[&file, "--yes"]).await?;
+    ensure!(restored.code == Some(1) && restored.says("could destroy a real volume"), "{restored:?}");
+    ensure!(link.standby.get(&created.0).await?.is_none(), "a volume is live on the standby");
     Ok(())
 }
 
