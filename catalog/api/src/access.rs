@@ -22,6 +22,10 @@ use crate::status::{Result, Status};
 const REVIEWS_AT_ONCE: usize = 8;
 /// The most versions of a Namespace that are examined. One with more counts as recreated.
 const NAMESPACE_VERSIONS_MAX: u32 = 1_000;
+/// Each cluster creates these Namespace objects itself. Only their contents can be replicated.
+const BUILT_IN_NAMESPACES: [&str; 4] = ["default", "kube-node-lease", "kube-public", "kube-system"];
+
+const NOT_REPLICATED: &str = "for the other cluster's objects in a namespace that is not replicated";
 
 /// The objects that a request asks for.
 #[derive(Clone, Copy, Debug)]
@@ -179,13 +183,10 @@ impl Check<'_> {
     /// The reason why permissions in the wanted namespaces do not cover this cluster's rows.
     async fn obstacle(&self) -> Result<Option<&'static str>> {
         for namespace in self.wanted.namespaces {
-            if !self.feed.local {
-                if self.feeds.iter().any(|feed| feed.excluded_namespaces.contains(namespace)) {
-                    return Ok(Some("for the other cluster's objects in a namespace that is not replicated"));
-                }
-                if self.differs_from_local(namespace).await? {
-                    return Ok(Some("because the local namespace of this name is not the other cluster's"));
-                }
+            if !self.feed.local
+                && let Some(reason) = self.difference_from_local(namespace).await?
+            {
+                return Ok(Some(reason));
             }
             if self.wanted.history && !self.has_always_existed(namespace).await? {
                 return Ok(Some("for the history of a namespace that was deleted or recreated"));
@@ -194,20 +195,33 @@ impl Check<'_> {
         Ok(None)
     }
 
-    /// Whether the local Namespace has another UID than this cluster's replicated one, as after its recreation while this
+    /// The reason why the local namespace of this name may not be this cluster's, as after its recreation while this
     /// cluster is down.
-    async fn differs_from_local(&self, namespace: &str) -> Result<bool> {
-        let local = self.feeds.iter().filter(|feed| feed.local);
+    async fn difference_from_local(&self, namespace: &str) -> Result<Option<&'static str>> {
+        if self.feeds.iter().any(|feed| feed.excluded_namespaces.iter().any(|name| name == namespace)) {
+            return Ok(Some(NOT_REPLICATED));
+        }
+        if BUILT_IN_NAMESPACES.contains(&namespace) {
+            return Ok(None);
+        }
+        let local = self.feeds.iter().find(|feed| feed.local);
         let query = Query {
             resources: vec![namespaces()],
-            clusters: local.chain([self.feed]).map(|feed| feed.cluster.clone()).collect(),
+            clusters: local.into_iter().chain([self.feed]).map(|feed| feed.cluster.clone()).collect(),
             names: vec![namespace.to_owned()],
             ..Query::default()
         };
         let rows = self.reader.run(|store| store.page(&query, &Start::First, 2)).await?.rows;
-        // Each cluster creates namespaces such as `default` itself, and only their contents are replicated.
-        let replicated = rows.iter().all(|stored| stored.row.in_scope != Some(false));
-        Ok(replicated && matches!(rows.as_slice(), [one, other] if one.row.uid != other.row.uid))
+        let row_of = |feed: &Feed| rows.iter().find(|stored| stored.cluster == feed.cluster).map(|stored| &stored.row);
+        Ok(match (row_of(self.feed), local.map(row_of)) {
+            // Rules and profiles exclude namespaces too, such as `openshift-*`.
+            (Some(own), _) if own.in_scope == Some(false) => Some(NOT_REPLICATED),
+            (Some(_), Some(None)) => Some("because the catalog has not read the local namespace of this name"),
+            (Some(own), Some(Some(local))) if own.uid != local.uid => {
+                Some("because the local namespace of this name is not the other cluster's")
+            }
+            _ => None,
+        })
     }
 
     /// Whether the Namespace exists, and its retained history shows no deletion and no other UID.

@@ -15,6 +15,9 @@ use crate::api::seed::{EDGE, Seed, event, object};
 /// The namespaces in which `team` has a role. `private` is not replicated, and the others differ in their history.
 const TEAM_NAMESPACES: [&str; 5] = ["shop", "private", "recreated", "deleted", "replaced"];
 
+/// More namespaces of `team`, whose Namespace rows are unusual.
+const ODD_NAMESPACES: [&str; 3] = ["default", "filtered", "unread"];
+
 /// A request, and the objects or the text of the refusal that it gets. `~` stands for the collections' path.
 type Case = (&'static str, Result<&'static [&'static str], &'static str>);
 
@@ -60,6 +63,10 @@ const MATRIX: [(&str, &[Case]); 6] = [
             ("/api/v1/namespaces/private/pods", Ok(&["site-b/private/web"])),
             ("/clusters/site-a/api/v1/namespaces/private/pods/web", Err("not replicated")),
             ("/clusters/site-a/api/v1/namespaces/replaced/pods", Err("not the other cluster's")),
+            ("/clusters/site-a/api/v1/namespaces/default/pods", Ok(&[])),
+            ("/clusters/site-a/api/v1/namespaces/filtered/pods", Err("not replicated")),
+            ("/clusters/site-b/api/v1/namespaces/filtered/pods", Ok(&[])),
+            ("/clusters/site-a/api/v1/namespaces/unread/pods", Err("has not read the local namespace")),
             ("/clusters/site-b/api/v1/namespaces/shop/pods?removed=true", Ok(&["site-b/shop/old"])),
             ("/clusters/site-b/api/v1/namespaces/shop/pods/old?versions=true", Ok(&["site-b/shop/old"])),
             ("/clusters/site-b/api/v1/namespaces/recreated/pods", Ok(&["site-b/recreated/web"])),
@@ -216,6 +223,12 @@ async fn fill() -> Result<Seed> {
             seed.delete(cluster, &pod(name, "old")).await?;
         }
     }
+    for cluster in [PRIMARY, STANDBY] {
+        let mut own = ["default", "filtered"].map(|name| object("v1/Namespace", name));
+        own.iter_mut().for_each(|namespace| namespace["metadata"]["uid"] = cluster.into());
+        seed.put_with(cluster, &own, |row| row.in_scope = Some(false)).await?;
+    }
+    seed.put(PRIMARY, &[object("v1/Namespace", "unread")]).await?;
     for name in ["recreated", "deleted", "replaced"] {
         let mut namespace = object("v1/Namespace", name);
         seed.delete(STANDBY, &namespace).await?;
@@ -255,13 +268,14 @@ async fn grant_roles(plane: &ControlPlane) -> Result<()> {
         let more = json!({"metadata": {"namespace": namespace}, "subjects": subjects, "roleRef": {"kind": kind, "name": role}});
         rbac(if namespace.is_some() { "RoleBinding" } else { "ClusterRoleBinding" }, &format!("{user}-{role}"), more)
     };
-    let mut objects = TEAM_NAMESPACES.map(namespace).to_vec();
+    let namespaces = TEAM_NAMESPACES.into_iter().chain(ODD_NAMESPACES);
+    let mut objects = Vec::from_iter(namespaces.clone().filter(|name| *name != "default").map(namespace));
     objects.extend(MATRIX.map(|(user, _)| {
         json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"namespace": "default", "name": user}})
     }));
     objects.extend(roles.map(|(name, rule)| rbac("ClusterRole", name, json!({"rules": [rule]}))));
     objects.push(bind("catalog", "Role", "extension-apiserver-authentication-reader", Some("kube-system")));
-    objects.extend(TEAM_NAMESPACES.map(|name| bind("team", "ClusterRole", "member", Some(name))));
+    objects.extend(namespaces.map(|name| bind("team", "ClusterRole", "member", Some(name))));
     let cluster_wide = [
         ("catalog", "system:auth-delegator"),
         ("outsider", "pods"),
