@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use common_text::count;
 use etcd_sync_catalog_core::feed::{Feed, Source};
 use etcd_sync_catalog_core::kind::GroupResource;
-use etcd_sync_catalog_core::query::{Query, Start};
+use etcd_sync_catalog_core::query::{Query, Start, Waiting};
+use etcd_sync_catalog_core::row::Row;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::args::AuthorizationMode;
@@ -224,7 +225,7 @@ impl Check<'_> {
         })
     }
 
-    /// Whether the Namespace exists, and its retained history shows no deletion and no other UID.
+    /// Whether the Namespace exists, and the retained history shows no deletion of it, no other UID and no older object.
     async fn has_always_existed(&self, namespace: &str) -> Result<bool> {
         let (cluster, resource) = (&self.feed.cluster, namespaces());
         let versions = self
@@ -234,7 +235,26 @@ impl Check<'_> {
         let Some(current) = versions.rows.iter().find(|version| version.ended.is_none()) else { return Ok(false) };
         let mut rows = versions.rows.iter();
         let same = rows.all(|old| old.row.uid == current.row.uid && !old.ended.is_some_and(|ended| ended.deleted));
-        Ok(same && versions.next.is_none())
+        Ok(same && versions.next.is_none() && !self.has_older_objects(&current.row).await?)
+    }
+
+    /// Whether a deleted object is older than its Namespace. Such objects can stay in the history longer than the former
+    /// Namespace, because replaced versions are trimmed first.
+    async fn has_older_objects(&self, namespace: &Row) -> Result<bool> {
+        if BUILT_IN_NAMESPACES.contains(&namespace.name.as_str()) {
+            return Ok(false);
+        }
+        let query = Query {
+            clusters: vec![self.feed.cluster.clone()],
+            namespaces: vec![namespace.name.clone()],
+            // An unknown creation time is 0.
+            since_ms: Some(1),
+            before_ms: Some(namespace.created_ms),
+            waiting: Waiting::Include,
+            removed: true,
+            ..Query::default()
+        };
+        Ok(!self.reader.run(|store| store.page(&query, &Start::First, 1)).await?.rows.is_empty())
     }
 }
 

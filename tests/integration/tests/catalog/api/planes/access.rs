@@ -16,7 +16,7 @@ use crate::api::seed::{EDGE, Seed, event, object};
 const TEAM_NAMESPACES: [&str; 5] = ["shop", "private", "recreated", "deleted", "replaced"];
 
 /// More namespaces of `team`, whose Namespace rows are unusual.
-const ODD_NAMESPACES: [&str; 3] = ["default", "filtered", "unread"];
+const ODD_NAMESPACES: [&str; 4] = ["default", "filtered", "unread", "trimmed"];
 
 /// A request, and the objects or the text of the refusal that it gets. `~` stands for the collections' path.
 type Case = (&'static str, Result<&'static [&'static str], &'static str>);
@@ -74,6 +74,7 @@ const MATRIX: [(&str, &[Case]); 6] = [
             ("/clusters/site-b/api/v1/namespaces/recreated/pods/old?versions=true", Err("deleted or recreated")),
             ("/clusters/site-b/api/v1/namespaces/recreated/pods/old?at=revision:110", Err("deleted or recreated")),
             ("/clusters/site-b/api/v1/namespaces/deleted/pods/old?removed=true", Err("deleted or recreated")),
+            ("/clusters/site-b/api/v1/namespaces/trimmed/pods?removed=true", Err("deleted or recreated")),
             ("~/any?groups=*&namespaces=deleted&removed=true&clusters=site-b", Err("cannot")),
         ],
     ),
@@ -229,6 +230,10 @@ async fn fill() -> Result<Seed> {
         seed.put_with(cluster, &own, |row| row.in_scope = Some(false)).await?;
     }
     seed.put(PRIMARY, &[object("v1/Namespace", "unread")]).await?;
+    let mut trimmed = object("v1/Namespace", "trimmed");
+    trimmed["metadata"]["creationTimestamp"] = "2026-02-01T00:00:00Z".into();
+    seed.put(STANDBY, &[trimmed, pod("trimmed", "old")]).await?;
+    seed.delete(STANDBY, &pod("trimmed", "old")).await?;
     for name in ["recreated", "deleted", "replaced"] {
         let mut namespace = object("v1/Namespace", name);
         seed.delete(STANDBY, &namespace).await?;
