@@ -77,7 +77,12 @@ pub async fn grant(
     wanted: Wanted<'_>,
 ) -> Result<Granted> {
     if wanted.resources.is_empty() {
-        visible(context, selected).await?.into_iter().for_each(|feed| context.warnings.add_for(feed, context.now_ms));
+        let visible = visible(context, selected).await?;
+        // Success would reveal that a forbidden cluster lacks the kinds.
+        if let ([], [first, ..]) = (visible.as_slice(), selected) {
+            return Err(Permission::for_cluster(&first.cluster).refusal(&context.user, ""));
+        }
+        visible.into_iter().for_each(|feed| context.warnings.add_for(feed, context.now_ms));
         return Ok(Granted::default());
     }
     let mut granted = Granted { clusters: Vec::new(), resources: wanted.resources.to_vec() };

@@ -71,9 +71,8 @@ pub async fn get(context: &Context<'_>, name: &str) -> Result<Response> {
     let reader = context.api.database.reader()?;
     let feeds = reader.run(Store::feeds).await?;
     let selected = clusters::selected(context, &feeds, None, &options)?;
-    // The kinds of forbidden clusters are needed only to refuse the request.
-    let visible = Some(access::visible(context, &selected).await?).filter(|visible| !visible.is_empty());
-    let sources: BTreeSet<&String> = visible.as_ref().unwrap_or(&selected).iter().map(|feed| &feed.cluster).collect();
+    let visible = access::visible(context, &selected).await?;
+    let sources: BTreeSet<&String> = visible.iter().map(|feed| &feed.cluster).collect();
     let kinds = reader.kinds().await?;
     let kinds = kinds.iter().filter(|(cluster, _)| sources.contains(cluster)).map(|(_, kind)| kind);
     let kinds = kinds.filter(|kind| patterns.iter().any(|pattern| pattern.matches(kind)));

@@ -41,6 +41,7 @@ const MATRIX: [(&str, &[Case]); 6] = [
             ("/clusters/edge/api/v1/pods", Err("\"resources/edge\"")),
             ("~/any?groups=*", Err("cannot")),
             ("~/any?groups=*&clusters=edge", Err("\"resources/edge\"")),
+            ("~/any?groups=absent.example.com&clusters=edge", Err("\"resources/edge\"")),
         ],
     ),
     (
