@@ -12,6 +12,8 @@ use crate::status::Result;
 
 /// The most events of one object. The newest ones are kept.
 const EVENTS_PER_OBJECT_MAX: usize = 100;
+/// The most bytes of one object's events, which is Kubernetes' limit for annotations.
+const BYTES_PER_OBJECT_MAX: usize = 256 << 10;
 const OBJECTS_PER_QUERY: usize = 500;
 const EVENTS_PER_PAGE: u32 = 1_000;
 
@@ -43,8 +45,7 @@ impl Events {
                 let page = reader.run(|store| store.page(&query, &start, EVENTS_PER_PAGE)).await?;
                 for json in page.rows.into_iter().map(|event| event.row.object.0) {
                     let Ok(event) = serde_json::from_str::<Event>(&json) else { continue };
-                    let events = by_uid.entry(event.involved_object.uid).or_default();
-                    events.extend((events.len() < EVENTS_PER_OBJECT_MAX).then_some(json));
+                    add(by_uid.entry(event.involved_object.uid).or_default(), json);
                 }
                 let Some(cursor) = page.next else { break };
                 start = Start::After(cursor);
@@ -57,6 +58,14 @@ impl Events {
     pub fn of(&self, stored: &StoredRow) -> Option<String> {
         let events = self.0.get(&stored.cluster)?.get(&stored.row.uid)?;
         Some(format!("[{}]", events.iter().rev().map(String::as_str).collect::<Vec<_>>().join(",")))
+    }
+}
+
+/// Adds an event to those of an object, unless that exceeds a limit.
+fn add(events: &mut Vec<String>, json: String) {
+    let fits = || events.iter().chain([&json]).map(String::len).sum::<usize>() <= BYTES_PER_OBJECT_MAX;
+    if events.len() < EVENTS_PER_OBJECT_MAX && fits() {
+        events.push(json);
     }
 }
 
@@ -75,5 +84,20 @@ fn query(cluster: &str, rows: &[&StoredRow]) -> Query {
         fields: vec![Requirement { key, operator: Operator::In(rows.iter().map(|one| one.row.uid.clone()).collect()) }],
         order: vec![Order { column: Column::CreatedAt, descending: true }],
         ..Query::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_events_of_an_object_are_limited_in_number_and_size() {
+        let kept = |bytes| {
+            let mut events = Vec::new();
+            (0..200).for_each(|_| add(&mut events, "x".repeat(bytes)));
+            events.len()
+        };
+        assert_eq!([kept(1 << 10), kept(64 << 10), kept(1 << 20)], [100, 4, 0]);
     }
 }

@@ -28,6 +28,9 @@ use crate::warnings::Warnings;
 /// The most rows of one transaction. Between two, SQLite can truncate its write-ahead log.
 const PAGE_ROWS: u32 = 1_000;
 
+/// The most rows of a page with injected events, which the store's limit on a page's size does not cover.
+const PAGE_ROWS_WITH_EVENTS: u32 = 32;
+
 /// The largest piece of a body. The server notices a slow client's progress only between pieces.
 const PIECE_BYTES: usize = 64 << 10;
 
@@ -94,7 +97,8 @@ impl Listing {
     /// Reads and writes the next page, and after the last one the end of the list.
     async fn next_page(&mut self, source: &Source) -> Result<Bytes> {
         let start = self.start.take().unwrap_or_default();
-        let page = source.page(&self.reader, &start, self.allowed.min(PAGE_ROWS.into()) as u32).await?;
+        let rows_max = if self.inject_events { PAGE_ROWS_WITH_EVENTS } else { PAGE_ROWS };
+        let page = source.page(&self.reader, &start, self.allowed.min(rows_max.into()) as u32).await?;
         self.allowed = self.allowed.saturating_sub(page.rows.len() as u64);
         let events = self.events(&page.rows).await?;
         let mut text = self.writer.rows(&page.rows, &events);
