@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
+use etcd_sync_catalog_core::feed::{Feed, Source};
 use etcd_sync_catalog_core::kind::Kind;
 use etcd_sync_catalog_store::Store;
 use kube::core::Version;
@@ -51,16 +52,29 @@ pub async fn stored(context: &Context<'_>, cluster: Option<&str>, wanted: Discov
     if let (Some(_), [feed]) = (cluster, visible.as_slice()) {
         context.warnings.add_for(feed, context.now_ms);
     }
-    let names: BTreeSet<&String> = visible.iter().map(|feed| &feed.cluster).collect();
     let kinds = reader.kinds().await?;
-    let kinds = kinds.iter().filter(|(cluster, _)| names.contains(cluster)).map(|(_, kind)| kind);
+    let kinds = kinds_of(&kinds, &visible).map(|(_, kind)| kind);
     let Discovery::Resources(group, version) = wanted else { return groups(versions(kinds), wanted) };
     let served = kinds.filter(|kind| kind.resource.group == group && kind.versions.iter().any(|own| own == version));
-    let by_name: BTreeMap<&String, &Kind> = served.map(|kind| (&kind.resource.resource, kind)).collect();
+    // Of several entries with one name, the map keeps the last.
+    let by_name: BTreeMap<&String, &Kind> = served.rev().map(|kind| (&kind.resource.resource, kind)).collect();
     if by_name.is_empty() && (group, version) != ("", "v1") {
         return Err(Status::unknown_path());
     }
     Ok(resource_list(group, version, by_name.into_values().map(resource).collect()))
+}
+
+/// The discovery data of these clusters. That of the pair comes first, so that a PediaCluster cannot redefine its kinds.
+pub fn kinds_of<'a>(
+    kinds: &'a [(String, Kind)],
+    feeds: &[&Feed],
+) -> impl DoubleEndedIterator<Item = &'a (String, Kind)> + use<'a> {
+    let provided_by = |is_pair: bool| {
+        let feeds = feeds.iter().filter(|feed| (feed.source != Source::Kubernetes) == is_pair);
+        let names: BTreeSet<String> = feeds.map(|feed| feed.cluster.clone()).collect();
+        kinds.iter().filter(move |(cluster, _)| names.contains(cluster))
+    };
+    provided_by(true).chain(provided_by(false))
 }
 
 /// Joins a group and a version to an `apiVersion`.
@@ -123,4 +137,18 @@ fn resource(kind: &Kind) -> Value {
         "shortNames": kind.short_names,
         "categories": kind.categories,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pair_defines_a_kind_before_any_other_cluster() {
+        let feed = |name: &str, source| Feed { cluster: name.to_owned(), source, ..Feed::default() };
+        let feeds = [feed("a", Source::Kubernetes), feed("c", Source::Etcd), feed("d", Source::Kubernetes)];
+        let kinds = ["a", "b", "c", "d"].map(|cluster| (cluster.to_owned(), Kind::default()));
+        let order = Vec::from_iter(kinds_of(&kinds, &feeds.each_ref()).map(|(cluster, _)| cluster.as_str()));
+        assert_eq!(order, ["c", "a", "d"]);
+    }
 }

@@ -12,7 +12,7 @@ use etcd_sync_catalog_store::Store;
 use crate::access::{self, Wanted};
 use crate::context::Context;
 use crate::database::Reader;
-use crate::discovery::api_version;
+use crate::discovery::{api_version, kinds_of};
 use crate::list::{Listing, Shape, Source, Target};
 use crate::route::Objects;
 use crate::status::{Result, Status};
@@ -106,10 +106,7 @@ async fn named(
 /// Looks the resource up in the discovery data of these clusters.
 async fn target(reader: &Reader, feeds: &[&Feed], resource: &GroupResource, path: &Objects<'_>) -> Result<Target> {
     let find = |kinds: &[(String, Kind)]| {
-        let provided = |(cluster, kind): &&(String, Kind)| {
-            kind.resource == *resource && feeds.iter().any(|feed| feed.cluster == *cluster)
-        };
-        let kinds: Vec<&(String, Kind)> = kinds.iter().filter(provided).collect();
+        let kinds: Vec<_> = kinds_of(kinds, feeds).filter(|(_, kind)| kind.resource == *resource).collect();
         let (_, kind) = kinds.iter().find(|(_, kind)| {
             let scope_fits = match path.namespace {
                 Some(_) => kind.namespaced,
