@@ -87,12 +87,7 @@ async fn apply<'a>(
     tasks: &mut Tasks<'a>,
 ) -> Result<(), Stop> {
     let targets = &survey.plan.targets;
-    if targets.len() > TARGETS_MAX {
-        let count = targets.len();
-        return Err(Stop::Limit(format!(
-            "{count} resources are selected, and the limit is {TARGETS_MAX}. Select fewer"
-        )));
-    }
+    check_count(targets.keys())?;
     running.retain(|resource, (target, handle)| {
         let keeps = targets.get(resource).map_or_else(|| survey.keeps(resource), |planned| planned == target);
         if !keeps {
@@ -100,7 +95,9 @@ async fn apply<'a>(
         }
         keeps
     });
-    tasks.drive(context.writer.retain(|resource| survey.keeps(resource))).await??;
+    let kept = tasks.drive(context.writer.retain(|resource| survey.keeps(resource))).await??;
+    // The resources of a group that fails discovery stay, and would otherwise accumulate without limit.
+    check_count(targets.keys().chain(&kept))?;
 
     let new: Vec<Target> =
         targets.values().filter(|target| !running.contains_key(&target.kind.resource)).cloned().collect();
@@ -126,6 +123,16 @@ async fn apply<'a>(
         running.insert(target.kind.resource.clone(), (target, handle));
     }
     Ok(())
+}
+
+/// Stops a feed with too many different resources.
+fn check_count<'a>(resources: impl Iterator<Item = &'a GroupResource>) -> Result<(), Stop> {
+    match BTreeSet::from_iter(resources).len() {
+        count if count > TARGETS_MAX => {
+            Err(Stop::Limit(format!("{count} resources are selected, and the limit is {TARGETS_MAX}. Select fewer")))
+        }
+        _ => Ok(()),
+    }
 }
 
 impl Tasks<'_> {
@@ -164,5 +171,19 @@ impl Survey {
         self.plan.targets.contains_key(resource)
             || self.failed_groups.contains(&resource.group)
             || self.lacks_custom_resources && resource.group.contains('.')
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn planned_and_kept_resources_count_once_each() {
+        let all = Vec::from_iter((0..=TARGETS_MAX).map(|number| GroupResource::new("a.example", &number.to_string())));
+        let (planned, kept) = (&all[1..], &all[..2]);
+        assert!(check_count(planned.iter().chain(planned)).is_ok());
+        let refusal = check_count(planned.iter().chain(kept));
+        assert!(matches!(refusal, Err(Stop::Limit(message)) if message.starts_with("1001 resources")));
     }
 }

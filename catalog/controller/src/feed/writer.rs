@@ -100,16 +100,17 @@ impl<'a> Writer<'a> {
         self.commit(pending).await
     }
 
-    /// Deletes the rows and the history of each stored resource that `keep` refuses.
-    pub async fn retain(&self, keep: impl Fn(&GroupResource) -> bool) -> Result<(), Stop> {
+    /// Deletes the rows and the history of each stored resource that `keep` refuses. Returns the other resources.
+    pub async fn retain(&self, keep: impl Fn(&GroupResource) -> bool) -> Result<Vec<GroupResource>, Stop> {
         let pending = &mut *self.pending.lock().await;
-        for resource in self.stored_resources().await?.iter().filter(|resource| !keep(resource)) {
+        let (kept, refused): (Vec<_>, Vec<_>) = self.stored_resources().await?.into_iter().partition(keep);
+        for resource in &refused {
             self.commit(pending).await?;
             self.shared.store.forget_resource(self.name, resource).await?;
             pending.forms.remove(&resource.to_string());
             pending.usage = self.shared.store.usage(self.name).await?;
         }
-        Ok(())
+        Ok(kept)
     }
 
     /// Adds the change that `decode` returns. It is called under the lock, so that at most one decoded object waits in memory.
