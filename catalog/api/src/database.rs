@@ -8,6 +8,7 @@ use etcd_sync_catalog_store::{self as store, Store};
 use http::StatusCode;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::buffers::Buffers;
 use crate::status::{Result, Status};
 
 const RUNNING_MAX: usize = 16;
@@ -26,6 +27,7 @@ pub struct Database {
     timeout: Duration,
     admitted: Arc<Semaphore>,
     running: Semaphore,
+    buffers: Buffers,
     kinds: Mutex<Option<(Instant, Kinds)>>,
 }
 
@@ -42,7 +44,8 @@ impl Database {
     /// `timeout` limits each statement, with its time in the queue.
     pub fn new(store: Store, timeout: Duration) -> Arc<Database> {
         let admitted = Arc::new(Semaphore::new(RUNNING_MAX + QUEUED_MAX));
-        Arc::new(Database { store, timeout, admitted, running: Semaphore::new(RUNNING_MAX), kinds: Mutex::default() })
+        let (running, buffers) = (Semaphore::new(RUNNING_MAX), Buffers::default());
+        Arc::new(Database { store, timeout, admitted, running, buffers, kinds: Mutex::default() })
     }
 
     /// The store without limits, for probes and metrics.
@@ -72,6 +75,11 @@ impl Reader {
             Ok(call(&self.database.store).await?)
         })
         .await
+    }
+
+    /// The memory for the rows that were read.
+    pub fn buffers(&self) -> &Buffers {
+        &self.database.buffers
     }
 
     /// Reads the discovery data.

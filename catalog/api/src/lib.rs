@@ -6,6 +6,7 @@
 mod access;
 mod args;
 mod auth;
+mod buffers;
 mod clusters;
 mod collections;
 mod context;

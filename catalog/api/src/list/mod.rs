@@ -89,7 +89,7 @@ impl Listing {
     /// Responds with one object.
     pub async fn respond_one(mut self, row: StoredRow, warnings: &Warnings) -> Result<Response> {
         let events = self.events(std::slice::from_ref(&row)).await?;
-        let body = self.writer.single(&row, &events);
+        let body = self.reader.buffers().hold(self.writer.single(&row, &events))?;
         self.writer.warn_about_versions(false, warnings);
         Ok(json(StatusCode::OK, body))
     }
@@ -104,7 +104,7 @@ impl Listing {
         let mut text = self.writer.rows(&page.rows, &events);
         if page.next.is_some() && self.allowed > 0 {
             self.start = page.next.map(Start::After);
-            return Ok(text.into());
+            return self.reader.buffers().hold(text);
         }
         let token = page.next.as_ref().filter(|_| self.with_continue).map(continue_token);
         let remaining = match page.next {
@@ -113,7 +113,7 @@ impl Listing {
             None => Some(0),
         };
         text.push_str(&self.writer.end(token, remaining));
-        Ok(text.into())
+        self.reader.buffers().hold(text)
     }
 
     async fn events(&self, rows: &[StoredRow]) -> Result<events::Events> {

@@ -1,0 +1,65 @@
+//! Limits the memory of responses that clients have not read yet.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::status::{Result, Status};
+
+const BYTES_MAX: usize = 256 << 20;
+
+/// Texts up to this size do not count, so that slow clients cannot block small responses.
+const SMALL_BYTES: usize = 64 << 10;
+
+/// The memory that all responses share.
+#[derive(Debug)]
+pub struct Buffers(Arc<Semaphore>);
+
+struct Held {
+    text: String,
+    _share: OwnedSemaphorePermit,
+}
+
+impl Default for Buffers {
+    fn default() -> Buffers {
+        Buffers(Arc::new(Semaphore::new(BYTES_MAX)))
+    }
+}
+
+impl Buffers {
+    /// Counts a part of a response until all slices of it are dropped, or refuses it.
+    pub fn hold(&self, text: String) -> Result<Bytes> {
+        if text.len() <= SMALL_BYTES {
+            return Ok(text.into());
+        }
+        match Arc::clone(&self.0).try_acquire_many_owned(u32::try_from(text.len()).unwrap_or(u32::MAX)) {
+            Ok(share) => Ok(Bytes::from_owner(Held { text, _share: share })),
+            Err(_) => Err(Status::too_many_requests(format!(
+                "unread responses have reached the limit of {} MiB; try again later",
+                BYTES_MAX >> 20
+            ))),
+        }
+    }
+}
+
+impl AsRef<[u8]> for Held {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_text_counts_until_its_last_slice_is_dropped() {
+        let buffers = Buffers(Arc::new(Semaphore::new(3 * SMALL_BYTES)));
+        let hold = |bytes| buffers.hold("x".repeat(bytes));
+        let slice = hold(3 * SMALL_BYTES).unwrap().slice(..1);
+        assert!(hold(SMALL_BYTES + 1).is_err() && hold(SMALL_BYTES).is_ok());
+        drop(slice);
+        assert!(hold(3 * SMALL_BYTES).is_ok());
+    }
+}
