@@ -5,23 +5,29 @@
 
 use std::collections::HashSet;
 
-use super::node::{MAX_OBJECT_DEPTH, Members, Node, Problem, Text};
+use super::node::{MAX_JSON_VALUES, MAX_OBJECT_DEPTH, Members, Node, Problem, Text};
 use super::write::plain_length;
 
 /// Reads a whole document whose outermost value is at this level of an object.
 pub(super) fn parse(text: &[u8], level: usize) -> Result<Node<'_>, Problem> {
-    let mut parser = Parser { rest: text };
+    let mut parser = Parser { rest: text, values: 0 };
     let node = parser.value(level);
+    if parser.values > MAX_JSON_VALUES {
+        return Err(Problem::TooManyValues);
+    }
     parser.skip_space();
     node.filter(|_| parser.rest.is_empty()).ok_or(Problem::Malformed("JSON"))
 }
 
 struct Parser<'a> {
     rest: &'a [u8],
+    values: usize,
 }
 
 impl<'a> Parser<'a> {
     fn value(&mut self, level: usize) -> Option<Node<'a>> {
+        self.values += 1;
+        (self.values <= MAX_JSON_VALUES).then_some(())?;
         self.skip_space();
         match self.rest.first()? {
             b'{' | b'[' if level > MAX_OBJECT_DEPTH => self.skip(level),

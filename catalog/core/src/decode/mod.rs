@@ -130,7 +130,7 @@ impl Decoder {
         }
         let mut parsed = match json::parse(json, 1) {
             Ok(object) => Parsed::from(object),
-            Err(problem) => Parsed { problem: Some(problem), ..Parsed::default() },
+            Err(problem) => Parsed { object: rows::identity(json), problem: Some(problem), unknown_fields: 0 },
         };
         let api_version = match kind.resource.group.as_str() {
             "" => version.to_owned(),

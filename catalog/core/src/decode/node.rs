@@ -12,6 +12,9 @@ pub const MAX_OBJECT_BYTES: usize = 4 << 20;
 /// The deepest nesting of an object. The object itself is the first level.
 pub const MAX_OBJECT_DEPTH: usize = 500;
 
+/// The most values in a JSON document. Each takes about 100 bytes while it is parsed, however short its text is.
+pub(super) const MAX_JSON_VALUES: usize = 500_000;
+
 /// Text that is not validated until it is written, so that a redacted value cannot flag its row.
 pub(super) type Text<'a> = Cow<'a, [u8]>;
 
@@ -51,6 +54,8 @@ pub(super) enum Problem {
     TooLarge(usize),
     #[error("the object has at least {0} levels of nesting; the limit is {MAX_OBJECT_DEPTH}")]
     TooDeep(usize),
+    #[error("the object has more values than the limit of {MAX_JSON_VALUES}")]
+    TooManyValues,
     #[error("the object contains invalid UTF-8 or an unpaired surrogate")]
     InvalidText,
     #[error("the object contains a NUL character")]

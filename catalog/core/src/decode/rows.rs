@@ -2,6 +2,7 @@
 
 use common_object::Header;
 use common_object::definition::version_name;
+use serde::Deserialize;
 
 use super::json;
 use super::kinds::built_in;
@@ -99,13 +100,37 @@ pub(super) fn from_header(header: Header) -> Node<'static> {
     ])
 }
 
+/// The identity of a JSON object that cannot be read as a whole; null if that is unreadable too.
+pub(super) fn identity(json: &[u8]) -> Node<'static> {
+    #[derive(Deserialize)]
+    struct Object {
+        metadata: Metadata,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default, rename_all = "camelCase")]
+    struct Metadata {
+        name: String,
+        namespace: String,
+        uid: String,
+        resource_version: String,
+    }
+    let Ok(Object { metadata }) = serde_json::from_slice(json) else { return Node::Null };
+    let Metadata { name, namespace, uid, resource_version } = metadata;
+    let texts = [("name", name), ("namespace", namespace), ("uid", uid), ("resourceVersion", resource_version)];
+    Node::object([("metadata", Node::object(texts.map(|(key, text)| (key, Node::owned(text)))))])
+}
+
 impl Problem {
     pub(super) fn flag(self) -> Flag {
         match self {
             Problem::UnknownEncoding | Problem::Malformed(_) | Problem::NotAnObject | Problem::UnknownKind => {
                 Flag::Undecodable
             }
-            Problem::TooLarge(_) | Problem::TooDeep(_) | Problem::InvalidText | Problem::Nul => Flag::CannotBeStored,
+            Problem::TooLarge(_)
+            | Problem::TooDeep(_)
+            | Problem::TooManyValues
+            | Problem::InvalidText
+            | Problem::Nul => Flag::CannotBeStored,
         }
     }
 }

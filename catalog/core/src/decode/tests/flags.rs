@@ -130,3 +130,19 @@ fn a_rejected_row_without_json_keeps_its_columns() {
     let new = flagged("site-a", &row, Flag::CannotBeStored, "rejected").row;
     assert_eq!(new, Row { flag: Some(Flag::CannotBeStored), object: new.object.clone(), ..row });
 }
+
+#[test]
+fn too_many_values_flag_the_row_and_keep_its_identity() {
+    let kind =
+        Kind { resource: GroupResource::new("example.com", "widgets"), kind: "Widget".into(), ..Kind::default() };
+    let row = |values: usize| {
+        // The object, the list, the metadata and its two members are values too.
+        let list = vec!["0"; values - 5].join(",");
+        let json = format!(r#"{{"data":[{list}],"metadata":{{"name":"web","resourceVersion":"7"}}}}"#);
+        decoder().api_object("edge", &kind, "v1", json.as_bytes()).unwrap().row.row
+    };
+    assert_eq!(row(500_000).flag, None);
+    let refused = row(500_001);
+    assert_eq!((refused.flag, &*refused.name, refused.revision), (Some(Flag::CannotBeStored), "web", 7));
+    assert!(reason(&refused).contains("limit of 500000"), "{}", reason(&refused));
+}
