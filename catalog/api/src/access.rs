@@ -210,6 +210,9 @@ impl Check<'_> {
         if BUILT_IN_NAMESPACES.contains(&namespace) {
             return Ok(None);
         }
+        if self.feed.excluded_resources.contains(&namespaces().to_string()) {
+            return Ok(Some("because the catalog does not store Namespaces"));
+        }
         let local = self.feeds.iter().find(|feed| feed.local);
         let query = Query {
             resources: vec![namespaces()],
