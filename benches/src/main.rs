@@ -1,6 +1,7 @@
 //! `make bench`: every figure beside its peer in the same run, with its target and what bounds it. See docs/benchmarks.md.
 
 mod backlog;
+mod catalog;
 mod check;
 mod dependents;
 mod distance;
@@ -37,7 +38,7 @@ pub struct Args {
     /// Rounds of each figure and its peer, in turns; the median counts
     #[arg(long, env = "BENCH_ROUNDS", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
     rounds: u8,
-    /// Only these parts, comma separated; the documents are not written then
+    /// Only these parts, comma separated; of the documents, only the catalog's results are written then
     #[arg(long, env = "BENCH_ONLY", value_delimiter = ',')]
     only: Vec<Part>,
     /// More flags for `etcd-sync run`, separated by spaces
@@ -45,7 +46,7 @@ pub struct Args {
     run_flags: String,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Part {
     FirstSync,
     Peers,
@@ -55,13 +56,16 @@ enum Part {
     Check,
     Links,
     Profile,
+    Catalog,
 }
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let (args, began, machine) = (Args::parse(), Instant::now(), measure::machine()?);
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+    let parts = if args.only.is_empty() { Part::value_variants() } else { &args.only };
     let mut sections = Vec::new();
-    for part in if args.only.is_empty() { Part::value_variants() } else { &args.only } {
+    for part in parts {
         let section = match part {
             Part::FirstSync => first_sync::measure(&args).await,
             Part::Peers => first_sync::beside_others(&args).await,
@@ -71,27 +75,44 @@ async fn main() -> Result<()> {
             Part::Check => check::measure(&args).await,
             Part::Links => distance::measure(&args).await,
             Part::Profile => profile::measure(&args).await,
+            Part::Catalog => continue,
         }?;
         print!("{}", section.text());
         sections.push(section);
     }
-    let etcd = std::process::Command::new(EtcdVersion::V3_6.program("etcd")?).arg("--version").output()?.stdout;
-    let about = format!(
-        "`{}BENCH_ROUNDS={} make bench`, {} minutes. etcd-sync {}, {}. {machine}.",
-        if args.full { "BENCH_FULL=1 " } else { "" },
-        args.rounds,
-        began.elapsed().as_secs().div_ceil(60),
-        env!("CARGO_PKG_VERSION"),
-        String::from_utf8_lossy(&etcd).lines().next().unwrap_or_default(),
-    );
-    println!("{about}");
-    if args.only.is_empty() && args.run_flags.is_empty() {
-        Report { about, sections }.write(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs"))?;
+    if !sections.is_empty() {
+        let about = args.about("", began, &machine)?;
+        println!("{about}");
+        if args.only.is_empty() && args.run_flags.is_empty() {
+            Report { about, sections }.write(&docs)?;
+        }
+    }
+    if parts.contains(&Part::Catalog) {
+        let began = Instant::now();
+        let sections = catalog::measure(&args).await?;
+        let about = args.about("BENCH_ONLY=catalog ", began, &machine)?;
+        println!("{about}");
+        if args.run_flags.is_empty() {
+            Report { about, sections }.write_catalog(&docs)?;
+        }
     }
     Ok(())
 }
 
 impl Args {
+    /// The command, the duration, the versions and the machine of a run.
+    fn about(&self, only: &str, began: Instant, machine: &str) -> Result<String> {
+        let etcd = std::process::Command::new(EtcdVersion::V3_6.program("etcd")?).arg("--version").output()?.stdout;
+        Ok(format!(
+            "`{only}{}BENCH_ROUNDS={} make bench`, {} minutes. etcd-sync {}, {}. {machine}.",
+            if self.full { "BENCH_FULL=1 " } else { "" },
+            self.rounds,
+            began.elapsed().as_secs().div_ceil(60),
+            env!("CARGO_PKG_VERSION"),
+            String::from_utf8_lossy(&etcd).lines().next().unwrap_or_default(),
+        ))
+    }
+
     /// Starts a synchronizer that reads from this URL.
     fn daemon(&self, primary: &str, standby: &Cluster, more: &[&str]) -> Result<Daemon> {
         let mut flags = vec![format!("--primary-endpoints={primary}")];

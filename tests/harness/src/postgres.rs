@@ -27,6 +27,7 @@ pub struct Postgres {
     process: Option<Process>,
     directory: TempDir,
     port: u16,
+    has_defaults: bool,
 }
 
 impl Postgres {
@@ -37,6 +38,15 @@ impl Postgres {
 
     /// Like [`Postgres::start`], with the data below this directory.
     pub async fn start_in(parent: &Path) -> Result<Postgres> {
+        Postgres::create(parent, false).await
+    }
+
+    /// Like [`Postgres::start`], with PostgreSQL's default buffers and log, and with fsync.
+    pub async fn start_with_defaults() -> Result<Postgres> {
+        Postgres::create(&std::env::temp_dir(), true).await
+    }
+
+    async fn create(parent: &Path, has_defaults: bool) -> Result<Postgres> {
         let directory = tempfile::tempdir_in(parent)?;
         fs::write(directory.path().join("password"), PASSWORD)?;
         if is_root()? {
@@ -46,11 +56,11 @@ impl Postgres {
                 std::os::unix::fs::chown(path, Some(NOBODY), Some(NOBODY)).context("run the tests as root")?;
             }
         }
-        let mut server = Postgres { process: None, directory, port: ports::free(1)?[0] };
+        let mut server = Postgres { process: None, directory, port: ports::free(1)?[0], has_defaults };
         let mut initdb = server.unprivileged("initdb")?;
         // SCRAM takes much time in a client that is not optimized.
         initdb.args(["-D", "data", "-U", "catalog", "--pwfile=password", "--auth=md5", "--no-sync"]);
-        output(initdb.args(["--encoding=UTF8", "--locale=C", "--wal-segsize=1"]))?;
+        output(initdb.args(["--encoding=UTF8", "--locale=C"]).args((!has_defaults).then_some("--wal-segsize=1")))?;
         server.resume().await?;
         Ok(server)
     }
@@ -92,8 +102,11 @@ impl Postgres {
     /// Starts the server again on the same port.
     pub async fn resume(&mut self) -> Result<()> {
         let (mut command, log) = (self.unprivileged("postgres")?, self.directory.path().join("log"));
-        command.args(["-D", "data", "-h", "127.0.0.1", "-k", "", "-F", "-p", &self.port.to_string()]);
-        command.args(["-c", "dynamic_shared_memory_type=mmap", "-c", "shared_buffers=64MB"]);
+        command.args(["-D", "data", "-h", "127.0.0.1", "-k", "", "-p", &self.port.to_string()]);
+        command.args(["-c", "dynamic_shared_memory_type=mmap"]);
+        if !self.has_defaults {
+            command.args(["-F", "-c", "shared_buffers=64MB"]);
+        }
         command.stdout(Stdio::null()).stderr(File::create(&log)?);
         self.process = Some(Process::spawn("postgres", command)?);
         await_until("PostgreSQL accepts connections", PATIENCE, || async {

@@ -1,6 +1,7 @@
 //! A small client of one API server: HTTP/2 over TLS, JSON in and out.
 
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -62,10 +63,15 @@ impl Answer {
 
 impl Api {
     pub(super) fn new(name: &str, port: u16, files: &Files) -> Result<Api> {
+        Api::with_certificate(name, port, &files.path("ca.crt"), &files.path("admin.crt"), &files.path("admin.key"))
+    }
+
+    /// A client of any server on 127.0.0.1 whose certificate this CA has signed.
+    pub fn with_certificate(name: &str, port: u16, ca: &Path, certificate: &Path, key: &Path) -> Result<Api> {
         let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_file(files.path("ca.crt"))?)?;
-        let certificate = CertificateDer::from_pem_file(files.path("admin.crt"))?;
-        let key = PrivateKeyDer::from_pem_file(files.path("admin.key"))?;
+        roots.add(CertificateDer::from_pem_file(ca)?)?;
+        let certificate = CertificateDer::from_pem_file(certificate)?;
+        let key = PrivateKeyDer::from_pem_file(key)?;
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         let mut config = builder.with_root_certificates(roots).with_client_auth_cert(vec![certificate], key)?;

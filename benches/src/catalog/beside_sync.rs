@@ -1,0 +1,61 @@
+//! The synchronizer's first sync with and without a catalog of the same pair.
+
+use anyhow::Result;
+use etcd_sync_benches::measure::usage;
+use etcd_sync_harness::catalog::{Catalog, PRIMARY, STANDBY};
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_store::Side;
+
+use super::server::{Engine, Storage};
+use super::workload;
+use crate::first_sync::{Run, copy};
+use crate::report::Section;
+use crate::report::Target::AtMost;
+use crate::{Args, WAIT, peers, real};
+
+const KEYS: usize = 100_000;
+/// Fewer rounds cannot show a difference of a few percent.
+const ROUNDS_MIN: u8 = 3;
+
+/// The catalog starts with the copy. It stores the standby's new objects, and its fill of the primary waits.
+pub async fn measure(section: &mut Section, args: &Args, engine: Engine) -> Result<()> {
+    let primary = Cluster::start(real()).await?;
+    peers::fill(&primary, &workload::config_maps(KEYS)).await?;
+    let (mut alone, mut beside) = (Vec::new(), Vec::new());
+    for _ in 0..args.rounds.max(ROUNDS_MIN) {
+        alone.push(first_sync(args, &primary, None).await?);
+        beside.push(first_sync(args, &primary, Some(&Storage::new(engine).await?)).await?);
+    }
+    let [alone, beside] = [alone, beside].map(Run::median);
+    let note = format!(
+        "{:.1}s of CPU in the catalog; {:.1}s in the two etcds, and {:.1}s without a catalog",
+        beside.cpu[2],
+        beside.cpu[0] + beside.cpu[1],
+        alone.cpu[0] + alone.cpu[1]
+    );
+    section
+        .add("First sync of 100,000 ConfigMaps beside a catalog", beside.wall, "s", note)
+        .beside("alone", alone.wall)
+        .target(AtMost(1.05));
+    Ok(())
+}
+
+/// The third CPU time of the result is the catalog's.
+async fn first_sync(args: &Args, primary: &Cluster, storage: Option<&Storage>) -> Result<Run> {
+    let mut catalog_cpu = 0.0;
+    let run = copy(primary, async |standby| {
+        let daemon = args.daemon(&primary.endpoint(0), standby, &[])?;
+        daemon.wait_line("first sync begins", WAIT).await?;
+        let names = ["--primary-name", PRIMARY, "--standby-name", STANDBY].map(str::to_owned).to_vec();
+        let flags = [primary.flags(Side::Primary), standby.flags(Side::Standby), names].concat();
+        let catalog =
+            storage.map(|storage| Catalog::start(storage.database.clone(), "run", &flags, &[])).transpose()?;
+        daemon.wait_line("Start Sync update", WAIT).await?;
+        if let Some(catalog) = &catalog {
+            catalog_cpu = usage(catalog.process.id())?.cpu.as_secs_f64();
+        }
+        Ok(())
+    })
+    .await?;
+    Ok(Run { cpu: [run.cpu[0], run.cpu[1], catalog_cpu], ..run })
+}

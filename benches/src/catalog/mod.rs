@@ -1,0 +1,82 @@
+//! The catalog on both engines, beside its targets and a table in Clusterpedia's layout.
+
+mod baseline;
+mod beside_sync;
+mod latency;
+mod searches;
+mod server;
+mod workload;
+
+use anyhow::Result;
+use etcd_sync_benches::table::thousands;
+use etcd_sync_harness::etcd::Cluster;
+
+use self::baseline::Baseline;
+use self::server::{Engine, Server, Storage};
+use self::workload::Workload;
+use crate::report::Section;
+use crate::report::Target::{AtLeast, AtMost};
+use crate::{Args, peers, real};
+
+const EVERYTHING: &str = "/apis/clusterpedia.io/v1beta1/collectionresources/kuberesources";
+const MEMORY_MIB_MAX: f64 = 96.0;
+const OBJECT_DATABASE_BYTES_MAX: f64 = 2_200.0;
+
+/// One section for each engine. Each is printed when it is complete.
+pub async fn measure(args: &Args) -> Result<Vec<Section>> {
+    let objects = if args.full { 1_000_000 } else { 100_000 };
+    let mut sections = Vec::new();
+    for (engine, title) in [(Engine::Sqlite, "The catalog on SQLite"), (Engine::Postgres, "The catalog on PostgreSQL")]
+    {
+        let mut section = Section::new(title, "catalog");
+        let baseline_rate = filled_catalog(&mut section, engine, objects).await?;
+        if engine == Engine::Sqlite {
+            let (etcd, storage) = (loaded_etcd(&Workload::new(objects, false)).await?, Storage::new(engine).await?);
+            let (_, fill) = Server::fill(&storage, &etcd, objects, &["--history=0"]).await?;
+            section
+                .add("Ingestion without labels and history", fill.objects_per_second, "objects/s", fill.profile)
+                .beside("baseline", baseline_rate)
+                .value_target(AtLeast(15_000.0));
+        }
+        beside_sync::measure(&mut section, args, engine).await?;
+        print!("{}", section.text());
+        sections.push(section);
+    }
+    Ok(sections)
+}
+
+/// Measures one process from its fill to a list of everything. Returns the baseline's objects per second.
+async fn filled_catalog(section: &mut Section, engine: Engine, objects: usize) -> Result<f64> {
+    let workload = Workload::new(objects, true);
+    let (etcd, storage) = (loaded_etcd(&workload).await?, Storage::new(engine).await?);
+    let (server, fill) = Server::fill(&storage, &etcd, objects, &[]).await?;
+    let fill_mib = server.peak_mib()?;
+    let (mut baseline, baseline_rate) = Baseline::copy(&storage, objects).await?;
+    let what = format!("Ingestion of {} objects of {} bytes", thousands(objects as f64), thousands(fill.object_bytes));
+    section
+        .add(what, fill.objects_per_second, "objects/s", fill.profile)
+        .beside("baseline", baseline_rate)
+        .value_target(AtLeast(8_000.0))
+        .target(AtLeast(if engine == Engine::Sqlite { 3.0 } else { 10.0 }));
+    let [ours, theirs] = baseline.sizes().await?;
+    section
+        .add("Database without history", ours / 1e9, "GB", "rows and indexes, without the write-ahead log")
+        .beside("baseline", theirs / 1e9)
+        .value_target(AtMost(objects as f64 * OBJECT_DATABASE_BYTES_MAX / 1e9));
+
+    searches::measure(section, &storage, &server, &mut baseline, &workload).await?;
+    latency::measure(section, &server, &etcd, &workload).await?;
+    let seconds = server.time_list(EVERYTHING, objects).await?;
+    section.add("Peak memory during the fill", fill_mib, "MiB", "").value_target(AtMost(MEMORY_MIB_MAX));
+    let note = format!("the last list takes {seconds:.1}s");
+    section
+        .add("Peak memory after all of the above and a list of everything", server.peak_mib()?, "MiB", note)
+        .value_target(AtMost(MEMORY_MIB_MAX));
+    Ok(baseline_rate)
+}
+
+async fn loaded_etcd(workload: &Workload) -> Result<Cluster> {
+    let etcd = Cluster::start(real()).await?;
+    peers::fill(&etcd, &workload.items).await?;
+    Ok(etcd)
+}

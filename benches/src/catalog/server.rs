@@ -1,0 +1,110 @@
+//! The catalog as a process, with a new database and a client of its API.
+
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+use etcd_sync_benches::measure::usage;
+use etcd_sync_harness::catalog::{Catalog, Database, PRIMARY};
+use etcd_sync_harness::certs::Authority;
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::kube::Api;
+use etcd_sync_harness::postgres::Postgres;
+use etcd_sync_store::Side;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use tempfile::TempDir;
+
+use crate::WAIT;
+
+/// The path of the primary's pods.
+pub const PODS: &str = "/apis/clusterpedia.io/v1beta1/resources/clusters/site-a/api/v1/pods";
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Engine {
+    Sqlite,
+    Postgres,
+}
+
+/// An empty database. Dropping it deletes it.
+pub struct Storage {
+    pub engine: Engine,
+    pub database: Database,
+    _postgres: Option<Postgres>,
+}
+
+/// `etcd-sync-catalog run` for one cluster.
+pub struct Server {
+    pub catalog: Catalog,
+    pub api: Api,
+    _certificates: TempDir,
+}
+
+/// The measurements of a fill, from the start of the process.
+pub struct Fill {
+    pub objects_per_second: f64,
+    pub object_bytes: f64,
+    /// The CPU time of the processes, as text.
+    pub profile: String,
+}
+
+impl Storage {
+    pub async fn new(engine: Engine) -> Result<Storage> {
+        let postgres = if engine == Engine::Postgres { Some(Postgres::start_with_defaults().await?) } else { None };
+        let database = postgres.as_ref().map_or_else(Database::sqlite, |server| Ok(Database::at(server.url())))?;
+        Ok(Storage { engine, database, _postgres: postgres })
+    }
+}
+
+impl Server {
+    /// Starts a catalog without read limits, and waits until it has stored all objects.
+    pub async fn fill(storage: &Storage, etcd: &Cluster, objects: usize, more: &[&str]) -> Result<(Server, Fill)> {
+        let certificates = tempfile::tempdir()?;
+        let file = |name: &str| certificates.path().join(name);
+        let authority = Authority::create(&file("ca.crt"))?;
+        authority.issue("admin", Some("system:masters"), &file("admin.crt"), &file("admin.key"))?;
+        authority.issue("catalog", None, &file("server.crt"), &file("server.key"))?;
+        let files = [("client-ca", "ca.crt"), ("tls-cert", "server.crt"), ("tls-private-key", "server.key")];
+        let mut flags = etcd.flags(Side::Primary);
+        flags.extend(files.map(|(flag, name)| format!("--{flag}-file={}", file(name).display())));
+        let own = ["--primary-name", PRIMARY, "--read-keys-per-second=0", "--read-bytes-per-second=0"];
+        flags.extend(own.iter().chain(more).map(|flag| flag.to_string()));
+
+        let (etcd_before, began) = (usage(etcd.process_id(0)?)?.cpu, Instant::now());
+        let catalog = Catalog::start(storage.database.clone(), "run", &flags, &[])?;
+        catalog.process.wait_line("read all objects", WAIT).await?;
+        let seconds = began.elapsed().as_secs_f64();
+        let [etcd_cpu, own_cpu] = [usage(etcd.process_id(0)?)?.cpu - etcd_before, usage(catalog.process.id())?.cpu];
+        let profile = format!("{own_cpu:.0?} of CPU in the catalog and {etcd_cpu:.0?} in etcd, in {seconds:.0}s");
+
+        let stored = storage.database.store().await?.usage(PRIMARY).await?;
+        ensure!(
+            stored.rows == objects as u64 && stored.flagged == 0,
+            "a fill of {objects} objects ended with {stored:?}"
+        );
+        let object_bytes = stored.bytes as f64 / objects as f64;
+        let (ca, certificate, key) = (file("ca.crt"), file("admin.crt"), file("admin.key"));
+        let api = Api::with_certificate("catalog", catalog.port(), &ca, &certificate, &key)?;
+        let fill = Fill { objects_per_second: objects as f64 / seconds, object_bytes, profile };
+        Ok((Server { catalog, api, _certificates: certificates }, fill))
+    }
+
+    /// The seconds until the last byte of a list, which must have this many items.
+    pub async fn time_list(&self, path: &str, expected: usize) -> Result<f64> {
+        #[derive(Deserialize)]
+        struct List {
+            items: Vec<IgnoredAny>,
+        }
+        let began = Instant::now();
+        let answer = self.api.request("GET", path, None).await?;
+        let seconds = began.elapsed().as_secs_f64();
+        ensure!(answer.status == 200, "{path}: {}", answer.text());
+        let items = serde_json::from_slice::<List>(&answer.body)?.items.len();
+        ensure!(items == expected, "{path} has {items} items instead of {expected}");
+        Ok(seconds)
+    }
+
+    /// The process's highest resident memory so far.
+    pub fn peak_mib(&self) -> Result<f64> {
+        Ok(usage(self.catalog.process.id())?.rss_bytes as f64 / 1_048_576.0)
+    }
+}
