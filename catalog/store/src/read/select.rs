@@ -11,8 +11,12 @@ use crate::database::{Engine, Parameters, Transaction, Value};
 use crate::error::Error;
 use crate::record::Table;
 
-/// The number of rows from which a label is too common to start a search with.
+/// The number of rows below which a label is always rare enough to start a search with.
 const RARE_LABEL_ROWS: i64 = 1_000;
+
+/// Sorting all `n` rows of a label takes time in proportion to `n`, and scanning an index for a page of them in proportion
+/// to `rows / n`. Both take about equally long when `n * n` is this multiple of `rows`.
+const LABEL_BREAK_EVEN: i64 = 64;
 
 /// The most values of a label to look up in its index for each row. With more, reading the row's labels is faster.
 const PROBED_VALUES_MAX: usize = 8;
@@ -179,8 +183,11 @@ impl<'a> Builder<'a> {
         let has_table = engine == Engine::Sqlite && !self.query.removed;
         if has_table && !is_negative && self.query.owner.is_none() && matches!(self.access, Access::Scan(_)) {
             let mut parameters = Parameters::new(engine);
-            let sql = format!("SELECT count(*) FROM ({} LIMIT {RARE_LABEL_ROWS})", entries(&mut parameters));
-            if transaction.number(&sql, &parameters.values).await? < RARE_LABEL_ROWS {
+            // Unlike a count, the highest ID needs no scan.
+            let rows = transaction.number("SELECT max(id) FROM resources", &[]).await?;
+            let common = rows.saturating_mul(LABEL_BREAK_EVEN).max(0).isqrt().max(RARE_LABEL_ROWS);
+            let sql = format!("SELECT count(*) FROM ({} LIMIT {})", entries(&mut parameters), parameters.bind(common));
+            if transaction.number(&sql, &parameters.values).await? < common {
                 self.conditions.push(format!("r.id IN ({})", entries(&mut self.parameters)));
                 self.access = Access::Label;
                 return Ok(());
