@@ -21,7 +21,7 @@ const SECONDS: u32 = 10;
 const PROBE_EVERY: usize = 10;
 /// This interval stays below the API's limit of 200 requests per second.
 const POLL_INTERVAL: Duration = Duration::from_millis(6);
-/// A prime, which scatters the changes over the data set.
+/// The distance between two changed objects, which scatters the changes over the data set.
 const STRIDE: usize = 7_919;
 
 /// Rewrites objects at a fixed rate, and polls one of them.
