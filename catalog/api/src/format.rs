@@ -20,7 +20,7 @@ pub enum Format {
 pub enum IncludeObject {
     /// Nothing.
     None,
-    /// Its metadata.
+    /// The object's metadata.
     Metadata,
     /// All of it.
     Object,

@@ -18,15 +18,15 @@ pub struct Row {
     pub resource: GroupResource,
     /// The API version in which it is stored, without the group.
     pub version: String,
-    /// Its kind.
+    /// The object's kind.
     pub kind: String,
-    /// Its namespace; empty if it is cluster-scoped.
+    /// The namespace; empty if the object is cluster-scoped.
     pub namespace: String,
-    /// Its name.
+    /// The object's name.
     pub name: String,
-    /// Its UID.
+    /// The object's UID.
     pub uid: String,
-    /// Its controller's UID; empty without one.
+    /// The controller's UID; empty without one.
     pub owner_uid: String,
     /// The redacted object, with its `resourceVersion` and [`CLUSTER_ANNOTATION`].
     pub object: Json,

@@ -34,7 +34,7 @@ pub enum Shape {
 pub struct Target {
     /// The resource.
     pub resource: GroupResource,
-    /// Its kind.
+    /// The kind.
     pub kind: String,
     /// The requested `apiVersion`.
     pub api_version: String,

@@ -26,11 +26,11 @@ pub struct State {
 /// The activity of a feed.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Phase {
-    /// It waits for a healthy cluster and its discovery data.
+    /// The feed waits for a healthy cluster and its discovery data.
     #[default]
     Waiting,
     Running,
-    /// It failed, and will try again.
+    /// The feed failed, and will try again.
     Failed(String),
     /// A limit stopped it.
     Stopped(String),

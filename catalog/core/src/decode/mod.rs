@@ -51,7 +51,7 @@ pub struct Origin<'a> {
 /// A decoded object.
 #[derive(Debug)]
 pub struct Decoded {
-    /// Its row. `waiting`, `in_scope` and `scope_rule` are left to the feed.
+    /// The row. `waiting`, `in_scope` and `scope_rule` are left to the feed.
     pub row: NewRow,
     /// The number of protobuf fields that the field table lacks.
     pub unknown_fields: u64,

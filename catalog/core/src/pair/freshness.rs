@@ -16,7 +16,7 @@ pub const FILL_SILENCE_MS: i64 = 2 * CONTACT_INTERVAL_MS;
 pub struct Freshness {
     /// The cluster's name.
     pub cluster: String,
-    /// Its role in the pair.
+    /// The cluster's role in the pair.
     pub alias: Option<Alias>,
     /// The origin of the rows.
     pub source: Source,
@@ -40,13 +40,13 @@ pub struct Freshness {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
-    /// They follow the cluster.
+    /// The rows follow the cluster.
     Current,
-    /// They were complete at the last contact.
+    /// The rows were complete at the last contact.
     Stale,
     /// A fill has not finished, so objects can be missing or outdated.
     Incomplete,
-    /// They are the standby's copies.
+    /// The rows are the standby's copies.
     Mirrored,
 }
 

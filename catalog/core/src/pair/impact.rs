@@ -14,13 +14,13 @@ use crate::row::Row;
 /// The standby's state of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It has a live copy.
+    /// The standby has a live copy.
     Replicated,
-    /// It has a copy that waits for the promotion.
+    /// The standby has a copy that waits for the promotion.
     Waiting,
-    /// Its copy differs, is older than the last change, or cannot be compared.
+    /// The copy differs, is older than the last change, or cannot be compared.
     Different,
-    /// It has no copy of this object in scope.
+    /// The standby has no copy of this object in scope.
     Missing,
     /// The object is not replicated, for this reason.
     Filtered(String),

@@ -68,13 +68,13 @@ pub enum NoVerdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ChangeKind {
-    /// It was created, or deleted and created again.
+    /// The object was created, or deleted and created again.
     Created,
-    /// It was rewritten.
+    /// The object was rewritten.
     Changed,
-    /// It was deleted.
+    /// The object was deleted.
     Deleted,
-    /// It was created and then deleted.
+    /// The object was created and then deleted.
     Transient,
 }
 

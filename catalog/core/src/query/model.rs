@@ -97,9 +97,9 @@ pub struct Owner {
 /// The identification of an [`Owner`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OwnerId {
-    /// Its UID.
+    /// The owner's UID.
     Uid(String),
-    /// Its name. It is in one of the query's namespaces, or cluster-scoped.
+    /// The owner's name. The owner is in one of the query's namespaces, or cluster-scoped.
     Name {
         /// The name.
         name: String,
