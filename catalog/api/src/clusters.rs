@@ -10,6 +10,13 @@ use crate::auth::Permission;
 use crate::context::Context;
 use crate::status::{Result, Status, document, quoted};
 
+/// Adds the warning of the cluster that a path names. A resource can be unknown because the cluster was not read completely.
+pub fn warn_if_single(context: &Context<'_>, cluster: Option<&str>, visible: &[&Feed]) {
+    if let (Some(_), [feed]) = (cluster, visible) {
+        context.warnings.add_for(feed, context.now_ms);
+    }
+}
+
 /// `GET /clusters`: the state of each cluster whose path the user may read.
 pub async fn list(context: &Context<'_>) -> Result<Response> {
     let mut clusters = Vec::new();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
 use etcd_sync_catalog_core::feed::{Feed, Source};
-use etcd_sync_catalog_core::kind::Kind;
+use etcd_sync_catalog_core::kind::{Kind, api_version};
 use etcd_sync_catalog_store::Store;
 use kube::core::Version;
 use serde_json::{Value, json};
@@ -49,9 +49,7 @@ pub async fn stored(context: &Context<'_>, cluster: Option<&str>, wanted: Discov
     let reader = context.api.database.reader()?;
     let feeds = reader.run(Store::feeds).await?;
     let visible = access::visible(context, &clusters::in_path(&feeds, cluster)?).await?;
-    if let (Some(_), [feed]) = (cluster, visible.as_slice()) {
-        context.warnings.add_for(feed, context.now_ms);
-    }
+    clusters::warn_if_single(context, cluster, &visible);
     let kinds = reader.kinds().await?;
     let kinds = kinds_of(&kinds, &visible).map(|(_, kind)| kind);
     let Discovery::Resources(group, version) = wanted else { return groups(versions(kinds), wanted) };
@@ -75,11 +73,6 @@ pub fn kinds_of<'a>(
         kinds.iter().filter(move |(cluster, _)| names.contains(cluster))
     };
     provided_by(true).chain(provided_by(false))
-}
-
-/// Joins a group and a version to an `apiVersion`.
-pub fn api_version(group: &str, version: &str) -> String {
-    if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") }
 }
 
 /// The versions of each group. Those that a kind prefers come first, and otherwise the most stable and newest.

@@ -2,7 +2,7 @@
 
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::query::{At, Start, format_time};
-use etcd_sync_catalog_core::row::{Position, StoredRow};
+use etcd_sync_catalog_core::row::StoredRow;
 use http::StatusCode;
 
 use crate::database::Reader;
@@ -25,11 +25,7 @@ pub async fn version_at(reader: &Reader, feed: &Feed, versions: &Source, at: At)
     };
     // The horizon is read last, so that a version that was trimmed during the search is not reported as absent.
     let horizon = reader.run(|store| store.horizon(&feed.cluster)).await?;
-    let too_old = match at {
-        At::Time(time_ms) => time_ms < horizon.time_ms,
-        At::Revision(revision) => Position { timeline, revision } < horizon.position,
-    };
-    if too_old {
+    if horizon.excludes(at, timeline) {
         // The time is rounded up, so that a request for it succeeds.
         let (time, revision) = (format_time(horizon.time_ms + 999), horizon.position.revision);
         let message = format!("the history does not reach that far back; the oldest available time is {time}");

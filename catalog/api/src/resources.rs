@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use axum::response::Response;
 use etcd_sync_catalog_core::decode::stored_resource;
 use etcd_sync_catalog_core::feed::Feed;
+use etcd_sync_catalog_core::kind::api_version;
 use etcd_sync_catalog_core::kind::{GroupResource, Kind};
 use etcd_sync_catalog_core::query::{ListOptions, Operator, PathStep, Query, Start};
 use etcd_sync_catalog_store::Store;
@@ -12,7 +13,7 @@ use etcd_sync_catalog_store::Store;
 use crate::access::{self, Wanted};
 use crate::context::Context;
 use crate::database::Reader;
-use crate::discovery::{api_version, kinds_of};
+use crate::discovery::kinds_of;
 use crate::list::{Listing, Shape, Source, Target};
 use crate::route::Objects;
 use crate::status::{Result, Status};
@@ -39,7 +40,7 @@ pub async fn serve(context: &Context<'_>, cluster: Option<&str>, path: &Objects<
     };
     let resource = stored_resource(path.group, path.resource);
     let target = target(&reader, &visible, &resource, path).await;
-    let target = target.inspect_err(|_| warn_if_single(context, cluster, &visible))?;
+    let target = target.inspect_err(|_| clusters::warn_if_single(context, cluster, &visible))?;
 
     narrow(&mut options.query, &resource, path);
     let query = &options.query;
@@ -127,13 +128,6 @@ async fn target(reader: &Reader, feeds: &[&Feed], resource: &GroupResource, path
     match reader.recent_kinds().and_then(|kinds| find(&kinds)) {
         Some(target) => Ok(target),
         None => find(&reader.kinds().await?).ok_or_else(Status::unknown_path),
-    }
-}
-
-/// A resource can be unknown because its cluster was not read completely.
-fn warn_if_single(context: &Context<'_>, cluster: Option<&str>, visible: &[&Feed]) {
-    if let (Some(_), [feed]) = (cluster, visible) {
-        context.warnings.add_for(feed, context.now_ms);
     }
 }
 

@@ -108,7 +108,7 @@ pub enum RoleFrom {
 }
 
 /// The feature gates that the controller uses.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Gates {
     /// `AllowSyncAllCustomResources`.
     pub allow_sync_all_custom_resources: bool,

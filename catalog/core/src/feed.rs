@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use etcd_sync_core::link::role::Role;
 use serde::{Deserialize, Serialize};
 
 use crate::row::Position;
@@ -112,6 +113,13 @@ pub struct LinkRecord {
     pub link: String,
     /// Values by their keys below `/etcd-sync/`, such as `role`, `promotion` and `<link>/checkpoint`.
     pub entries: BTreeMap<String, String>,
+}
+
+impl LinkRecord {
+    /// The role of the cluster with this record.
+    pub fn role(&self) -> Role {
+        Role::of(self.entries.get("role").map(String::as_bytes))
+    }
 }
 
 impl Feed {

@@ -51,3 +51,8 @@ pub struct Kind {
     /// Categories, such as `all`.
     pub categories: Vec<String>,
 }
+
+/// Joins a group and a version to an `apiVersion`.
+pub fn api_version(group: &str, version: &str) -> String {
+    if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") }
+}

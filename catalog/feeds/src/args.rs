@@ -36,19 +36,19 @@ pub struct PairArgs {
 
     /// EncryptionConfiguration of the API servers.
     ///
-    /// It is read again when it changes. Without it, encrypted objects are stored without content.
+    /// The file is read again when it changes. Without it, encrypted objects are stored without content.
     #[arg(long, value_name = "FILE")]
     encryption_config: Option<PathBuf>,
 
     /// Rate limit of a full read in keys (0: none).
     ///
-    /// It applies to each cluster.
+    /// The limit applies to each cluster.
     #[arg(long, value_name = "KEYS", default_value = "20000", value_parser = number(0, u64::MAX))]
     pub(crate) read_keys_per_second: u64,
 
     /// Rate limit of a full read in bytes (0: none).
     ///
-    /// It applies to each cluster, as in 500K or 2M (powers of 1024).
+    /// The limit applies to each cluster, as in 500K or 2M (powers of 1024).
     #[arg(long, value_name = "BYTES", default_value = "4M", value_parser = bytes)]
     pub(crate) read_bytes_per_second: u64,
 

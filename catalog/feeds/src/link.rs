@@ -57,7 +57,7 @@ pub(crate) fn update(record: &mut LinkRecord, keys: &StateKeys, key: &[u8], valu
 
 /// Whether the cluster with this record has become the primary.
 pub(crate) fn is_promoted(record: &LinkRecord) -> bool {
-    Role::of(record.entries.get("role").map(String::as_bytes)) == Role::Primary
+    record.role() == Role::Primary
 }
 
 /// Whether a synchronizer is running a copy into this standby. A paused or absent one reads nothing.

@@ -83,7 +83,7 @@ impl RowBuilder {
 
     fn learn(&mut self, kind: &Kind) {
         self.discovered.insert(kind.resource.clone());
-        if !decode::built_in_kinds().iter().any(|built_in| built_in.resource == kind.resource) {
+        if decode::built_in(&kind.resource).is_none() {
             let scope = if kind.namespaced { "Namespaced" } else { "Cluster" };
             let names = json!({ "kind": kind.kind, "plural": kind.resource.resource });
             let crd = json!({ "spec": { "group": kind.resource.group, "scope": scope, "names": names } });

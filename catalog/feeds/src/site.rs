@@ -7,7 +7,7 @@ use std::time::Duration;
 use common_etcd::{Etcd, Options};
 use etcd_sync_catalog_core::decode::{self, Decoder};
 use etcd_sync_catalog_core::fill::Layout;
-use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::query::parse_group_resource;
 use etcd_sync_config::{Config, Connection};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
@@ -71,10 +71,7 @@ impl Site {
 
     /// The resources that get no rows, named as in the decoder's fingerprints.
     pub fn excluded_resources(&self) -> impl Iterator<Item = String> {
-        let is_excluded = |name: &&String| {
-            let (resource, group) = name.split_once('.').unwrap_or((name, ""));
-            self.decoder.excludes(&GroupResource::new(group, resource))
-        };
+        let is_excluded = |name: &&String| self.decoder.excludes(&parse_group_resource(name));
         self.redaction.keys().filter(is_excluded).cloned()
     }
 

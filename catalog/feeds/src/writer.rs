@@ -141,7 +141,8 @@ impl Writer {
         let built_in = etcd_sync_catalog_core::decode::built_in_kinds().iter();
         self.add_kinds(built_in.filter(|kind| !site.decoder.excludes(&kind.resource)).cloned().collect());
         self.commit().await?;
-        self.store.begin_fill(&site.name, "", None, rewrite).await
+        self.store.begin_fill(&site.name, "", None, rewrite);
+        Ok(())
     }
 
     /// Deletes the rows in a range that the fill has not written.

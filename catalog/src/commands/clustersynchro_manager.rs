@@ -37,12 +37,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         pair_names: Vec::new(),
         store: store.clone(),
         decoder: decode::Options { keep_managed_fields: !gates.prune_managed_fields, ..args.write.decoder_options() },
-        gates: controller::Gates {
-            allow_sync_all_custom_resources: gates.allow_sync_all_custom_resources,
-            allow_sync_all_resources: gates.allow_sync_all_resources,
-            ignore_sync_lease: gates.ignore_sync_lease,
-            cluster_authentication_from_secret: gates.cluster_authentication_from_secret,
-        },
+        gates: gates.controller,
     };
     let maintain = async |stop| {
         store.maintain(stop).await;

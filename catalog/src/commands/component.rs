@@ -5,10 +5,9 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use common_kube::{ApiServer, Cluster};
 use common_runtime::logging::LogLevel;
+use etcd_sync_catalog_controller as controller;
+use etcd_sync_config::{environment, pod_api_server};
 use tracing::warn;
-
-/// The token that Kubernetes mounts into a pod. The CA certificate is beside it.
-const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 
 /// The local cluster, the feature gates and the verbosity.
 #[derive(Clone, Debug, clap::Args)]
@@ -38,14 +37,8 @@ pub struct ComponentArgs {
 /// The state of the feature gates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gates {
-    /// PediaClusters may set `syncAllCustomResources`.
-    pub allow_sync_all_custom_resources: bool,
-    /// PediaClusters may name the group `*`.
-    pub allow_sync_all_resources: bool,
-    /// Leases of PediaClusters are not stored.
-    pub ignore_sync_lease: bool,
-    /// PediaClusters may use `authenticationFrom`.
-    pub cluster_authentication_from_secret: bool,
+    /// The gates of PediaClusters.
+    pub controller: controller::Gates,
     /// Lists have a `remainingItemCount` by default.
     pub remaining_item_count: bool,
     /// `metadata.managedFields` is not stored.
@@ -54,14 +47,7 @@ pub struct Gates {
 
 impl Default for Gates {
     fn default() -> Gates {
-        Gates {
-            allow_sync_all_custom_resources: false,
-            allow_sync_all_resources: false,
-            ignore_sync_lease: false,
-            cluster_authentication_from_secret: false,
-            remaining_item_count: false,
-            prune_managed_fields: true,
-        }
+        Gates { controller: controller::Gates::default(), remaining_item_count: false, prune_managed_fields: true }
     }
 }
 
@@ -71,12 +57,9 @@ impl ComponentArgs {
         if let Some(file) = &self.kubeconfig {
             return Ok(Some(Cluster::from_kubeconfig("local cluster", file).await?.client()));
         }
-        let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let Some(host) = variable("KUBERNETES_SERVICE_HOST") else { return Ok(None) };
-        let host = if host.contains(':') { format!("[{host}]") } else { host };
-        let port = variable("KUBERNETES_SERVICE_PORT").unwrap_or_else(|| "443".to_owned());
-        let url = format!("https://{host}:{port}");
-        let server = ApiServer { url, token_file: Some(POD_TOKEN.into()), cacert: None, flag: None };
+        let Some(server) = pod_api_server(&environment::read()) else { return Ok(None) };
+        // The CA certificate beside the token is used if it exists, and otherwise the system's.
+        let server = ApiServer { cacert: None, ..server };
         let client = common_kube::client(&server).context("cannot use the pod's service account; set --kubeconfig")?;
         Ok(Some(client))
     }
@@ -86,10 +69,10 @@ impl ComponentArgs {
         let mut gates = Gates::default();
         for (name, enabled) in &self.feature_gates {
             match name.as_str() {
-                "AllowSyncAllCustomResources" => gates.allow_sync_all_custom_resources = *enabled,
-                "AllowSyncAllResources" => gates.allow_sync_all_resources = *enabled,
-                "IgnoreSyncLease" => gates.ignore_sync_lease = *enabled,
-                "ClusterAuthenticationFromSecret" => gates.cluster_authentication_from_secret = *enabled,
+                "AllowSyncAllCustomResources" => gates.controller.allow_sync_all_custom_resources = *enabled,
+                "AllowSyncAllResources" => gates.controller.allow_sync_all_resources = *enabled,
+                "IgnoreSyncLease" => gates.controller.ignore_sync_lease = *enabled,
+                "ClusterAuthenticationFromSecret" => gates.controller.cluster_authentication_from_secret = *enabled,
                 "RemainingItemCount" => gates.remaining_item_count = *enabled,
                 "PruneManagedFields" => gates.prune_managed_fields = *enabled,
                 "PruneLastAppliedConfiguration" if *enabled => {}

@@ -99,13 +99,9 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
 
 async fn print_one(printer: Printer, mut versions: Versions<'_>, at: At, horizon: Horizon) -> Result<bool> {
     let Position { timeline, revision: newest } = versions.feed.position;
-    let is_too_old = match at {
-        At::Time(time_ms) => time_ms < horizon.time_ms,
-        At::Revision(revision) if revision > newest => {
-            bail!("the catalog has the cluster only up to revision {newest}")
-        }
-        At::Revision(revision) => Position { timeline, revision } < horizon.position,
-    };
+    if matches!(at, At::Revision(revision) if revision > newest) {
+        bail!("the catalog has the cluster only up to revision {newest}");
+    }
     while let Some(version) = versions.next().await? {
         if at.selects(&version, timeline) {
             printer.only(&object_of(&version)?)?;
@@ -113,7 +109,10 @@ async fn print_one(printer: Printer, mut versions: Versions<'_>, at: At, horizon
         }
     }
     let (time, revision) = (format_time(horizon.time_ms), horizon.position.revision);
-    ensure!(!is_too_old, "that version is not retained; the history begins at {time}, revision {revision}");
+    ensure!(
+        !horizon.excludes(at, timeline),
+        "that version is not retained; the history begins at {time}, revision {revision}"
+    );
     Ok(false)
 }
 

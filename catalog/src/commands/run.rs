@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use common_runtime::Shutdown;
 use etcd_sync_catalog_api::ServerArgs;
-use etcd_sync_catalog_controller::{Context, ControllerArgs, Gates};
+use etcd_sync_catalog_controller::{Context, ControllerArgs};
 use etcd_sync_catalog_core::decode::Options;
 use etcd_sync_catalog_feeds::{Pair, PairArgs};
 use etcd_sync_catalog_store::{Access, Store, WriteArgs};
@@ -48,12 +48,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         pair_names: pair.names(),
         store: store.clone(),
         decoder: decoder.clone(),
-        gates: Gates {
-            allow_sync_all_custom_resources: gates.allow_sync_all_custom_resources,
-            allow_sync_all_resources: gates.allow_sync_all_resources,
-            ignore_sync_lease: gates.ignore_sync_lease,
-            cluster_authentication_from_secret: gates.cluster_authentication_from_secret,
-        },
+        gates: gates.controller,
     };
     let as_leader = async |term: Shutdown| {
         let maintenance = store.maintain(term.clone()).map(Ok);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use etcd_sync_catalog_core::decode::stored_resource;
 use etcd_sync_catalog_core::kind::GroupResource;
 use serde_json::Value;
 
@@ -55,8 +56,8 @@ impl Exclusion {
         if resource.is_empty() || !is_plain(group) || !is_plain(resource) {
             return Err("expected GROUP/RESOURCE, like apps/replicasets, /pods or /nodes/status".to_owned());
         }
-        let group = if matches!((group, resource), ("core", _) | ("events.k8s.io", "events")) { "" } else { group };
-        Ok(Some(Exclusion { resource: GroupResource::new(group, resource), only_status: name.len() < text.len() }))
+        let resource = stored_resource(if group == "core" { "" } else { group }, resource);
+        Ok(Some(Exclusion { resource, only_status: name.len() < text.len() }))
     }
 }
 

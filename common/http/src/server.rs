@@ -1,5 +1,5 @@
 //! The HTTP server. Whatever untrusted clients do, probes and authenticated users get their response.
-//! It speaks HTTP/2 only if its [handshake](crate::Handshake) offers that.
+//! The server speaks HTTP/2 only if its [handshake](crate::Handshake) offers that.
 
 use std::convert::Infallible;
 use std::io;

@@ -12,7 +12,7 @@ const ENDED: [&[u8]; 2] = [b"Complete", b"Failed"];
 pub fn has_ended(plain: &[u8]) -> bool {
     match Encoding::of(plain) {
         Some(Encoding::Protobuf) => protobuf(plain),
-        Some(Encoding::Json) => json(plain),
+        Some(Encoding::Json) => json_has_ended(&serde_json::from_slice(plain).unwrap_or_default()),
         _ => false,
     }
 }
@@ -37,8 +37,8 @@ fn protobuf(plain: &[u8]) -> bool {
     conditions.into_iter().any(|condition| ENDED.contains(&text(condition, 1)) && text(condition, 2) == b"True")
 }
 
-fn json(plain: &[u8]) -> bool {
-    let job: Value = serde_json::from_slice(plain).unwrap_or_default();
+/// Whether a Job in JSON has the condition `Complete` or `Failed`.
+pub fn json_has_ended(job: &Value) -> bool {
     let conditions = job.pointer("/status/conditions").and_then(Value::as_array);
     let is_end = |condition: &Value| {
         let kind = condition["type"].as_str().unwrap_or_default();

@@ -72,14 +72,19 @@ impl<'a> Iterator for Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
+    /// The bytes of the fields that were not read yet.
+    pub fn rest(&self) -> &'a [u8] {
+        self.rest
+    }
+
     fn field(&mut self) -> Option<(u32, Field<'a>)> {
-        let key = self.varint()?;
+        let key = varint(&mut self.rest)?;
         let tag = u32::try_from(key >> 3).ok().filter(|tag| *tag != 0)?;
         let field = match key & 7 {
-            0 => Field::Number(self.varint()?),
+            0 => Field::Number(varint(&mut self.rest)?),
             1 => self.take(8).map(|_| Field::Fixed)?,
             2 => {
-                let length = usize::try_from(self.varint()?).ok()?;
+                let length = usize::try_from(varint(&mut self.rest)?).ok()?;
                 Field::Bytes(self.take(length)?)
             }
             5 => self.take(4).map(|_| Field::Fixed)?,
@@ -93,18 +98,19 @@ impl<'a> Fields<'a> {
         self.rest = rest;
         Some(taken)
     }
+}
 
-    fn varint(&mut self) -> Option<u64> {
-        let mut number = 0;
-        for (index, byte) in self.rest.iter().take(10).enumerate() {
-            number |= u64::from(byte & 0x7f) << (7 * index);
-            if byte & 0x80 == 0 {
-                self.rest = &self.rest[index + 1..];
-                return Some(number);
-            }
+/// Takes a varint from the start of `bytes`; `None` if it is incomplete or too long.
+pub fn varint(bytes: &mut &[u8]) -> Option<u64> {
+    let mut number = 0;
+    for (index, byte) in bytes.iter().take(10).enumerate() {
+        number |= u64::from(byte & 0x7f) << (7 * index);
+        if byte & 0x80 == 0 {
+            *bytes = &bytes[index + 1..];
+            return Some(number);
         }
-        None
     }
+    None
 }
 
 #[cfg(test)]

@@ -36,13 +36,13 @@ pub(crate) fn api_servers(args: KubernetesArgs, environment: &Environment) -> Re
     )?;
     Ok(ApiServers {
         primary,
-        standby: standby.or_else(|| around(environment)),
+        standby: standby.or_else(|| pod_api_server(environment)),
         standby_kubeconfig: args.standby_kubeconfig,
     })
 }
 
-/// The API server of the cluster this program runs in. A synchronizer runs in the standby.
-fn around(environment: &Environment) -> Option<ApiServer> {
+/// The API server of the cluster this program runs in; `None` outside a pod. A synchronizer runs in the standby.
+pub fn pod_api_server(environment: &Environment) -> Option<ApiServer> {
     let host = service_host(environment)?;
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     let port = variable(environment, "KUBERNETES_SERVICE_PORT").unwrap_or("443");

@@ -81,7 +81,7 @@ impl Database {
 
     /// A connection for reading. It fails until the catalog has created the database.
     pub async fn store(&self) -> Result<&Store> {
-        let args = StorageArgs { database: Some(self.url.clone()), ..StorageArgs::default() };
+        let args = StorageArgs::url(&self.url);
         Ok(self.store.get_or_try_init(|| Store::open(&args, Access::Read)).await?)
     }
 

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
@@ -33,20 +33,16 @@ pub struct Postgres {
 impl Postgres {
     /// Creates a server and waits until it accepts connections.
     pub async fn start() -> Result<Postgres> {
-        Postgres::start_in(&std::env::temp_dir()).await
-    }
-
-    /// Like [`Postgres::start`], with the data below this directory.
-    pub async fn start_in(parent: &Path) -> Result<Postgres> {
-        Postgres::create(parent, false).await
+        Postgres::create(false).await
     }
 
     /// Like [`Postgres::start`], with PostgreSQL's default buffers and log, and with fsync.
     pub async fn start_with_defaults() -> Result<Postgres> {
-        Postgres::create(&std::env::temp_dir(), true).await
+        Postgres::create(true).await
     }
 
-    async fn create(parent: &Path, has_defaults: bool) -> Result<Postgres> {
+    async fn create(has_defaults: bool) -> Result<Postgres> {
+        let parent = &std::env::temp_dir();
         let directory = tempfile::tempdir_in(parent)?;
         fs::write(directory.path().join("password"), PASSWORD)?;
         if is_root()? {
@@ -63,11 +59,6 @@ impl Postgres {
         output(initdb.args(["--encoding=UTF8", "--locale=C"]).args((!has_defaults).then_some("--wal-segsize=1")))?;
         server.resume().await?;
         Ok(server)
-    }
-
-    /// The server's port on 127.0.0.1.
-    pub fn port(&self) -> u16 {
-        self.port
     }
 
     /// The value of `--database` for the database `postgres`.

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
-
 /// The group of all users who have authenticated.
 const AUTHENTICATED: &str = "system:authenticated";
 /// The group whose members Kubernetes allows everything without asking an authorizer.
 const MASTERS: &str = "system:masters";
 
 /// An authenticated user.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default)]
 pub struct User {
     /// The user's name.
     pub name: String,

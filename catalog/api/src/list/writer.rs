@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use etcd_sync_catalog_core::decode::to_value;
 use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_core::kind::api_version;
 use etcd_sync_catalog_core::query::ListOptions;
 use etcd_sync_catalog_core::row::StoredRow;
 use etcd_sync_catalog_core::table;
@@ -12,7 +13,6 @@ use serde_json::{Map, Value, json};
 
 use super::events::Events;
 use super::item::Edit;
-use crate::discovery::api_version;
 use crate::format::{Format, IncludeObject};
 use crate::route::{GROUP, VERSION};
 use crate::warnings::Warnings;

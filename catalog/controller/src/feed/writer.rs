@@ -145,7 +145,8 @@ impl<'a> Writer<'a> {
         }
         let (from, until) = key_range(&target.kind.resource);
         let rewrite = pending.forms.get(&target.kind.resource.to_string()) != Some(&self.form(target));
-        Ok(self.shared.store.begin_fill(self.name, &from, Some(&until), rewrite).await?)
+        self.shared.store.begin_fill(self.name, &from, Some(&until), rewrite);
+        Ok(())
     }
 
     /// Deletes the rows that a finished list did not have. Returns the digest of the resource's stored rows.

@@ -40,7 +40,8 @@ pub fn stored_resource(group: &str, resource: &str) -> GroupResource {
     GroupResource::new(if (group, resource) == ("events.k8s.io", "events") { "" } else { group }, resource)
 }
 
-pub(super) fn built_in(resource: &GroupResource) -> Option<&'static Kind> {
+/// The discovery data of a resource, if it is built in.
+pub fn built_in(resource: &GroupResource) -> Option<&'static Kind> {
     by_plural(&resource.resource).filter(|kind| kind.resource.group == resource.group)
 }
 

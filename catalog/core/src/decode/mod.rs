@@ -22,7 +22,7 @@ use common_object::Encoding;
 use common_object::object_key::ObjectKey;
 use serde_json::Value;
 
-pub use self::kinds::{built_in_kinds, kind_of, stored_resource};
+pub use self::kinds::{built_in, built_in_kinds, kind_of, stored_resource};
 pub use self::node::{MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH};
 use self::node::{Node, Problem};
 use self::policy::Policy;
@@ -30,7 +30,7 @@ pub use self::policy::{Options, OptionsError, Secrets};
 pub use self::protobuf::UNKNOWN_FIELD_PREFIX;
 use self::protobuf::{Envelope, Reader};
 pub use self::rows::flagged;
-use crate::kind::{GroupResource, Kind};
+use crate::kind::{GroupResource, Kind, api_version};
 use crate::row::{Flag, Json, NewRow, Row};
 
 /// The origin of a value.
@@ -132,10 +132,7 @@ impl Decoder {
             Ok(object) => Parsed::from(object),
             Err(problem) => Parsed { object: rows::identity(json), problem: Some(problem), unknown_fields: 0 },
         };
-        let api_version = match kind.resource.group.as_str() {
-            "" => version.to_owned(),
-            group => format!("{group}/{version}"),
-        };
+        let api_version = api_version(&kind.resource.group, version);
         for (key, value) in [("apiVersion", Node::owned(api_version)), ("kind", Node::text(&kind.kind))] {
             parsed.object.take(key);
             parsed.object.insert(0, key, value);

@@ -112,7 +112,7 @@ impl<'a> Reader<'a> {
         }
         self.stack.truncate(start);
         if unread > 0 {
-            let unknown = unknown_fields(bytes, fields).ok_or(MALFORMED)?;
+            let unknown = unknown_fields(bytes, fields).map_err(|_| MALFORMED)?;
             self.unknown_fields += unknown.len() as u64;
             for (number, encoded) in unknown.into_iter().filter(|_| self.keep_unknown_fields) {
                 self.size += UNKNOWN_FIELD_PREFIX.len();
@@ -157,7 +157,7 @@ impl<'a> Reader<'a> {
             match (item, self.stack[position].1) {
                 (Type::Int32 | Type::Int64, Wire::Bytes(mut packed)) => {
                     while !packed.is_empty() {
-                        let number = Wire::Number(varint(&mut packed).ok_or(MALFORMED)?);
+                        let number = Wire::Number(wire::varint(&mut packed).ok_or(MALFORMED)?);
                         items.push(self.value(item, Some(number), level + 1)?.0);
                     }
                 }
@@ -241,28 +241,17 @@ fn special(kind: Type, message: &[u8], level: usize) -> Result<Node<'_>, Problem
 
 /// The fields that are not in `known`, by number. Each has all of its bytes on the wire, including its tags, so that
 /// its wire type and its repetitions are preserved.
-fn unknown_fields(mut message: &[u8], known: &[Field]) -> Option<BTreeMap<u64, Vec<u8>>> {
+fn unknown_fields(message: &[u8], known: &[Field]) -> Result<BTreeMap<u32, Vec<u8>>, WireError> {
     let mut unknown = BTreeMap::<_, Vec<u8>>::new();
-    while !message.is_empty() {
-        let start = message;
-        let tag = varint(&mut message)?;
-        let length = match tag & 7 {
-            0 => varint(&mut message).map(|_| 0)?,
-            1 => 8,
-            2 => usize::try_from(varint(&mut message)?).ok()?,
-            _ => 4,
-        };
-        message = message.get(length..)?;
-        if !known.iter().any(|field| u64::from(field.number) == tag >> 3) {
-            unknown.entry(tag >> 3).or_default().extend_from_slice(&start[..start.len() - message.len()]);
+    let (mut fields, mut start) = (wire::fields(message), message);
+    while let Some((number, _)) = fields.next().transpose()? {
+        let encoded;
+        (encoded, start) = start.split_at(start.len() - fields.rest().len());
+        if !known.iter().any(|field| field.number == number) {
+            unknown.entry(number).or_default().extend_from_slice(encoded);
         }
     }
-    Some(unknown)
-}
-
-fn varint(bytes: &mut &[u8]) -> Option<u64> {
-    let length = 1 + bytes.iter().take(10).position(|byte| byte & 0x80 == 0)?;
-    Some(bytes.split_off(..length)?.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)))
+    Ok(unknown)
 }
 
 /// The fields with the numbers 1 to `N`.

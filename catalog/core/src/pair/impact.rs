@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common_object::job::json_has_ended;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -57,7 +58,7 @@ pub fn runs_pods(row: &Row) -> bool {
         }
         ("apps", "daemonsets") => |_| true,
         ("batch", "cronjobs") => |object| object["spec"]["suspend"] != true,
-        ("batch", "jobs") => |object| object["spec"]["suspend"] != true && !is_finished(object),
+        ("batch", "jobs") => |object| object["spec"]["suspend"] != true && !json_has_ended(object),
         _ => return false,
     };
     row.deleted_ms.is_none() && asks(&to_value(&row.object).unwrap_or_default())
@@ -109,13 +110,6 @@ impl Counts {
         }
         self.would_start += u64::from(copy.is_some_and(runs_pods));
     }
-}
-
-fn is_finished(job: &Value) -> bool {
-    let mut conditions = job["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.any(|condition| {
-        condition["status"] == "True" && (condition["type"] == "Complete" || condition["type"] == "Failed")
-    })
 }
 
 #[cfg(test)]

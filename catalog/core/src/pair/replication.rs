@@ -125,7 +125,7 @@ impl Replication {
         Ok(Replication {
             standby: standby.cluster.clone(),
             applied: Position { timeline: feed.position.timeline, revision: checkpoint.applied() },
-            promoted: role(record) != Role::Standby,
+            promoted: record.role() != Role::Standby,
             pause: read(record, "condition", serde_json::from_slice::<Condition>)?.map(|condition| condition.paused),
             paused_kinds: read(record, "paused-kinds", serde_json::from_slice)?.unwrap_or_default(),
             too_large: too_large.filter_map(|(key, _)| Some(key.strip_prefix(&edited)?.to_owned())).collect(),
@@ -222,14 +222,10 @@ fn read<'a, T, E: ToString>(
     value.map(|value| decode(value.as_bytes()).map_err(|error| NoVerdict::BadRecord(error.to_string()))).transpose()
 }
 
-fn role(record: &LinkRecord) -> Role {
-    Role::of(record.entries.get("role").map(String::as_bytes))
-}
-
 /// Whether a cluster is a standby or was promoted after this time. A checkpoint in the other cluster is then a leftover.
 fn was_standby_since(record: &LinkRecord, time_ms: u64) -> bool {
     let promotion = record.entries.get("promotion").and_then(|value| Promotion::decode(value.as_bytes()).ok());
-    role(record) == Role::Standby || promotion.is_some_and(|promotion| promotion.at_ms > time_ms)
+    record.role() == Role::Standby || promotion.is_some_and(|promotion| promotion.at_ms > time_ms)
 }
 
 fn check_history(feed: &Feed, checkpoint: &Checkpoint, question: Option<Question>) -> Result<(), NoVerdict> {

@@ -2,6 +2,7 @@
 
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::kind::Kind;
+use etcd_sync_catalog_core::query::At;
 use etcd_sync_catalog_core::row::Position;
 
 use crate::database::Record;
@@ -29,6 +30,16 @@ pub struct Horizon {
     pub position: Position,
     /// The history has all deletions after this position. It can be below `position`, as old versions are trimmed first.
     pub deletions: Position,
+}
+
+impl Horizon {
+    /// Whether a point is before the complete history. A revision is one of `timeline`.
+    pub fn excludes(&self, at: At, timeline: i64) -> bool {
+        match at {
+            At::Time(time_ms) => time_ms < self.time_ms,
+            At::Revision(revision) => Position { timeline, revision } < self.position,
+        }
+    }
 }
 
 impl Store {

@@ -32,11 +32,10 @@ pub struct Sweep<'a> {
 impl Store {
     /// Starts to record the keys that batches put in this range, for [`Store::sweep`]. With `rewrite`, a put also replaces
     /// a row at the same position, without adding to the history.
-    pub async fn begin_fill(&self, cluster: &str, from: &str, until: Option<&str>, rewrite: bool) -> Result<(), Error> {
+    pub fn begin_fill(&self, cluster: &str, from: &str, until: Option<&str>, rewrite: bool) {
         let mut memory = self.memory();
         memory.written.remove(cluster);
         memory.fills.begin(cluster, key_range(from, until), rewrite);
-        Ok(())
     }
 
     /// Deletes the rows in the range that no batch has put since [`Store::begin_fill`] and that are not newer than the

@@ -1,8 +1,7 @@
 //! The last steps: the catalog still answers when the primary is dead.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use anyhow::{Result, ensure};
+use common_runtime::clock::now_ms;
 use etcd_sync_catalog_core::query::format_time;
 use etcd_sync_harness::catalog::{Catalog, PRIMARY};
 use etcd_sync_harness::link::Link;
@@ -16,7 +15,7 @@ const PODS: [(&str, &str); 3] = [("checkout-0", "node-1"), ("checkout-1", "node-
 
 pub async fn search_killed_primary(screen: &mut Screen, link: &Link, facts: &mut Facts) -> Result<()> {
     screen.step("etcd-sync-catalog run: store the objects of both clusters in a SQLite file");
-    let now = format_time(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as i64);
+    let now = format_time(now_ms().cast_signed());
     for (name, node) in PODS {
         let metadata = json!({"name": name, "namespace": "shop", "creationTimestamp": now});
         let (spec, status) = (json!({"nodeName": node}), json!({"phase": "Running"}));

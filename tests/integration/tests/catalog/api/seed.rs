@@ -28,7 +28,7 @@ pub struct Seed {
 
 impl Seed {
     pub async fn new(database: Database) -> Result<Seed> {
-        let args = StorageArgs { database: Some(database.url().to_owned()), ..StorageArgs::default() };
+        let args = StorageArgs::url(database.url());
         let store = Store::open(&args, Access::Write(&WriteArgs::default())).await?;
         let now_ms = common_runtime::clock::now_ms() as i64 / 1_000 * 1_000 - HOUR_MS;
         let mut seed = Seed { database, now_ms, store, decoder: Decoder::new(&Options::default())?, feeds: [].into() };

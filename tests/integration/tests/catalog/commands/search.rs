@@ -1,9 +1,9 @@
 //! `search`, `history`, `status` and `forget`, with nothing but the database.
 
 use std::process::Stdio;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
+use common_runtime::clock::now_ms;
 use etcd_sync_catalog_core::query::format_time;
 use etcd_sync_harness::catalog::{Catalog, Database, pair_flags};
 use etcd_sync_harness::exact::PATIENCE;
@@ -41,7 +41,7 @@ async fn the_commands_read_postgres() -> Result<()> {
 
 /// Returns the revisions at which the ConfigMap `shop/settings` was created, changed and deleted.
 async fn record_and_lose_both_clusters(database: &Database) -> Result<[i64; 3]> {
-    let now = format_time(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as i64);
+    let now = format_time(now_ms().cast_signed());
     let pod_spec = |image: &str| json!({"containers": [{"image": "sidecar"}, {"image": image}]});
     let deployment = Object::new("Deployment", "shop/web").with("spec.template.spec", pod_spec("nginx:1.27"));
     let set = Object::new("ReplicaSet", "shop/web-1").owned_by(&deployment);

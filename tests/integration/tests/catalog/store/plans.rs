@@ -20,7 +20,7 @@ const OBJECTS: i64 = 9_000;
 
 async fn frequent_queries_use_indexes(database: &Database) -> Result<()> {
     let store = database.writer().await?;
-    store.begin_fill("c", "", None, false).await?;
+    store.begin_fill("c", "", None, false);
     let changes: Vec<_> = (0..OBJECTS).map(object).collect();
     for batch in changes.chunks(2000) {
         apply(&store, &feed("c", 1, OBJECTS), batch).await?;

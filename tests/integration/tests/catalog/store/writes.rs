@@ -61,7 +61,7 @@ async fn sweep_deletes_unseen_rows(database: &Database) -> Result<()> {
     let sweep = |from, until| Sweep { cluster: "c", from, until, began, now_ms: 9 };
     let pods = sweep("/registry/pods/", Some("/registry/pods0"));
     assert!(store.sweep(pods).await.is_err(), "a sweep without a fill would delete every row");
-    store.begin_fill("c", "/registry/", Some("/registry/services/"), false).await?;
+    store.begin_fill("c", "/registry/", Some("/registry/services/"), false);
     apply(
         &store,
         &feed("c", 1, 3001),
@@ -77,7 +77,7 @@ async fn sweep_deletes_unseen_rows(database: &Database) -> Result<()> {
     assert_eq!(store.count(&Query { removed: true, ..Query::default() }, &Start::First).await?, 2101);
 
     // A row of an older timeline goes whatever its revision.
-    store.begin_fill("c", "", None, false).await?;
+    store.begin_fill("c", "", None, false);
     apply(&store, &feed("c", 2, 10), &[put("pods/shop/same", 4, json!({}))]).await?;
     assert_eq!(store.sweep(Sweep { began: Position { timeline: 2, revision: 10 }, ..sweep("", None) }).await?, 3);
     assert_eq!(summary(&store, &Query::default()).await?, "foreign@1 same@4");
@@ -91,7 +91,7 @@ async fn rewriting_fill_leaves_no_old_value(database: &Database) -> Result<()> {
     let secret = |revision, size| put("secrets/shop/db", revision, json!({"data": MARKER.repeat(size)}));
     apply(&store, &feed("c", 1, 1), &[secret(1, 2000)]).await?;
     apply(&store, &feed("c", 1, 2), &[secret(2, 3)]).await?;
-    store.begin_fill("c", "", None, true).await?;
+    store.begin_fill("c", "", None, true);
     apply(&store, &feed("c", 1, 3), &[put("secrets/shop/db", 2, json!({"data": ""}))]).await?;
     let retained = versions(&store, "c", "secrets/shop/db").await?;
     assert_eq!((summarize(&retained).as_str(), retained[0].synced_ms), ("db@2 db@1", 2));
@@ -176,7 +176,7 @@ async fn overtaken_writer_is_refused(database: &Database) -> Result<()> {
     new.forget("c").await?;
     let error = apply(&old, &feed("c", 1, 4), &[put("pods/shop/b", 4, json!({}))]).await.unwrap_err().to_string();
     assert!(error.contains("must start again"), "{error}");
-    old.begin_fill("c", "", None, false).await?;
+    old.begin_fill("c", "", None, false);
     Ok(apply(&old, &feed("c", 0, 4), &[put("pods/shop/b", 4, json!({}))]).await?)
 }
 

@@ -1,9 +1,9 @@
 //! The columns and cells of the catalog equal those of a real API server.
 
 use std::collections::BTreeSet;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
+use common_runtime::clock::now_ms;
 use etcd_sync_catalog_core::decode::built_in_kinds;
 use etcd_sync_catalog_core::kind::Kind;
 use etcd_sync_catalog_core::table;
@@ -40,7 +40,7 @@ async fn tables_equal_those_of_the_api_server() -> Result<()> {
     let etcd = Cluster::start(ClusterOptions::default()).await?;
     let plane =
         ControlPlane::start("tables", &etcd, PlaneOptions { controllers: false, ..PlaneOptions::default() }).await?;
-    let mut states = States::new(soak::seed()?, now_ms()?);
+    let mut states = States::new(soak::seed()?, now_ms().cast_signed());
     for (name, directory, count) in KINDS {
         let kind = built_in_kinds().iter().find(|kind| kind.kind == name).context("not built in")?;
         let count = soak::rounds(count, 20 * count);
@@ -67,9 +67,9 @@ async fn compare(api: &Api, kind: &Kind) -> Result<Vec<Value>> {
     let resource = &kind.resource;
     let base = if resource.group.is_empty() { "/api/v1".to_owned() } else { format!("/apis/{}/v1", resource.group) };
     let path = format!("{base}/{}?includeObject=Object", resource.resource);
-    let before = now_ms()?;
+    let before = now_ms().cast_signed();
     let answer = api.request_as("GET", &path, "application/json;as=Table;v=v1;g=meta.k8s.io", None).await?;
-    let after = now_ms()? + 1;
+    let after = now_ms().cast_signed() + 1;
     ensure!(answer.status == 200, "{path}: {}", answer.text());
     let live = answer.json()?;
 
@@ -102,8 +102,4 @@ async fn compare(api: &Api, kind: &Kind) -> Result<Vec<Value>> {
         assert_eq!(conditions, row["conditions"].as_array().into_iter().flatten().map(summary).collect::<Vec<_>>());
     }
     Ok(rows.clone())
-}
-
-fn now_ms() -> Result<i64> {
-    Ok(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis().try_into()?)
 }
