@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::os::unix::fs::chown;
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::kube::objects::{APPS, config_map, namespace};
 use etcd_sync_harness::kube::{Api, NODE, PairOptions, path};
@@ -247,7 +248,7 @@ impl Installation<'_> {
         primary.create(&copy).await?;
         self.standby.typed(&format!("kubectl -n {NAMESPACE} scale deploy/{NAME} --replicas=0")).await?;
         for (api, name) in [(standby, "on-standby"), (primary, "on-primary")] {
-            self.await_text(api, &place, r#""status":"False""#).await?;
+            await_stale_discovery(api, &place).await?;
             let doomed = path(&api.create(&namespace(name)).await?)?;
             api.delete(&doomed).await?;
             self.await_text(api, &doomed, "DiscoveryFailed").await?;
@@ -278,6 +279,22 @@ impl Installation<'_> {
         })
         .await
     }
+}
+
+/// Waits until discovery, which the namespace controller reads, reports that the APIService has failed.
+///
+/// The APIService's own condition changes earlier. Discovery asks the server again once a minute, or when the APIService changes.
+async fn await_stale_discovery(api: &Api, api_service: &str) -> Result<()> {
+    let aggregated = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
+    await_true("discovery of the catalog's group is stale", PATIENCE, || async {
+        let annotations = json!({"refreshed": format!("{:?}", Instant::now())});
+        api.patch(api_service, &json!({"metadata": {"annotations": annotations}})).await?;
+        let discovery = api.request_as("GET", "/apis", aggregated, None).await?.json()?;
+        let mut groups = discovery["items"].as_array().context("a list has items")?.iter();
+        let group = groups.find(|group| group["metadata"]["name"] == "clusterpedia.io");
+        Ok(group.is_some_and(|group| group["versions"][0]["freshness"] == "Stale"))
+    })
+    .await
 }
 
 fn node_storage() -> [Value; 2] {
