@@ -1,4 +1,4 @@
-# Prometheus rules for one link; the chart limits them to its own namespace. Tested with ../tests/alerts_test.yaml.
+# Prometheus rules for one link; the chart limits them to its own namespace. Tested with the files in ../tests.
 #
 # - Only `namespace` distinguishes links: evaluate the rules in each site's own Prometheus.
 # - Unknown values are NaN and fire nothing; failures to read have their own alerts.

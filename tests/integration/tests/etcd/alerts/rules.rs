@@ -6,12 +6,13 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::exposition::Exposition;
+use etcd_sync_harness::process::GO_SAVE_CPU;
 use etcd_sync_harness::tools;
 
 use super::{exported, file};
 
 const RULES: &str = "charts/etcd-sync/files/alerts.yaml";
-const TESTS: &str = "charts/etcd-sync/tests/alerts_test.yaml";
+const TESTS: [&str; 2] = ["charts/etcd-sync/tests/alerts_test.yaml", "charts/etcd-sync/tests/alerts_day_test.yaml"];
 
 /// What PromQL brings along, and the label that a scrape adds.
 const WORDS: [&str; 19] = [
@@ -82,8 +83,9 @@ pub fn alerts() -> Result<Vec<Alert>> {
 
 #[test]
 fn promtool_finds_the_rules_right_and_their_tests_pass() -> Result<()> {
-    for (what, path) in [("check", RULES), ("test", TESTS)] {
-        let output = Command::new(tools::promtool()?).args([what, "rules"]).arg(file(path)).output()?;
+    for (what, path) in [("check", RULES)].into_iter().chain(TESTS.map(|path| ("test", path))) {
+        let output =
+            Command::new(tools::promtool()?).envs(GO_SAVE_CPU).args([what, "rules"]).arg(file(path)).output()?;
         let told = [output.stdout, output.stderr].concat();
         ensure!(output.status.success(), "promtool {what} rules {path}:\n{}", String::from_utf8_lossy(&told));
     }
@@ -108,9 +110,9 @@ async fn prometheus_can_read_the_pages() -> Result<()> {
 
 #[test]
 fn every_alert_is_tested_to_fire() -> Result<()> {
-    let tests = std::fs::read_to_string(file(TESTS))?;
+    let tests = read_tests()?;
     for alert in alerts()? {
-        ensure!(tests.contains(&format!("alertname=\"{}\"", alert.name)), "{TESTS} has no case of {}", alert.name);
+        ensure!(tests.contains(&format!("alertname=\"{}\"", alert.name)), "{TESTS:?} have no case of {}", alert.name);
     }
     Ok(())
 }
@@ -125,15 +127,20 @@ async fn the_rules_use_what_the_programs_export() -> Result<()> {
         known(&alert.expr, &pages).with_context(|| alert.name)?;
     }
     // The unit tests would prove nothing with names of their own.
-    let tests = std::fs::read_to_string(file(TESTS))?;
+    let tests = read_tests()?;
     for series in tests.split("series: '").skip(1).filter_map(|rest| rest.split('\'').next()) {
         let added = series.replace("namespace=\"dr\"", "").replace("{,", "{");
         let added = ["a", "b", "other", "third"]
             .iter()
             .fold(added, |series, pod| series.replace(&format!("pod=\"{pod}\""), ""));
-        known(&added, &pages).with_context(|| format!("{TESTS}: {series}"))?;
+        known(&added, &pages).with_context(|| format!("{TESTS:?}: {series}"))?;
     }
     Ok(())
+}
+
+/// The text of all files with rule tests.
+fn read_tests() -> Result<String> {
+    TESTS.iter().map(|path| std::fs::read_to_string(file(path)).context(*path)).collect()
 }
 
 /// Fails on a metric, a label or a label's value that no page shows.
