@@ -1,0 +1,1 @@
+//! Renders Go templates with a subset of the Sprig functions, within limits.

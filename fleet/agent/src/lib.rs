@@ -1,0 +1,1 @@
+//! Registers its cluster with a parent, reports its state, and opens the tunnel.

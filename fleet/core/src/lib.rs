@@ -1,0 +1,1 @@
+//! The decisions of the hub and the agent, without I/O, clock or async code.

@@ -1,0 +1,1 @@
+//! Registers child clusters, shows their links, and reaches them through tunnels.

@@ -1,0 +1,1 @@
+//! The hub, the agent and the import policies against real control planes.
