@@ -28,7 +28,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use common_http::{Handshake, ServerCertificate, TlsError};
+use common_http::{Handshake, Limits, ServerCertificate, TlsError};
 use common_kube::Cluster;
 use common_runtime::Shutdown;
 use etcd_sync_catalog_store::Store;
@@ -93,9 +93,9 @@ pub async fn serve(
     let listener = common_http::bind(address).await.map_err(|error| Error::Listen(address, error))?;
     info!(%address, "serving the API over HTTPS");
     let router = router::router(Arc::new(api));
-    let head_bytes = limits::HEAD_BYTES_READ;
+    let limits = Limits { header_bytes: limits::HEAD_BYTES_READ, ..Limits::default() };
     tokio::select! {
-        () = common_http::serve_on_this_runtime(listener, router, certificate, head_bytes, shutdown.requested()) => {}
+        () = common_http::serve_on_this_runtime(listener, router, certificate, limits, shutdown.requested()) => {}
         _ = async { tokio::join!(trust.follow(), metrics::keep_up()) } => {}
     }
     Ok(())

@@ -27,6 +27,6 @@ mod stall;
 mod tls;
 
 pub use client_certificate::{CertificateError, ClientAuthorities, Subject};
-pub use listen::bind;
-pub use server::{Peer, serve, serve_on_this_runtime};
+pub use listen::{bind, raise_open_file_limit};
+pub use server::{Limits, Peer, serve, serve_on_this_runtime};
 pub use tls::{Handshake, ServerCertificate, TlsError};

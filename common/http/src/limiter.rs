@@ -28,6 +28,8 @@ impl State {
 /// The open connections. A new one is always accepted: when a state is full, the address with the most connections in it loses its oldest.
 #[derive(Debug)]
 pub struct ConnectionLimiter<T> {
+    /// The factor by which each [`State::limit`] is multiplied.
+    scale: usize,
     sequence: u64,
     connections: HashMap<u64, Connection<T>>,
     groups: HashMap<State, Group>,
@@ -51,13 +53,12 @@ struct Group {
     by_address: HashMap<IpAddr, BTreeMap<u64, u64>>,
 }
 
-impl<T> Default for ConnectionLimiter<T> {
-    fn default() -> Self {
-        ConnectionLimiter { sequence: 0, connections: HashMap::new(), groups: HashMap::new() }
-    }
-}
-
 impl<T> ConnectionLimiter<T> {
+    /// A limiter that allows `scale` times the [limit](State::limit) of each state.
+    pub fn new(scale: usize) -> Self {
+        ConnectionLimiter { scale, sequence: 0, connections: HashMap::new(), groups: HashMap::new() }
+    }
+
     /// Adds a new connection and returns its ID.
     pub fn insert(&mut self, address: IpAddr, handle: T) -> u64 {
         self.sequence += 1;
@@ -102,7 +103,7 @@ impl<T> ConnectionLimiter<T> {
         let group = self.groups.entry(connection.state).or_default();
         group.by_address.entry(connection.address).or_default().insert(connection.since, id);
         group.count += 1;
-        if group.count > connection.state.limit() {
+        if group.count > connection.state.limit() * self.scale {
             let busiest = group.by_address.values().max_by_key(|ids| (ids.len(), Reverse(ids.keys().next().copied())));
             if let Some(oldest) = busiest.and_then(|ids| ids.values().next().copied()) {
                 self.remove(oldest);
@@ -120,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_flood_from_one_address_evicts_only_its_own_connections() {
-        let mut limiter = ConnectionLimiter::default();
+        let mut limiter = ConnectionLimiter::new(1);
         let other = limiter.insert(OTHER, ());
         let flood: Vec<u64> = (0..10_000).map(|_| limiter.insert(FLOODER, ())).collect();
         assert!(limiter.connections.contains_key(&other));
@@ -130,8 +131,17 @@ mod tests {
     }
 
     #[test]
+    fn the_scale_multiplies_the_limits() {
+        let mut limiter = ConnectionLimiter::new(10);
+        for _ in 0..2_001 {
+            limiter.insert(FLOODER, ());
+        }
+        assert_eq!(limiter.connections.len(), 2_000);
+    }
+
+    #[test]
     fn an_authenticated_connection_survives_a_flood_from_its_address() {
-        let mut limiter = ConnectionLimiter::default();
+        let mut limiter = ConnectionLimiter::new(1);
         let operator = limiter.insert(FLOODER, ());
         limiter.set_state(operator, State::Anonymous);
         limiter.set_state(operator, State::Authenticated);

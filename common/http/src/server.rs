@@ -1,5 +1,8 @@
 //! The HTTP server. Whatever untrusted clients do, probes and authenticated users get their response.
 //! The server speaks HTTP/2 only if its [handshake](crate::Handshake) offers that.
+//!
+//! After an HTTP/1 upgrade or CONNECT request, a handler can take the connection over with [`hyper::upgrade::on`]. The
+//! server then neither counts nor closes that connection, so the handler needs its own limits.
 
 use std::convert::Infallible;
 use std::io;
@@ -45,6 +48,10 @@ const HEADER_BYTES: usize = 64 << 10;
 /// Concurrent requests on one HTTP/2 connection.
 const STREAMS_MAX: u32 = 100;
 
+/// Unread bytes of one HTTP/2 request body. The connection's window has room for those of all streams, so that a stalled
+/// upload blocks no other.
+const STREAM_WINDOW_BYTES: u32 = 64 << 10;
+
 /// Requests after which an HTTP/2 connection ends, unless one of them was authenticated. A page with its assets fits.
 const ANONYMOUS_STREAMS_MAX: u32 = 32;
 
@@ -58,6 +65,22 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const TLS_HANDSHAKE: u8 = 0x16;
 
 type SharedLimiter = Arc<Mutex<ConnectionLimiter<oneshot::Sender<()>>>>;
+
+/// The limits that differ between servers.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// The size of a request's head.
+    pub header_bytes: usize,
+    /// A factor for the number of connections. With 1, there may be 200 new, 400 anonymous and 200 authenticated ones. More
+    /// need [`raise_open_file_limit`](crate::raise_open_file_limit).
+    pub connection_scale: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits { header_bytes: HEADER_BYTES, connection_scale: 1 }
+    }
+}
 
 /// The connection of a request. Every request has it as an extension.
 #[derive(Clone)]
@@ -99,7 +122,7 @@ impl Drop for Slot {
 struct Site {
     router: Router,
     certificate: Option<Arc<ServerCertificate>>,
-    header_bytes: usize,
+    limits: Limits,
 }
 
 /// A runtime that may be dropped anywhere.
@@ -127,7 +150,7 @@ pub async fn serve(
     let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("http").enable_all().build()?;
     let listener = listener.into_std()?;
     let accepting = runtime.spawn(async move {
-        let site = Site { router, certificate: certificate.map(Arc::new), header_bytes: HEADER_BYTES };
+        let site = Site { router, certificate: certificate.map(Arc::new), limits: Limits::default() };
         accept(TcpListener::from_std(listener)?, site, shutdown).await;
         Ok(())
     });
@@ -135,20 +158,20 @@ pub async fn serve(
     accepting.await?
 }
 
-/// As [`serve`], for handlers that share connection pools with the rest of the program. Request heads may have
-/// `header_bytes` bytes.
+/// As [`serve`], for handlers that share connection pools with the rest of the program.
 pub async fn serve_on_this_runtime(
     listener: TcpListener,
     router: Router,
     certificate: ServerCertificate,
-    header_bytes: usize,
+    limits: Limits,
     shutdown: impl Future<Output = ()>,
 ) {
-    accept(listener, Site { router, certificate: Some(Arc::new(certificate)), header_bytes }, shutdown).await;
+    accept(listener, Site { router, certificate: Some(Arc::new(certificate)), limits }, shutdown).await;
 }
 
 async fn accept(listener: TcpListener, site: Site, shutdown: impl Future<Output = ()>) {
-    let (limiter, draining) = (SharedLimiter::default(), watch::Sender::new(()));
+    let limiter = Arc::new(Mutex::new(ConnectionLimiter::new(site.limits.connection_scale)));
+    let draining = watch::Sender::new(());
     tokio::pin!(shutdown);
     for count in 1_u64.. {
         // Yield, so that accepted connections are served before any is evicted.
@@ -227,7 +250,7 @@ async fn serve_http1(
         async {
             let mut response = answered.await?;
             // An anonymous client gets one request per connection, so pipelining cannot bypass the limits.
-            if !peer.is_authenticated() {
+            if !peer.is_authenticated() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             Ok::<_, Infallible>(response)
@@ -236,9 +259,9 @@ async fn serve_http1(
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
         .header_read_timeout(HEADER_TIMEOUT)
-        .max_header_size(site.header_bytes)
-        .max_buf_size(site.header_bytes);
-    let mut connection = http.serve_connection(TokioIo::new(stream), service);
+        .max_header_size(site.limits.header_bytes)
+        .max_buf_size(site.limits.header_bytes);
+    let mut connection = http.serve_connection(TokioIo::new(stream), service).with_upgrades();
     // A connection that the client breaks off is no error of ours.
     tokio::select! {
         _ = &mut connection => return,
@@ -271,7 +294,9 @@ async fn serve_http2(
         .keep_alive_interval(STALL_TIMEOUT)
         .keep_alive_timeout(STALL_TIMEOUT)
         .max_concurrent_streams(STREAMS_MAX)
-        .max_header_list_size(u32::try_from(site.header_bytes).unwrap_or(u32::MAX));
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(STREAM_WINDOW_BYTES * STREAMS_MAX)
+        .max_header_list_size(u32::try_from(site.limits.header_bytes).unwrap_or(u32::MAX));
     let mut connection = http.serve_connection(TokioIo::new(stream), service);
     let stays_anonymous = async {
         let _ = timeout(HEADER_TIMEOUT, exhausted.notified()).await;
