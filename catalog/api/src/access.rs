@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use common_apiserver::auth::Permission;
+use common_apiserver::status::{Result, Status};
 use common_text::count;
 use etcd_sync_catalog_core::feed::{Feed, Source};
 use etcd_sync_catalog_core::kind::GroupResource;
@@ -14,10 +16,9 @@ use etcd_sync_catalog_core::row::Row;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::args::AuthorizationMode;
-use crate::auth::Permission;
 use crate::context::Context;
 use crate::database::Reader;
-use crate::status::{Result, Status};
+use crate::route::cluster_permission;
 
 /// The most reviews that one request has in flight.
 const REVIEWS_AT_ONCE: usize = 8;
@@ -60,7 +61,7 @@ pub struct Granted {
 pub async fn visible<'a>(context: &Context<'_>, feeds: &[&'a Feed]) -> Result<Vec<&'a Feed>> {
     let mut visible = Vec::new();
     for &feed in feeds {
-        if feed.source != Source::Kubernetes || context.may(&Permission::for_cluster(&feed.cluster)).await? {
+        if feed.source != Source::Kubernetes || context.may(&cluster_permission(&feed.cluster)).await? {
             visible.push(feed);
         }
     }
@@ -80,7 +81,7 @@ pub async fn grant(
         let visible = visible(context, selected).await?;
         // Success would reveal that a forbidden cluster lacks the kinds.
         if let ([], [first, ..]) = (visible.as_slice(), selected) {
-            return Err(Permission::for_cluster(&first.cluster).refusal(&context.user, ""));
+            return Err(cluster_permission(&first.cluster).refusal(&context.user, ""));
         }
         visible.into_iter().for_each(|feed| context.warnings.add_for(feed, context.now_ms));
         return Ok(Granted::default());
@@ -129,7 +130,7 @@ impl Check<'_> {
         let Check { context, feed, wanted, .. } = *self;
         let all = || wanted.resources.iter().cloned().collect();
         if feed.source == Source::Kubernetes {
-            let permission = Permission::for_cluster(&feed.cluster);
+            let permission = cluster_permission(&feed.cluster);
             let allowed = context.may(&permission).await?;
             return Ok(if allowed { Ok(all()) } else { Err(permission.refusal(&context.user, "")) });
         }
@@ -163,7 +164,8 @@ impl Check<'_> {
         let user = &self.context.user;
         let permission = |namespace: &str| Permission::Resource {
             verb: wanted.verb,
-            resource: resource.clone(),
+            group: resource.group.clone(),
+            resource: resource.resource.clone(),
             subresource: wanted.subresource.to_owned(),
             namespace: namespace.to_owned(),
             name: wanted.name.to_owned(),

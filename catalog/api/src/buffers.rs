@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use common_apiserver::status::{Result, Status};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-
-use crate::status::{Result, Status};
 
 const BYTES_MAX: usize = 256 << 20;
 

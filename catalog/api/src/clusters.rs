@@ -1,14 +1,15 @@
 //! The clusters that a request names, and the list of clusters for the web page.
 
 use axum::response::Response;
+use common_apiserver::status::{Result, Status, document, quoted};
 use etcd_sync_catalog_core::feed::{self, Feed};
 use etcd_sync_catalog_core::query::ListOptions;
 use etcd_sync_catalog_store::Store;
 use serde_json::{Value, json};
 
-use crate::auth::Permission;
 use crate::context::Context;
-use crate::status::{Result, Status, document, quoted};
+use crate::failure::invalid_query;
+use crate::route::cluster_permission;
 
 /// Adds the warning of the cluster that a path names. A resource can be unknown because the cluster was not read completely.
 pub fn warn_if_single(context: &Context<'_>, cluster: Option<&str>, visible: &[&Feed]) {
@@ -21,7 +22,7 @@ pub fn warn_if_single(context: &Context<'_>, cluster: Option<&str>, visible: &[&
 pub async fn list(context: &Context<'_>) -> Result<Response> {
     let mut clusters = Vec::new();
     for feed in context.api.database.reader()?.run(Store::feeds).await? {
-        if context.may(&Permission::for_cluster(&feed.cluster)).await? {
+        if context.may(&cluster_permission(&feed.cluster)).await? {
             clusters.push(describe(&feed, context.now_ms));
         }
     }
@@ -44,7 +45,7 @@ pub fn selected<'a>(
 ) -> Result<Vec<&'a Feed>> {
     let names = &options.query.clusters;
     if cluster.is_some() || names.is_empty() {
-        options.check_owner(usize::from(cluster.is_some()))?;
+        options.check_owner(usize::from(cluster.is_some())).map_err(invalid_query)?;
         return in_path(feeds, cluster);
     }
     let (mut found, mut unknown) = (Vec::new(), Vec::new());
@@ -56,7 +57,7 @@ pub fn selected<'a>(
     }
     found.sort_by_key(|feed| &feed.cluster);
     found.dedup_by_key(|feed| &feed.cluster);
-    options.check_owner(found.len() + unknown.len())?;
+    options.check_owner(found.len() + unknown.len()).map_err(invalid_query)?;
     if !unknown.is_empty() {
         let names = common_text::first(&unknown, unknown.len() as u64, 3);
         context.warnings.add(format!("the catalog has no cluster named {names}"));

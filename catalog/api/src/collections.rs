@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use axum::response::Response;
+use common_apiserver::status::{Result, Status, document, quoted};
 use etcd_sync_catalog_core::decode::{built_in_kinds, stored_resource};
 use etcd_sync_catalog_core::kind::{GroupResource, Kind};
 use etcd_sync_catalog_core::query::{VALUES_MAX, check_text};
@@ -12,10 +13,10 @@ use serde_json::{Value, json};
 use crate::access::{self, Wanted};
 use crate::clusters;
 use crate::context::Context;
+use crate::failure::invalid_query;
 use crate::format::Format;
 use crate::list::{Listing, Shape, Source};
 use crate::route::{GROUP, VERSION};
-use crate::status::{Result, Status, document, quoted};
 
 const NAMES: [&str; 3] = ["any", "kuberesources", "workloads"];
 
@@ -60,10 +61,10 @@ pub fn list(context: &Context<'_>) -> Result<Response> {
 /// Lists the objects of a collection.
 pub async fn get(context: &Context<'_>, name: &str) -> Result<Response> {
     let Some(name) = NAMES.into_iter().find(|known| *known == name) else {
-        return Err(Status::not_found(&GroupResource::new(GROUP, "collectionresources"), name, ""));
+        return Err(Status::not_found(GROUP, "collectionresources", name, ""));
     };
     let (mut options, format) = (context.options()?, context.format()?);
-    options.check_list()?;
+    options.check_list().map_err(invalid_query)?;
     let patterns = match name {
         "any" => requested(context.parameter("groups"), context.parameter("resources"))?,
         _ => members(name),
@@ -123,7 +124,7 @@ fn requested<'a>(groups: Option<&'a str>, resources: Option<&'a str>) -> Result<
         ("groups", "GROUP, GROUP/VERSION or *", groups),
         ("resources", "GROUP/RESOURCE or GROUP/VERSION/RESOURCE", resources),
     ] {
-        check_text(name, list.unwrap_or_default())?;
+        check_text(name, list.unwrap_or_default()).map_err(invalid_query)?;
         for entry in list.into_iter().flat_map(|list| list.split(',')).map(str::trim) {
             let (group, version, resource) = match (name, entry.split('/').collect::<Vec<_>>().as_slice()) {
                 ("groups", &["*"]) => (None, None, None),

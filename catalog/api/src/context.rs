@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
+use common_apiserver::auth::{Authenticator, Authorizer, Permission, User};
+use common_apiserver::status::Result;
 use etcd_sync_catalog_core::query::{ListOptions, parse_list};
 use http::header::ACCEPT;
 use http::request::Parts;
 
 use crate::args::ServerArgs;
-use crate::auth::{Authenticator, Authorizer, Permission, User};
 use crate::database::Database;
+use crate::failure::invalid_query;
 use crate::format::Format;
 use crate::limits::RateLimiter;
-use crate::status::Result;
 use crate::warnings::Warnings;
 
 /// The state that all requests share.
@@ -62,7 +63,7 @@ impl<'a> Context<'a> {
 
     /// The search parameters.
     pub fn options(&self) -> Result<ListOptions> {
-        let mut options = parse_list(&self.parameters)?;
+        let mut options = parse_list(&self.parameters).map_err(invalid_query)?;
         let selector = self.parameter("labelSelector").unwrap_or_default();
         let chosen = self.parameter("withRemainingCount").is_some()
             || selector.contains("search.clusterpedia.io/with-remaining-count");

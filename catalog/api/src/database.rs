@@ -3,13 +3,14 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use common_apiserver::status::{Result, Status};
 use etcd_sync_catalog_core::kind::Kind;
 use etcd_sync_catalog_store::{self as store, Store};
 use http::StatusCode;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::buffers::Buffers;
-use crate::status::{Result, Status};
+use crate::failure::store_failure;
 
 const RUNNING_MAX: usize = 16;
 const QUEUED_MAX: usize = 256;
@@ -72,7 +73,7 @@ impl Reader {
     {
         within(self.database.timeout, async {
             let _running = self.database.running.acquire().await;
-            Ok(call(&self.database.store).await?)
+            call(&self.database.store).await.map_err(store_failure)
         })
         .await
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
+use common_apiserver::status::{Result, Status, document};
 use etcd_sync_catalog_core::feed::{Feed, Source};
 use etcd_sync_catalog_core::kind::{Kind, api_version};
 use etcd_sync_catalog_store::Store;
@@ -11,7 +12,6 @@ use serde_json::{Value, json};
 
 use crate::context::Context;
 use crate::route::{Discovery, GROUP, VERSION};
-use crate::status::{Result, Status, document};
 use crate::{access, clusters};
 
 /// The program's version as a `version.Info`.

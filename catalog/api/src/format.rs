@@ -1,8 +1,7 @@
 //! The form of a response, from the `Accept` header. No I/O.
 
+use common_apiserver::status::{Result, Status, quoted};
 use http::StatusCode;
-
-use crate::status::{Result, Status, quoted};
 
 /// The form of a response with objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

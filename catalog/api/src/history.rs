@@ -1,5 +1,6 @@
 //! Finds the version that an object had at a time or revision.
 
+use common_apiserver::status::{Result, Status};
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::query::{At, Start, format_time};
 use etcd_sync_catalog_core::row::StoredRow;
@@ -7,7 +8,6 @@ use http::StatusCode;
 
 use crate::database::Reader;
 use crate::list::Source;
-use crate::status::{Result, Status};
 
 const VERSIONS_PER_PAGE: u32 = 100;
 

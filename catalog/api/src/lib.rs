@@ -1,17 +1,17 @@
 //! The Clusterpedia API and the web page.
 //!
-//! A request passes the size limits, [authentication](auth), the user's rate limit and the check of its path. Its handler
+//! A request passes the size limits, [authentication](common_apiserver::auth), the user's rate limit and the check of its path. Its handler
 //! then asks [`access`] which clusters and kinds the user may read, and streams the rows as a [`list`].
 
 mod access;
 mod args;
-mod auth;
 mod buffers;
 mod clusters;
 mod collections;
 mod context;
 mod database;
 mod discovery;
+mod failure;
 mod format;
 mod history;
 mod limits;
@@ -21,13 +21,13 @@ mod page;
 mod resources;
 mod route;
 mod router;
-mod status;
 mod warnings;
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
+use common_apiserver::auth::{Authenticator, Authorizer, ClientCaError, Trust};
 use common_http::{Handshake, Limits, ServerCertificate, TlsError};
 use common_kube::Cluster;
 use common_runtime::Shutdown;
@@ -35,7 +35,6 @@ use etcd_sync_catalog_store::Store;
 use tracing::{info, warn};
 
 pub use self::args::{AuthorizationMode, ServerArgs};
-use self::auth::{Authenticator, Authorizer, Trust};
 use self::context::Api;
 use self::database::Database;
 use self::limits::RateLimiter;
@@ -57,8 +56,8 @@ pub enum Error {
     #[error("cannot generate a self-signed certificate; set --tls-cert-file")]
     SelfSigned(#[from] rcgen::Error),
     /// The CA of client certificates is unusable.
-    #[error("cannot use --client-ca-file {}: {}", .0.display(), .1)]
-    ClientCa(PathBuf, String),
+    #[error(transparent)]
+    ClientCa(#[from] ClientCaError),
     /// A kubeconfig is unusable.
     #[error(transparent)]
     Kubeconfig(#[from] common_kube::Error),

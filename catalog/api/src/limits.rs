@@ -4,10 +4,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::extract::Request;
+use common_apiserver::status::{Result, Status};
 use hashlink::LruCache;
 use http::StatusCode;
-
-use crate::status::{Result, Status};
 
 /// The largest request head that is read. It exceeds the limit, so that the refusal can name the size.
 pub const HEAD_BYTES_READ: usize = 160 << 10;

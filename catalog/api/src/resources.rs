@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use axum::response::Response;
+use common_apiserver::status::{Result, Status};
 use etcd_sync_catalog_core::decode::stored_resource;
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::kind::api_version;
@@ -14,16 +15,16 @@ use crate::access::{self, Wanted};
 use crate::context::Context;
 use crate::database::Reader;
 use crate::discovery::kinds_of;
+use crate::failure::invalid_query;
 use crate::list::{Listing, Shape, Source, Target};
 use crate::route::Objects;
-use crate::status::{Result, Status};
 use crate::{clusters, history};
 
 /// Serves a resource path below one cluster or across clusters.
 pub async fn serve(context: &Context<'_>, cluster: Option<&str>, path: &Objects<'_>) -> Result<Response> {
     let (mut options, format) = (context.options()?, context.format()?);
     match (path.name, cluster) {
-        (None, _) => options.check_list()?,
+        (None, _) => options.check_list().map_err(invalid_query)?,
         (Some(_), Some(_)) => {}
         (Some(_), None) => {
             return Err(Status::bad_request(
@@ -101,7 +102,8 @@ async fn named(
             (first, "")
         }
     };
-    listing.respond_one(found.ok_or_else(|| Status::not_found(&resource, name, more))?, context.warnings).await
+    let found = found.ok_or_else(|| Status::not_found(&resource.group, &resource.resource, name, more))?;
+    listing.respond_one(found, context.warnings).await
 }
 
 /// Looks the resource up in the discovery data of these clusters.

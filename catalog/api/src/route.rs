@@ -1,8 +1,8 @@
 //! The meaning of a request's path. No I/O.
 
+use common_apiserver::auth::Permission;
+use common_apiserver::status::{Result, Status};
 use percent_encoding::percent_decode_str;
-
-use crate::status::{Result, Status};
 
 /// The API group of the catalog.
 pub const GROUP: &str = "clusterpedia.io";
@@ -73,6 +73,27 @@ pub fn decode(path: &str) -> Result<String> {
 /// Splits a decoded path.
 pub fn segments(path: &str) -> Vec<&str> {
     path.trim_matches('/').split('/').collect()
+}
+
+/// The permission that the Kubernetes API server would require to forward a request for this path.
+pub fn path_permission(segments: &[&str]) -> Permission {
+    let ["apis", GROUP, VERSION, resource, ref rest @ ..] = *segments else {
+        return Permission::Url(format!("/{}", segments.join("/")));
+    };
+    let part = |index: usize| rest.get(index).copied().unwrap_or_default().to_owned();
+    Permission::Resource {
+        verb: if rest.is_empty() { "list" } else { "get" },
+        group: GROUP.to_owned(),
+        resource: resource.to_owned(),
+        subresource: part(1),
+        namespace: String::new(),
+        name: part(0),
+    }
+}
+
+/// The permission for the path of one cluster.
+pub fn cluster_permission(cluster: &str) -> Permission {
+    path_permission(&["apis", GROUP, VERSION, "resources", "clusters", cluster])
 }
 
 impl<'a> Route<'a> {

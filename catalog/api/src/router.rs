@@ -8,17 +8,16 @@ use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use common_apiserver::status::{Result, Status, document};
 use common_http::Peer;
 use common_http::response::{security_headers, text};
 use http::request::Parts;
 use http::{Method, StatusCode};
 use tracing::debug;
 
-use crate::auth::Permission;
 use crate::context::{Api, Context};
 use crate::database::within;
 use crate::route::{self, Route};
-use crate::status::{Result, Status, document};
 use crate::warnings::Warnings;
 use crate::{clusters, collections, discovery, limits, metrics, page, resources};
 
@@ -77,7 +76,7 @@ async fn handle(api: &Api, head: &Parts, warnings: &Warnings) -> Result<Response
     let segments = route::segments(&path);
     let route = Route::parse(&segments);
     if !context.user.proxied && !matches!(route, Route::Clusters | Route::Unknown) {
-        api.authorizer.require(&context.user, &Permission::for_path(&segments)).await?;
+        api.authorizer.require(&context.user, &route::path_permission(&segments)).await?;
     }
     within(api.args.query_timeout, dispatch(&context, route)).await
 }

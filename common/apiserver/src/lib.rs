@@ -1,1 +1,4 @@
-//! The parts of an extension API server: delegated authentication and authorization, Status responses and a reverse proxy.
+//! The parts of an extension API server.
+
+pub mod auth;
+pub mod status;

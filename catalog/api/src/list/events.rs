@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use common_apiserver::status::Result;
 use etcd_sync_catalog_core::kind::GroupResource;
 use etcd_sync_catalog_core::query::{Column, FieldPath, Operator, Order, PathStep, Query, Requirement, Start};
 use etcd_sync_catalog_core::row::StoredRow;
 use serde::Deserialize;
 
 use crate::database::Reader;
-use crate::status::Result;
 
 /// The most events of one object. The newest ones are kept.
 const EVENTS_PER_OBJECT_MAX: usize = 100;

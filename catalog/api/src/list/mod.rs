@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
+use common_apiserver::status::{Result, Status};
 use common_http::response::json;
 use etcd_sync_catalog_core::query::{ListOptions, Start, continue_token};
 use etcd_sync_catalog_core::row::StoredRow;
@@ -22,7 +23,6 @@ use self::writer::Writer;
 pub use self::writer::{Shape, Target};
 use crate::database::Reader;
 use crate::format::Format;
-use crate::status::{Result, Status};
 use crate::warnings::Warnings;
 
 /// The most rows of one transaction. Between two, SQLite can truncate its write-ahead log.

@@ -1,11 +1,11 @@
 //! The origin of a list's rows.
 
+use common_apiserver::status::Result;
 use etcd_sync_catalog_core::kind::GroupResource;
 use etcd_sync_catalog_core::query::{Query, Start};
 use etcd_sync_catalog_store::Page;
 
 use crate::database::Reader;
-use crate::status::Result;
 
 const VERSIONS_PER_COUNT: u32 = 1_000;
 

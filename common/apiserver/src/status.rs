@@ -2,9 +2,6 @@
 
 use axum::response::{IntoResponse, Response};
 use common_http::response::json;
-use etcd_sync_catalog_core::kind::GroupResource;
-use etcd_sync_catalog_core::query::QueryError;
-use etcd_sync_catalog_store as store;
 use http::header::{ALLOW, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
 use serde_json::{Value, json};
@@ -51,9 +48,10 @@ impl Status {
     }
 
     /// 404 for an object. `more` continues the message.
-    pub fn not_found(resource: &GroupResource, name: &str, more: &str) -> Status {
-        let details = json!({"name": name, "group": resource.group, "kind": resource.resource});
-        let message = format!("{resource} {} not found{more}", quoted(name));
+    pub fn not_found(group: &str, resource: &str, name: &str, more: &str) -> Status {
+        let details = json!({"name": name, "group": group, "kind": resource});
+        let dot = if group.is_empty() { "" } else { "." };
+        let message = format!("{resource}{dot}{group} {} not found{more}", quoted(name));
         Status { code: StatusCode::NOT_FOUND, message, details: Some(details) }
     }
 
@@ -98,21 +96,6 @@ impl IntoResponse for Status {
         };
         response.headers_mut().extend(header.map(|(name, value)| (name, HeaderValue::from_static(value))));
         response
-    }
-}
-
-impl From<QueryError> for Status {
-    fn from(error: QueryError) -> Status {
-        Status::new(StatusCode::from_u16(error.status()).unwrap_or(StatusCode::BAD_REQUEST), error.to_string())
-    }
-}
-
-impl From<store::Error> for Status {
-    fn from(error: store::Error) -> Status {
-        match error {
-            store::Error::BadQuery(message) => Status::bad_request(message),
-            other => Status::unavailable(common_text::causes(&other)),
-        }
     }
 }
 

@@ -78,7 +78,7 @@ impl<T: Clone> Reviewer<T> {
             warn!(error = ?cause, "cannot create a {kind}; check the API server and the role system:auth-delegator");
         }
         Status::unavailable(format!(
-            "the local cluster did not answer a {kind}; see the catalog's log. A client certificate in the group \
+            "the local cluster did not answer a {kind}; see this server's log. A client certificate in the group \
              system:masters works without that cluster"
         ))
     }

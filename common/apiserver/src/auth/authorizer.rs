@@ -29,7 +29,7 @@ impl Authorizer {
         }
         let Some(reviewer) = &self.0 else {
             return Err(Status::forbidden(
-                "the catalog has no cluster to check permissions, so only the group system:masters has access; \
+                "this server has no cluster to check permissions, so only the group system:masters has access; \
                  start it with --kubeconfig",
             ));
         };

@@ -1,10 +1,8 @@
 //! The actions that a user needs permission for. No I/O.
 
-use etcd_sync_catalog_core::kind::GroupResource;
 use k8s_openapi::api::authorization::v1::{NonResourceAttributes, ResourceAttributes, SubjectAccessReviewSpec};
 
 use super::user::User;
-use crate::route::{GROUP, VERSION};
 use crate::status::{Status, quoted};
 
 /// An action in the terms of a SubjectAccessReview.
@@ -16,8 +14,10 @@ pub enum Permission {
     Resource {
         /// `get` or `list`.
         verb: &'static str,
+        /// The API group.
+        group: String,
         /// The resource.
-        resource: GroupResource,
+        resource: String,
         /// The subresource.
         subresource: String,
         /// The namespace; empty for all namespaces.
@@ -28,26 +28,6 @@ pub enum Permission {
 }
 
 impl Permission {
-    /// The permission that the Kubernetes API server would require to forward a request for this path.
-    pub fn for_path(segments: &[&str]) -> Permission {
-        let ["apis", GROUP, VERSION, resource, ref rest @ ..] = *segments else {
-            return Permission::Url(format!("/{}", segments.join("/")));
-        };
-        let part = |index: usize| rest.get(index).copied().unwrap_or_default().to_owned();
-        Permission::Resource {
-            verb: if rest.is_empty() { "list" } else { "get" },
-            resource: GroupResource::new(GROUP, resource),
-            subresource: part(1),
-            namespace: String::new(),
-            name: part(0),
-        }
-    }
-
-    /// The permission for the path of one cluster.
-    pub fn for_cluster(cluster: &str) -> Permission {
-        Permission::for_path(&["apis", GROUP, VERSION, "resources", "clusters", cluster])
-    }
-
     /// The question whether a user has this permission.
     pub(super) fn review(&self, user: &User) -> SubjectAccessReviewSpec {
         let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
@@ -62,11 +42,11 @@ impl Permission {
             Permission::Url(path) => {
                 spec.non_resource_attributes = Some(NonResourceAttributes { path: given(path), verb: given("get") });
             }
-            Permission::Resource { verb, resource, subresource, namespace, name } => {
+            Permission::Resource { verb, group, resource, subresource, namespace, name } => {
                 spec.resource_attributes = Some(ResourceAttributes {
                     verb: given(verb),
-                    group: given(&resource.group),
-                    resource: given(&resource.resource),
+                    group: given(group),
+                    resource: given(resource),
                     subresource: given(subresource),
                     namespace: given(namespace),
                     name: given(name),
@@ -81,14 +61,14 @@ impl Permission {
     pub fn refusal(&self, user: &User, reason: &str) -> Status {
         let action = match self {
             Permission::Url(path) => format!("get path {}", quoted(path)),
-            Permission::Resource { verb, resource, subresource, namespace, name } => {
-                let path = format!("{}/{subresource}", resource.resource);
+            Permission::Resource { verb, group, resource, subresource, namespace, name } => {
+                let path = format!("{resource}/{subresource}");
                 let name = if name.is_empty() { String::new() } else { format!(" named {}", quoted(name)) };
                 let scope = match namespace.is_empty() {
                     true => "at the cluster scope".to_owned(),
                     false => format!("in the namespace {}", quoted(namespace)),
                 };
-                let (path, group) = (quoted(path.trim_end_matches('/')), quoted(&resource.group));
+                let (path, group) = (quoted(path.trim_end_matches('/')), quoted(group));
                 format!("{verb} resource {path}{name} in API group {group} {scope}")
             }
         };

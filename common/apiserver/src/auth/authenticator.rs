@@ -61,13 +61,13 @@ impl Authenticator {
         }
         match from_file.as_deref().or(published.clients.as_ref()) {
             Some(authorities) => verify(authorities),
-            None => Err(unauthorized("the catalog knows no CA for client certificates; see --client-ca-file")),
+            None => Err(unauthorized("this server knows no CA for client certificates; see --client-ca-file")),
         }
     }
 
     async fn by_token(&self, token: &str) -> Result<User> {
         let Some(reviewer) = &self.tokens else {
-            return Err(unauthorized("the catalog has no cluster to check tokens; start it with --kubeconfig"));
+            return Err(unauthorized("this server has no cluster to check tokens; start it with --kubeconfig"));
         };
         let spec = TokenReviewSpec { token: token.to_owned(), audiences: None };
         let evaluate = |answer: TokenReview| {

@@ -10,5 +10,5 @@ mod user;
 pub use authenticator::Authenticator;
 pub use authorizer::Authorizer;
 pub use permission::Permission;
-pub use trust::Trust;
+pub use trust::{ClientCaError, Trust};
 pub use user::User;

@@ -17,8 +17,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
-use crate::Error;
-
 const NAMESPACE: &str = "kube-system";
 const CONFIG_MAP: &str = "extension-apiserver-authentication";
 
@@ -34,6 +32,11 @@ pub struct Trust {
     published: watch::Sender<Option<Arc<Published>>>,
     started: Instant,
 }
+
+/// An unusable `--client-ca-file`.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot use --client-ca-file {}: {}", .0.display(), .1)]
+pub struct ClientCaError(PathBuf, String);
 
 /// The content of the ConfigMap.
 #[derive(Debug, Default)]
@@ -56,10 +59,10 @@ pub(super) struct FrontProxy {
 
 impl Trust {
     /// Reads the file. The ConfigMap is read by [`Trust::follow`].
-    pub fn new(file: Option<PathBuf>, client: Option<Client>) -> Result<Trust, Error> {
+    pub fn new(file: Option<PathBuf>, client: Option<Client>) -> Result<Trust, ClientCaError> {
         let load = |file: PathBuf| match read(&file) {
             Ok(authorities) => Ok((file, Mutex::new(authorities))),
-            Err(problem) => Err(Error::ClientCa(file, problem)),
+            Err(problem) => Err(ClientCaError(file, problem)),
         };
         let published = watch::Sender::new(client.is_none().then(Arc::default));
         Ok(Trust { file: file.map(load).transpose()?, client, published, started: Instant::now() })
