@@ -1,34 +1,18 @@
 //! The flags of the API server.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use common_apiserver::ServingArgs;
 use common_runtime::flags;
 
 /// The flags of the API server.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "API server")]
 pub struct ServerArgs {
-    /// HTTPS port of the API and the web page
-    #[arg(long, value_name = "PORT", default_value_t = 8443)]
-    pub secure_port: u16,
-
-    /// Address to listen on
-    #[arg(long, value_name = "IP", default_value = "::", value_parser = flags::address)]
-    pub bind_address: IpAddr,
-
-    /// Server certificate, which is reloaded when it changes. The default is a self-signed one
-    #[arg(long, value_name = "FILE", requires = "tls_private_key_file")]
-    pub tls_cert_file: Option<PathBuf>,
-
-    /// Private key of the server certificate
-    #[arg(long, value_name = "FILE", requires = "tls_cert_file")]
-    pub tls_private_key_file: Option<PathBuf>,
-
-    /// CA of client certificates. The default is that of the local cluster
-    #[arg(long, value_name = "FILE")]
-    pub client_ca_file: Option<PathBuf>,
+    /// The listener.
+    #[command(flatten)]
+    pub serving: ServingArgs,
 
     /// Kubeconfig of the cluster that checks tokens. The default is the local cluster
     #[arg(long, value_name = "FILE")]

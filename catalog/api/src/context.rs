@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use common_apiserver::auth::{Authenticator, Authorizer, Permission, User};
+use common_apiserver::limits::RateLimiter;
 use common_apiserver::status::Result;
 use etcd_sync_catalog_core::query::{ListOptions, parse_list};
 use http::header::ACCEPT;
@@ -12,7 +13,6 @@ use crate::args::ServerArgs;
 use crate::database::Database;
 use crate::failure::invalid_query;
 use crate::format::Format;
-use crate::limits::RateLimiter;
 use crate::warnings::Warnings;
 
 /// The state that all requests share.

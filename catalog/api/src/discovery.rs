@@ -3,36 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::response::Response;
-use common_apiserver::status::{Result, Status, document};
+use common_apiserver::discovery::{Discovery, groups, resource_list};
+use common_apiserver::status::{Result, Status};
 use etcd_sync_catalog_core::feed::{Feed, Source};
-use etcd_sync_catalog_core::kind::{Kind, api_version};
+use etcd_sync_catalog_core::kind::Kind;
 use etcd_sync_catalog_store::Store;
 use kube::core::Version;
 use serde_json::{Value, json};
 
 use crate::context::Context;
-use crate::route::{Discovery, GROUP, VERSION};
+use crate::route::{GROUP, VERSION};
 use crate::{access, clusters};
-
-/// The program's version as a `version.Info`.
-pub fn version() -> Value {
-    let architecture = match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
-    };
-    json!({
-        "major": env!("CARGO_PKG_VERSION_MAJOR"),
-        "minor": env!("CARGO_PKG_VERSION_MINOR"),
-        "gitVersion": concat!("v", env!("CARGO_PKG_VERSION")),
-        "gitCommit": "",
-        "gitTreeState": "",
-        "buildDate": "",
-        "goVersion": "",
-        "compiler": "rustc",
-        "platform": format!("{}/{architecture}", std::env::consts::OS),
-    })
-}
 
 /// Discovery of the catalog's own group.
 pub fn own(wanted: Discovery<'_>) -> Result<Response> {
@@ -89,35 +70,6 @@ fn versions<'a>(kinds: impl Iterator<Item = &'a Kind>) -> BTreeMap<&'a str, Vec<
         versions
     };
     groups.into_iter().map(|(group, preferred)| (group, sort(preferred))).collect()
-}
-
-fn groups(mut versions: BTreeMap<&str, Vec<&str>>, wanted: Discovery<'_>) -> Result<Response> {
-    let has_core = versions.remove("").is_some();
-    let describe = |(name, versions): (&&str, &Vec<&str>)| {
-        let entry = |version: &&str| json!({"groupVersion": api_version(name, version), "version": version});
-        let versions: Vec<Value> = versions.iter().map(entry).collect();
-        json!({"kind": "APIGroup", "apiVersion": "v1", "name": name, "preferredVersion": versions.first(), "versions": versions})
-    };
-    let body = match wanted {
-        Discovery::CoreVersions => {
-            // kubectl reports a listed version without resources as an error.
-            let versions = Vec::from_iter(has_core.then_some("v1"));
-            json!({"kind": "APIVersions", "versions": versions, "serverAddressByClientCIDRs": []})
-        }
-        Discovery::Group(name) => describe(versions.get_key_value(name).ok_or_else(Status::unknown_path)?),
-        _ => {
-            let groups: Vec<Value> = versions.iter().map(describe).collect();
-            json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups})
-        }
-    };
-    Ok(document(&body))
-}
-
-fn resource_list(group: &str, version: &str, resources: Vec<Value>) -> Response {
-    let group_version = api_version(group, version);
-    document(
-        &json!({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": group_version, "resources": resources}),
-    )
 }
 
 fn resource(kind: &Kind) -> Value {

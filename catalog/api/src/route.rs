@@ -1,8 +1,7 @@
 //! The meaning of a request's path. No I/O.
 
 use common_apiserver::auth::Permission;
-use common_apiserver::status::{Result, Status};
-use percent_encoding::percent_decode_str;
+use common_apiserver::discovery::Discovery;
 
 /// The API group of the catalog.
 pub const GROUP: &str = "clusterpedia.io";
@@ -34,19 +33,6 @@ pub enum Route<'a> {
     Unknown,
 }
 
-/// A discovery document.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Discovery<'a> {
-    /// `/api`.
-    CoreVersions,
-    /// `/apis`.
-    Groups,
-    /// One group.
-    Group(&'a str),
-    /// The resources of a group and version.
-    Resources(&'a str, &'a str),
-}
-
 /// The parts of a Kubernetes resource path.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Objects<'a> {
@@ -62,17 +48,6 @@ pub struct Objects<'a> {
     pub name: Option<&'a str>,
     /// The subresource.
     pub subresource: Option<&'a str>,
-}
-
-/// Decodes a path before it is split, as the Kubernetes API server does, so that both see the same segments.
-pub fn decode(path: &str) -> Result<String> {
-    let decoded = percent_decode_str(path).decode_utf8().ok().filter(|path| !path.contains('\0'));
-    decoded.map(Into::into).ok_or_else(|| Status::bad_request("the path must be UTF-8 text without NUL characters"))
-}
-
-/// Splits a decoded path.
-pub fn segments(path: &str) -> Vec<&str> {
-    path.trim_matches('/').split('/').collect()
 }
 
 /// The permission that the Kubernetes API server would require to forward a request for this path.
@@ -139,6 +114,8 @@ fn stored<'a>(cluster: Option<&'a str>, segments: &[&'a str]) -> Route<'a> {
 
 #[cfg(test)]
 mod tests {
+    use common_apiserver::path::{decode, segments};
+
     use super::*;
 
     fn describe(path: &str) -> String {

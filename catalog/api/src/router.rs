@@ -8,6 +8,9 @@ use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use common_apiserver::discovery::version;
+use common_apiserver::limits::check_size;
+use common_apiserver::path;
 use common_apiserver::status::{Result, Status, document};
 use common_http::Peer;
 use common_http::response::{security_headers, text};
@@ -29,7 +32,7 @@ pub fn router(api: Arc<Api>) -> Router {
     Router::new()
         .route("/healthz", get(async || text(StatusCode::OK, "ok")))
         .route("/readyz", get(ready))
-        .route("/version", get(async || document(&discovery::version())))
+        .route("/version", get(async || document(&version())))
         .fallback(authenticated)
         .layer(from_fn(security_headers))
         .with_state(api)
@@ -38,7 +41,7 @@ pub fn router(api: Arc<Api>) -> Router {
 }
 
 async fn limit_size(request: Request, next: Next) -> Response {
-    match limits::check_size(&request) {
+    match check_size(&request, limits::URL_BYTES_MAX, limits::HEAD_BYTES_MAX) {
         Ok(()) => next.run(request).await,
         Err(status) => status.into_response(),
     }
@@ -72,8 +75,8 @@ async fn handle(api: &Api, head: &Parts, warnings: &Warnings) -> Result<Response
     if context.parameter("watch").is_some_and(|value| value != "0" && !value.eq_ignore_ascii_case("false")) {
         return Err(Status::new(StatusCode::METHOD_NOT_ALLOWED, "the catalog does not support watches"));
     }
-    let path = route::decode(head.uri.path())?;
-    let segments = route::segments(&path);
+    let path = path::decode(head.uri.path())?;
+    let segments = path::segments(&path);
     let route = Route::parse(&segments);
     if !context.user.proxied && !matches!(route, Route::Clusters | Route::Unknown) {
         api.authorizer.require(&context.user, &route::path_permission(&segments)).await?;
@@ -88,7 +91,7 @@ async fn dispatch(context: &Context<'_>, route: Route<'_>) -> Result<Response> {
         Route::OwnDiscovery(wanted) => discovery::own(wanted),
         Route::Collections => collections::list(context),
         Route::Collection(name) => collections::get(context, name).await,
-        Route::Version => Ok(document(&discovery::version())),
+        Route::Version => Ok(document(&version())),
         Route::Discovery(cluster, wanted) => discovery::stored(context, cluster, wanted).await,
         Route::Objects(cluster, objects) => resources::serve(context, cluster, &objects).await,
         Route::Unknown => Err(Status::unknown_path()),

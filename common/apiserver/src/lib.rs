@@ -1,4 +1,10 @@
-//! The parts of an extension API server.
+//! The parts of an extension API server, which kube-apiserver aggregates and clients can also call directly.
 
 pub mod auth;
+pub mod discovery;
+pub mod limits;
+pub mod path;
+mod server;
 pub mod status;
+
+pub use server::{ServeError, ServingArgs, serve};

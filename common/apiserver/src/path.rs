@@ -1,0 +1,16 @@
+//! The path of a request. No I/O.
+
+use percent_encoding::percent_decode_str;
+
+use crate::status::{Result, Status};
+
+/// Decodes a path before it is split, as the Kubernetes API server does, so that both see the same segments.
+pub fn decode(path: &str) -> Result<String> {
+    let decoded = percent_decode_str(path).decode_utf8().ok().filter(|path| !path.contains('\0'));
+    decoded.map(Into::into).ok_or_else(|| Status::bad_request("the path must be UTF-8 text without NUL characters"))
+}
+
+/// Splits a decoded path.
+pub fn segments(path: &str) -> Vec<&str> {
+    path.trim_matches('/').split('/').collect()
+}
