@@ -1,0 +1,2 @@
+hub:
+  enabled: true

@@ -1,0 +1,123 @@
+# Values of the etcd-sync-fleet chart. Enable the hub in the parent, and the agent in each child. A cluster can be both.
+# The name of the release's namespace must start with clusternet-system, because those namespaces are never synchronized.
+
+hub:
+  enabled: false
+  # Only the leader receives traffic.
+  replicas: 2
+  # auto: approve the first request of every new cluster. manual: wait for `etcd-sync-hub approve`.
+  approval: auto
+  # A bootstrap token to create for the agents: 6 lower-case letters or digits, a dot, and 16 more. Use the same token in both
+  # clusters of a pair. Empty: create a token yourself.
+  bootstrapToken: ""
+  # Let anonymous clients read this cluster's CA certificate. Agents that pin a hash need it, unless kube-public/cluster-info exists.
+  publishCA: true
+  pair:
+    # The namespace of the catalog and the synchronizer. Required if this cluster is a primary or a standby: without it, the hub
+    # also writes to a standby.
+    namespace: ""
+    # The cluster ID of the pair's other cluster, if this hub carries the tunnel to it.
+    peerClusterID: ""
+  connect:
+    # Serve HTTP CONNECT on port 8123, for the synchronizer's primary.tunnel. With pair.peerClusterID, the chart also creates the
+    # client certificate etcd-sync-tunnel-client in pair.namespace.
+    enabled: false
+    # Secret whose ca.crt verifies the clients, if you issue their certificates yourself. Required with tls.existingSecret.
+    clientCASecret: ""
+  tls:
+    # Secret of the type kubernetes.io/tls for the name etcd-sync-hub.<namespace>.svc. Empty: the chart creates a CA and a
+    # certificate, which are valid for ten years.
+    existingSecret: ""
+    # PEM of that certificate's CA. Empty: the ca.crt of the Secret.
+    caBundle: ""
+    # Let each replica create its own certificate, which the API server then does not verify.
+    selfSigned: false
+  # Secret whose key `token` protects the page and the metrics.
+  tokenSecret: ""
+  # Who may connect to the page and the metrics, as peers of a NetworkPolicy. Empty: everybody.
+  allowFrom: []
+  featureGates: {SocketConnection: true}
+  # Any further flag, without the dashes. See etcd-sync-hub --help.
+  config: {}
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 1Gi}
+  priorityClassName: ""
+
+# Access to the children through the hub. Every caller also needs credentials for the child.
+proxy:
+  # Subjects that may use the proxy: [{kind: Group, name: operators}]. Cluster administrators need no entry.
+  users: []
+  # Let anonymous callers use the proxy. Anyone who can reach the parent's API server can then reach every child's.
+  anonymous: false
+
+agent:
+  enabled: false
+  replicas: 2
+  # The HTTPS URL of the parent's API server, and the registration token. If both are empty, create the Secret
+  # clusternet-agent-cluster-registration yourself, with the keys parentURL, regToken and optionally caHash.
+  parentURL: ""
+  token: ""
+  # The parent's CAs, in PEM or as hashes (sha256:HEX). For a pair, give those of both clusters. If both values are empty, the
+  # agent trusts the first CA that it sees.
+  caBundle: ""
+  caHashes: []
+  # The name and labels of the ManagedCluster. Empty: a generated name.
+  clusterName: ""
+  clusterLabels: {}
+  syncMode: Pull
+  # This cluster's etcd endpoints, which the hub may then reach through the tunnel.
+  etcdEndpoints: []
+  # In a standby: the monitor from which the agent reports the Link.
+  monitor:
+    # For example http://etcd-sync-monitor.cpaas-system.svc
+    url: ""
+    # Secrets in this namespace with the monitor's token (key `token`) and CA (key `ca.crt`).
+    tokenSecret: ""
+    caSecret: ""
+    # The names of the other cluster and of this one in the Link.
+    primaryName: ""
+    standbyName: ""
+  featureGates: {SocketConnection: true}
+  # Any further flag, without the dashes. See etcd-sync-agent --help.
+  config: {}
+  resources:
+    requests: {cpu: 20m, memory: 32Mi}
+    limits: {memory: 256Mi}
+  priorityClassName: ""
+
+crds:
+  # Install the hub's CRDs, unless the cluster already has the fleet's own. They remain after uninstalling.
+  install: true
+
+# The values below have the same meaning as in the etcd-sync chart, whose values.yaml explains them.
+
+metrics:
+  serviceMonitor: auto
+  rules: auto
+  labels: {}
+  docsUrl: ""
+
+global:
+  registry:
+    address: ""
+  images:
+    etcdSync:
+      repository: etcd-sync
+      tag: 0.1.0
+      digest: ""
+  imagePullSecrets: []
+image:
+  pullPolicy: IfNotPresent
+
+runAs: 65532
+tolerations:
+  - {key: node-role.kubernetes.io/control-plane, operator: Exists}
+  - {key: node-role.kubernetes.io/master, operator: Exists}
+  - {key: node-role.kubernetes.io/etcd, operator: Exists}
+  - {key: CriticalAddonsOnly, operator: Exists}
+nodeSelector: {}
+networkPolicy:
+  enabled: true
+podDisruptionBudget:
+  enabled: true

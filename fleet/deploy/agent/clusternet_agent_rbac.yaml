@@ -1,0 +1,110 @@
+# Generated from charts/etcd-sync-fleet by scripts/fleet-manifests. Do not edit.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: etcd-sync-agent
+  namespace: "clusternet-system"
+  labels:
+    app: etcd-sync-agent
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-agent
+    app.kubernetes.io/version: "0.1.0"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: etcd-sync-agent-clusternet-system
+  labels:
+    app: etcd-sync-agent
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-agent
+    app.kubernetes.io/version: "0.1.0"
+rules:
+  - {apiGroups: [""], resources: [nodes], verbs: [list]}
+  - {apiGroups: [networking.k8s.io], resources: [servicecidrs], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: etcd-sync-agent-clusternet-system
+  labels:
+    app: etcd-sync-agent
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-agent
+    app.kubernetes.io/version: "0.1.0"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "etcd-sync-agent-clusternet-system"}
+subjects:
+  - kind: ServiceAccount
+    name: etcd-sync-agent
+    namespace: clusternet-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: etcd-sync-agent
+  namespace: "clusternet-system"
+  labels:
+    app: etcd-sync-agent
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-agent
+    app.kubernetes.io/version: "0.1.0"
+rules:
+  # Permission to create cannot be limited to a name.
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [clusternet-agent], verbs: [get, update]}
+  - {apiGroups: [""], resources: [secrets], verbs: [create]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [etcd-sync-agent-key, parent-cluster], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [clusternet-agent-cluster-registration], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: etcd-sync-agent-clusternet-system
+  namespace: "kube-system"
+  labels:
+    app: etcd-sync-agent
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-agent
+    app.kubernetes.io/version: "0.1.0"
+rules:
+  # The flags of the control plane's pods have the cluster's address ranges.
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: etcd-sync-agent
+  namespace: "clusternet-system"
+  labels:
+    app: etcd-sync-agent
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-agent
+    app.kubernetes.io/version: "0.1.0"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "etcd-sync-agent"}
+subjects:
+  - kind: ServiceAccount
+    name: etcd-sync-agent
+    namespace: clusternet-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: etcd-sync-agent-clusternet-system
+  namespace: "kube-system"
+  labels:
+    app: etcd-sync-agent
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-agent
+    app.kubernetes.io/version: "0.1.0"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "etcd-sync-agent-clusternet-system"}
+subjects:
+  - kind: ServiceAccount
+    name: etcd-sync-agent
+    namespace: clusternet-system

@@ -1,0 +1,5 @@
+# Generated from charts/etcd-sync-fleet by scripts/fleet-manifests. Do not edit.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: clusternet-system
