@@ -21,11 +21,11 @@ const LABEL_BREAK_EVEN: i64 = 64;
 /// The most values of a label to look up in its index for each row. With more, reading the row's labels is faster.
 const PROBED_VALUES_MAX: usize = 8;
 
-/// The partial indexes: their resource in the core group, their field and their name.
-const FIELD_INDEXES: [(&str, [&str; 2], &str); 3] = [
-    ("events", ["involvedObject", "uid"], "resources_event_uid"),
-    ("events", ["involvedObject", "name"], "resources_event_name"),
-    ("pods", ["spec", "nodeName"], "resources_node"),
+/// The partial indexes: their resource in the core group, their field, their name, and their column in PostgreSQL.
+const FIELD_INDEXES: [(&str, [&str; 2], &str, &str); 3] = [
+    ("events", ["involvedObject", "uid"], "resources_event_uid", "r.event_uid"),
+    ("events", ["involvedObject", "name"], "resources_event_name", "r.event_name"),
+    ("pods", ["spec", "nodeName"], "resources_node", "r.node"),
 ];
 
 /// The condition that the history's row `r` is the last version of a key that is deleted now.
@@ -158,13 +158,16 @@ impl<'a> Builder<'a> {
             ["metadata", "uid"] => ("r.uid".to_owned(), "resources_uid"),
             keys => {
                 let is_only = |resource| self.query.resources == [GroupResource::new("", resource)];
-                let (resource, [outer, inner], index) =
+                let (resource, [outer, inner], index, column) =
                     FIELD_INDEXES.iter().find(|it| is_only(it.0) && it.1 == keys)?;
                 // An index is used only if its expression and its condition appear literally.
                 self.conditions.push(format!("r.\"group\" = '' AND r.resource = '{resource}'"));
                 match self.parameters.engine {
                     Engine::Sqlite => (format!("(r.object ->> '$.{outer}.{inner}')"), *index),
-                    Engine::Postgres => (format!("(r.object -> '{outer}' ->> '{inner}')"), *index),
+                    Engine::Postgres if self.query.removed => {
+                        (format!("(r.object -> '{outer}' ->> '{inner}')"), *index)
+                    }
+                    Engine::Postgres => ((*column).to_owned(), *index),
                 }
             }
         };

@@ -13,7 +13,7 @@ use crate::record::{self, COLUMNS, ENDED_COLUMNS};
 use crate::retention::HISTORY_ROW_BYTES;
 use crate::store::Store;
 
-/// The columns that can differ between rows that are indexed alike. Naming no others spares SQLite most index updates.
+/// The columns that can differ between rows that are indexed alike. Naming no others saves most index updates.
 const UPDATED: &str = "version, kind, timeline, revision, create_revision, synced_ms, deleted_ms, in_scope, \
     scope_rule, flag, object_bytes, labels, object";
 
@@ -47,9 +47,7 @@ pub(super) async fn write(
             Some(Version::New { row, synced_ms }) => Some((row, synced_ms)),
             None => None,
         };
-        // PostgreSQL writes a new tuple for an update anyway, and `COPY` is its fastest way to do so.
-        let in_place = engine == Engine::Sqlite
-            && outcome.stored.zip(new).is_some_and(|(head, (new, _))| head.is_indexed_like(&new.row));
+        let in_place = outcome.stored.zip(new).is_some_and(|(head, (new, _))| head.is_indexed_like(&new.row));
         if let Some(head) = outcome.stored {
             ledger.count(-1, head.object_bytes, head.flagged);
             deletes.extend((!in_place).then_some(id));

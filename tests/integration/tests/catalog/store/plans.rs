@@ -12,11 +12,34 @@ use etcd_sync_harness::exact::PATIENCE;
 use futures_util::future::join_all;
 use serde_json::json;
 
-use super::support::{Database, apply, feed, on_both_engines, put, row};
+use super::support::{Database, Engine, apply, feed, on_both_engines, put, row};
 
 on_both_engines!(statements: frequent_queries_use_indexes, dropped_queries_are_cancelled);
 
 const OBJECTS: i64 = 9_000;
+
+#[tokio::test]
+async fn postgres_changes_an_object_without_updating_indexes() -> Result<()> {
+    let engine = Engine::postgres().await?;
+    let database = engine.database("updates")?;
+    let store = database.writer().await?;
+    let pod = |n: i64, revision: i64, node: &str| {
+        let status = json!({"message": format!("{revision:01000}")});
+        let object = json!({"metadata": {"labels": {"app": "web"}}, "spec": {"nodeName": node}, "status": status});
+        put(&format!("pods/shop/{n}"), revision, object)
+    };
+    apply(&store, &feed("c", 1, 1), &Vec::from_iter((0..100).map(|n| pod(n, 1, "a")))).await?;
+    apply(&store, &feed("c", 1, 2), &[pod(10, 2, "a"), pod(50, 2, "b")]).await?;
+    let fields = parse_fields("spec.nodeName=b")?;
+    let moved = Query { resources: vec![GroupResource::new("", "pods")], fields, ..Query::default() };
+    assert_eq!(store.count(&moved, &Start::First).await?, 1);
+    store.close().await;
+    await_until("one of two updates is heap-only", PATIENCE, || async {
+        let counts = "SELECT n_tup_upd, n_tup_hot_upd FROM pg_stat_user_tables WHERE relname = 'resources'";
+        Ok(Some(database.sql(counts)?).filter(|counts| counts != "2|1"))
+    })
+    .await
+}
 
 async fn frequent_queries_use_indexes(database: &Database) -> Result<()> {
     let store = database.writer().await?;

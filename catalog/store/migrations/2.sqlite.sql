@@ -1,0 +1,1 @@
+-- Schema 2 changes only PostgreSQL's tables.
