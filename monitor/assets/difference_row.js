@@ -1,10 +1,11 @@
 // One difference as a row of the table.
 
 import { h, setAttribute, setText, time } from "./dom.js";
-import { OF_DIFFERENCE, shape } from "./shapes.js";
+import { shape } from "./shapes.js";
 import { NOT_KNOWN, ago, dateTime, stopped } from "./text.js";
 
 const WORDS = { missed: "Missed", surplus: "Surplus", mismatched: "Mismatched", status: "Status only" };
+const SHAPES = { missed: "bad", surplus: "notice", mismatched: "mismatched", status: "status" };
 const TONES = { missed: "bad", surplus: "notice", mismatched: "bad", status: "none" };
 /** How long a button says that it copied, in ms. */
 const COPIED_MS = 4_000;
@@ -54,7 +55,7 @@ function cells(one, nowMs) {
   const cell = (label, ...children) => h("td", { role: "cell", "data-label": label }, ...children);
   const about = [one.kind ?? one.resource ?? "no object"];
   if (one.owner) about.push(`owned by ${one.owner.kind} ${one.owner.name}`);
-  const what = h("span", { class: "tone", "data-tone": TONES[one.difference] }, shape(OF_DIFFERENCE[one.difference]), WORDS[one.difference]);
+  const what = h("span", { class: "tone", "data-tone": TONES[one.difference] }, shape(SHAPES[one.difference]), WORDS[one.difference]);
   return [
     cell("Difference", what),
     h("th", { role: "rowheader", scope: "row", "data-label": "Key" }, h("code", { class: "key" }, ...breakable(one.key)),

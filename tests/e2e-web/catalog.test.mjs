@@ -6,7 +6,7 @@ import { assetLoader } from "./assets.mjs";
 
 const load = assetLoader("catalog/api/assets");
 const { collapse, diffLines } = await load("diff.js");
-const { ago, visible } = await load("text.js");
+const { ago, visible } = await load("format.js");
 const { lineText, yamlLines } = await load("yaml.js");
 
 const side = (edits, other) => edits.filter(({ sign }) => sign !== other).map(({ text }) => text);

@@ -6,7 +6,7 @@ import { byId, tick } from "./dom.js";
 import { offerClusters, startForm } from "./form.js";
 import { now } from "./parts.js";
 import { followLink } from "./route.js";
-import { sentence, visible } from "./text.js";
+import { sentence, visible } from "./format.js";
 import { showRoute } from "./view.js";
 
 const REFRESH_MS = 5000;

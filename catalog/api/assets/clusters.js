@@ -3,7 +3,7 @@
 import { get } from "./api.js";
 import { byId, h } from "./dom.js";
 import { age, badge, notice, now, setClock } from "./parts.js";
-import { dateTime, sentence, visible } from "./text.js";
+import { dateTime, sentence, visible } from "./format.js";
 
 /**
  * @typedef {object} Cluster

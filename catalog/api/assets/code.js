@@ -2,7 +2,7 @@
 
 import { collapse, diffLines } from "./diff.js";
 import { h } from "./dom.js";
-import { plural } from "./text.js";
+import { plural } from "./format.js";
 import { lineText, yamlLines } from "./yaml.js";
 
 /** Longer texts are shown without colours, because an element for each line would make the page slow. */

@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { content, flagOf, readObject, without } from "./objects.js";
 import { checkbox, empty, errorNotice, notice, warningNotices } from "./parts.js";
 import { href, navigate } from "./route.js";
-import { visible } from "./text.js";
+import { visible } from "./format.js";
 
 /** @typedef {import("./route.js").Route} Route */
 /** @typedef {{cluster: string} & Awaited<ReturnType<typeof readObject>>} Side */

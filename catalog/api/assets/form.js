@@ -3,7 +3,7 @@
 import { knownClusters } from "./clusters.js";
 import { byId, h } from "./dom.js";
 import { FILTERS, href, navigate } from "./route.js";
-import { visible } from "./text.js";
+import { visible } from "./format.js";
 
 /** Adds the form's event handlers. */
 export function startForm() {

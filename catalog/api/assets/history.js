@@ -4,7 +4,7 @@ import { diffBlock, yamlBlock } from "./code.js";
 import { h } from "./dom.js";
 import { content, readVersions, versionOf } from "./objects.js";
 import { badge, checkbox, empty, warningNotices } from "./parts.js";
-import { dateTime, plural, visible } from "./text.js";
+import { dateTime, plural, visible } from "./format.js";
 
 /** @typedef {import("./api.js").KubeObject} KubeObject */
 

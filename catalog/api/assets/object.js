@@ -8,7 +8,7 @@ import { resolveKind } from "./kinds.js";
 import { content, flagOf, readObject, readVersions, versionOf } from "./objects.js";
 import { age, announce, empty, errorNotice, notice, now, warningNotices } from "./parts.js";
 import { href, searchOf } from "./route.js";
-import { sentence, visible } from "./text.js";
+import { sentence, visible } from "./format.js";
 
 /** @typedef {import("./route.js").Route} Route */
 

@@ -3,7 +3,7 @@
 import { ApiError } from "./api.js";
 import { byId, h, time } from "./dom.js";
 import { currentRoute, href, navigate } from "./route.js";
-import { ago, dateTime, sentence, visible } from "./text.js";
+import { ago, dateTime, sentence, visible } from "./format.js";
 
 /** @typedef {"good" | "bad" | "warn" | "notice" | "stale" | "unknown"} Tone */
 

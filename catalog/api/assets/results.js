@@ -7,7 +7,7 @@ import { kindOf, listPath, loadKinds, resolveKind } from "./kinds.js";
 import { WAITING, clusterOf, flagOf, versionOf } from "./objects.js";
 import { age, announce, badge, empty, errorNotice, now, warningNotices } from "./parts.js";
 import { href } from "./route.js";
-import { plural, visible } from "./text.js";
+import { plural, visible } from "./format.js";
 
 /** @typedef {import("./route.js").Route} Route */
 /** @typedef {{object: import("./api.js").KubeObject, kind?: import("./kinds.js").Kind, cells: unknown[]}} Row */

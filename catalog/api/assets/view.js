@@ -6,7 +6,7 @@ import { objectBody, objectHead } from "./object.js";
 import { empty } from "./parts.js";
 import { resultsView } from "./results.js";
 import { currentRoute, href, searchOf } from "./route.js";
-import { visible } from "./text.js";
+import { visible } from "./format.js";
 
 const TITLE = document.title;
 

@@ -1,6 +1,6 @@
 // Writes JSON values as YAML in the layout of kubectl.
 
-import { INVISIBLE, visible } from "./text.js";
+import { INVISIBLE, visible } from "./format.js";
 
 /**
  * One line: its indentation and list dashes, its key with the colon, and the rest.

@@ -1,9 +1,10 @@
 //! A JSON or YAML object with a list `items` of any length, in pieces of text.
 
 use anyhow::Result;
+use common_text::escape_json;
 use serde::Serialize;
 
-use super::text::{is_unsafe, yaml};
+use super::text::yaml;
 
 /// The state of a document. Fields can precede and follow the items, but must not interrupt them.
 #[derive(Debug)]
@@ -79,14 +80,7 @@ impl Document {
 
 /// Indented JSON. It also escapes the control characters that JSON allows in strings.
 fn json(value: &impl Serialize) -> Result<String> {
-    let mut text = String::new();
-    for c in serde_json::to_string_pretty(value)?.chars() {
-        match c != '\n' && is_unsafe(c) {
-            true => text += &format!("\\u{:04x}", u32::from(c)),
-            false => text.push(c),
-        }
-    }
-    Ok(text)
+    Ok(escape_json(&serde_json::to_string_pretty(value)?))
 }
 
 #[cfg(test)]

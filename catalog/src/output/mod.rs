@@ -9,7 +9,8 @@ use std::io::{self, BufWriter, Stdout, Write};
 use anyhow::{Context, Result};
 use serde::Serialize;
 
-pub use text::{escape, note, patch, summarize, warn};
+pub use common_text::escape;
+pub use text::{note, patch, summarize, warn};
 
 use self::document::Document;
 use self::table::Table;

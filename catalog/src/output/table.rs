@@ -1,6 +1,6 @@
 //! A table of any length in bounded memory. Cells are never cut, because users copy names from them.
 
-use super::text::escape;
+use common_text::escape;
 
 /// The most rows that are aligned together. Columns can widen after each such block.
 const BLOCK_ROWS: usize = 1_000;

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use anyhow::Result;
+use common_text::escape;
 use serde::Serialize;
 use serde_json::Value;
 use similar::TextDiff;
@@ -13,18 +14,6 @@ const PATCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The most field paths in a cell.
 const FIELDS_MAX: usize = 3;
-
-/// Replaces each control character with an escape, such as `\n` or `\u{1b}`.
-pub fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        match is_unsafe(c) {
-            true => escaped.extend(c.escape_default()),
-            false => escaped.push(c),
-        }
-    }
-    escaped
-}
 
 /// Prints a line to the standard error.
 pub fn note(text: &str) {
@@ -53,9 +42,4 @@ pub fn patch(old: (&str, Option<&Value>), new: (&str, Option<&Value>)) -> Result
     let (old_text, new_text) = (text(old.1)?, text(new.1)?);
     let diff = TextDiff::configure().timeout(PATCH_TIMEOUT).diff_lines(&old_text, &new_text);
     Ok(diff.unified_diff().header(&escape(old.0), &escape(new.0)).to_string())
-}
-
-/// Whether a character controls a terminal, or reverses the direction of the text after it.
-pub(super) fn is_unsafe(c: char) -> bool {
-    c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

@@ -1,4 +1,4 @@
-//! Files of web pages, built into the program. All pages share `base.css`, `theme.js`, `dom.js`, `icon.svg` and the login page; a program
+//! Files of web pages, built into the program. All pages share `base.css`, a few scripts, `icon.svg` and the login page; a program
 //! adds its own `style.css` and scripts.
 
 use axum::extract::Path;

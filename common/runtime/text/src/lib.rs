@@ -7,13 +7,15 @@
 //! assert_eq!(table(&rows), "NAME     SIZE\nsecrets  2 keys\n");
 //! ```
 
+mod escape;
 mod table;
 pub mod yaml;
 
 use std::error::Error;
 use std::time::{Duration, UNIX_EPOCH};
 
-pub use table::table;
+pub use escape::{escape, escape_json};
+pub use table::{table, wide_table};
 
 /// Columns of a terminal that nobody has widened.
 pub const WIDTH: usize = 80;

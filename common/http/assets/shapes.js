@@ -40,6 +40,3 @@ export function shape(name) {
     svg("path", { class: "shape-mark", d: mark }),
   );
 }
-
-/** The shape of a kind of difference. */
-export const OF_DIFFERENCE = { missed: "bad", surplus: "notice", mismatched: "mismatched", status: "status" };
