@@ -4,6 +4,7 @@ pub mod auth;
 pub mod discovery;
 pub mod limits;
 pub mod path;
+pub mod proxy;
 mod server;
 pub mod status;
 

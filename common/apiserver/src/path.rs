@@ -1,4 +1,4 @@
-//! The path of a request. No I/O.
+//! The path and the query of a request. No I/O.
 
 use percent_encoding::percent_decode_str;
 
@@ -13,4 +13,10 @@ pub fn decode(path: &str) -> Result<String> {
 /// Splits a decoded path.
 pub fn segments(path: &str) -> Vec<&str> {
     path.trim_matches('/').split('/').collect()
+}
+
+/// Whether a query asks for a watch.
+pub fn is_watch(query: Option<&str>) -> bool {
+    let watch = form_urlencoded::parse(query.unwrap_or_default().as_bytes()).find(|(name, _)| name == "watch");
+    watch.is_some_and(|(_, value)| value != "0" && !value.eq_ignore_ascii_case("false"))
 }

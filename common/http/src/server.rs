@@ -45,6 +45,9 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Largest header of a request. Browsers send cookies of other programs, too.
 const HEADER_BYTES: usize = 64 << 10;
 
+/// Header fields of an HTTP/1 request. kube-apiserver sends one for each group of the user.
+const HEADER_FIELDS_MAX: usize = 512;
+
 /// Concurrent requests on one HTTP/2 connection.
 const STREAMS_MAX: u32 = 100;
 
@@ -259,6 +262,7 @@ async fn serve_http1(
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
         .header_read_timeout(HEADER_TIMEOUT)
+        .max_headers(HEADER_FIELDS_MAX)
         .max_header_size(site.limits.header_bytes)
         .max_buf_size(site.limits.header_bytes);
     let mut connection = http.serve_connection(TokioIo::new(stream), service).with_upgrades();
