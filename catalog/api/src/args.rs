@@ -6,6 +6,8 @@ use std::time::Duration;
 use common_apiserver::ServingArgs;
 use common_runtime::flags;
 
+use crate::forward::ForwardArgs;
+
 /// The flags of the API server.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "API server")]
@@ -29,6 +31,10 @@ pub struct ServerArgs {
     /// Longest wait for the first row of a response
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = flags::duration("100ms", "1h"))]
     pub query_timeout: Duration,
+
+    /// Request forwarding.
+    #[command(flatten)]
+    pub forward: ForwardArgs,
 
     /// The feature gate `RemainingItemCount`.
     #[arg(skip)]

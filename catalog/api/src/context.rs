@@ -13,6 +13,7 @@ use crate::args::ServerArgs;
 use crate::database::Database;
 use crate::failure::invalid_query;
 use crate::format::Format;
+use crate::forward::Forwarder;
 use crate::warnings::Warnings;
 
 /// The state that all requests share.
@@ -25,6 +26,8 @@ pub struct Api {
     pub authorizer: Authorizer,
     /// Limits their requests.
     pub rate_limiter: RateLimiter,
+    /// Sends requests to live clusters.
+    pub forwarder: Forwarder,
     /// The database.
     pub database: Arc<Database>,
 }

@@ -1,7 +1,8 @@
 //! The Clusterpedia API and the web page.
 //!
 //! A request passes the size limits, [authentication](common_apiserver::auth), the user's rate limit and the check of its path. Its handler
-//! then asks [`access`] which clusters and kinds the user may read, and streams the rows as a [`list`].
+//! then asks [`access`] which clusters and kinds the user may read, and streams the rows as a [`list`]. Requests
+//! for a live cluster go to [`live`] instead.
 
 mod access;
 mod args;
@@ -13,9 +14,11 @@ mod database;
 mod discovery;
 mod failure;
 mod format;
+mod forward;
 mod history;
 mod limits;
 mod list;
+mod live;
 mod metrics;
 mod page;
 mod resources;
@@ -37,6 +40,8 @@ use tracing::warn;
 pub use self::args::{AuthorizationMode, ServerArgs};
 use self::context::Api;
 use self::database::Database;
+use self::forward::Forwarder;
+pub use self::forward::{ForwardArgs, LiveClusters};
 pub use self::metrics::install_recorder;
 pub use self::route::RESOURCES_PATH;
 
@@ -49,19 +54,18 @@ pub enum Error {
     /// The CA of client certificates is unusable.
     #[error(transparent)]
     ClientCa(#[from] ClientCaError),
+    /// The flags of request forwarding are unusable.
+    #[error("{0}")]
+    Forwarding(String),
     /// A kubeconfig is unusable.
     #[error(transparent)]
     Kubeconfig(#[from] common_kube::Error),
 }
 
-/// Serves until the shutdown. `local` is the cluster that authenticates and authorizes, unless the flags name another.
-pub async fn serve(
-    args: &ServerArgs,
-    local: Option<kube::Client>,
-    store: Store,
-    shutdown: Shutdown,
-) -> Result<(), Error> {
+/// Serves until the shutdown.
+pub async fn serve(args: &ServerArgs, clusters: LiveClusters, store: Store, shutdown: Shutdown) -> Result<(), Error> {
     install_recorder();
+    let local = clusters.local.as_ref().map(Cluster::client);
     let authentication = client(args.authentication_kubeconfig.as_deref(), &local).await?;
     let authorization = client(args.authorization_kubeconfig.as_deref(), &local).await?;
     if authorization.is_none() {
@@ -76,6 +80,8 @@ pub async fn serve(
         authorizer: Authorizer::new(authorization),
         database: Database::new(store, args.query_timeout),
         rate_limiter: limits::per_user(),
+        forwarder: Forwarder::new(args.forward.clone(), clusters)
+            .map_err(|error| Error::Forwarding(error.to_string()))?,
         args: args.clone(),
     };
     let router = router::router(Arc::new(api));

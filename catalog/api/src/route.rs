@@ -2,6 +2,7 @@
 
 use common_apiserver::auth::Permission;
 use common_apiserver::discovery::Discovery;
+use http::Method;
 
 /// The API group of the catalog.
 pub const GROUP: &str = "clusterpedia.io";
@@ -50,25 +51,9 @@ pub struct Objects<'a> {
     pub subresource: Option<&'a str>,
 }
 
-/// The permission that the Kubernetes API server would require to forward a request for this path.
-pub fn path_permission(segments: &[&str]) -> Permission {
-    let ["apis", GROUP, VERSION, resource, ref rest @ ..] = *segments else {
-        return Permission::Url(format!("/{}", segments.join("/")));
-    };
-    let part = |index: usize| rest.get(index).copied().unwrap_or_default().to_owned();
-    Permission::Resource {
-        verb: if rest.is_empty() { "list" } else { "get" },
-        group: GROUP.to_owned(),
-        resource: resource.to_owned(),
-        subresource: part(1),
-        namespace: String::new(),
-        name: part(0),
-    }
-}
-
 /// The permission for the path of one cluster.
 pub fn cluster_permission(cluster: &str) -> Permission {
-    path_permission(&["apis", GROUP, VERSION, "resources", "clusters", cluster])
+    Permission::for_request(&Method::GET, &["apis", GROUP, VERSION, "resources", "clusters", cluster], None)
 }
 
 impl<'a> Route<'a> {

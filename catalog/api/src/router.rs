@@ -4,13 +4,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Router;
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use common_apiserver::auth::Permission;
 use common_apiserver::discovery::version;
 use common_apiserver::limits::check_size;
 use common_apiserver::path;
+use common_apiserver::proxy::Credentials;
 use common_apiserver::status::{Result, Status, document};
 use common_http::Peer;
 use common_http::response::{security_headers, text};
@@ -20,9 +23,9 @@ use tracing::debug;
 
 use crate::context::{Api, Context};
 use crate::database::within;
-use crate::route::{self, Route};
+use crate::route::Route;
 use crate::warnings::Warnings;
-use crate::{clusters, collections, discovery, limits, metrics, page, resources};
+use crate::{clusters, collections, discovery, forward, limits, live, metrics, page, resources};
 
 /// The longest wait of `/readyz` for the database.
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -56,30 +59,37 @@ async fn ready(State(api): State<Arc<Api>>) -> Response {
 }
 
 async fn authenticated(State(api): State<Arc<Api>>, request: Request) -> Response {
-    let ((head, _), warnings) = (request.into_parts(), Warnings::default());
-    let mut response = handle(&api, &head, &warnings).await.into_response();
+    let ((head, body), warnings) = (request.into_parts(), Warnings::default());
+    let mut response = handle(&api, &head, body, &warnings).await.into_response();
     warnings.write(response.headers_mut());
     // The parameters are not logged, because selectors can contain stored values.
     debug!(method = %head.method, path = ?head.uri.path(), status = response.status().as_u16(), "request");
     response
 }
 
-async fn handle(api: &Api, head: &Parts, warnings: &Warnings) -> Result<Response> {
+async fn handle(api: &Api, head: &Parts, body: Body, warnings: &Warnings) -> Result<Response> {
     let peer = head.extensions.get::<Peer>().ok_or_else(|| Status::unavailable("the connection is unknown"))?;
-    let user = api.authenticator.authenticate(peer, &head.headers).await?;
+    let mut user = api.authenticator.authenticate(peer, &head.headers).await?;
     api.rate_limiter.admit(&user.name, Instant::now())?;
+    let credentials = Credentials::take(&mut user, &head.headers)?;
+    if let Some(selection) = forward::select(&api.args.forward, head)? {
+        // Warnings about the stored objects do not apply to a live cluster's response.
+        let discarded = Warnings::default();
+        return live::serve(&Context::new(api, user, head, &discarded), selection, credentials, head.clone(), body)
+            .await;
+    }
     let context = Context::new(api, user, head, warnings);
     if head.method != Method::GET {
         return Err(Status::new(StatusCode::METHOD_NOT_ALLOWED, "the catalog is read-only and supports only GET"));
     }
-    if context.parameter("watch").is_some_and(|value| value != "0" && !value.eq_ignore_ascii_case("false")) {
+    if path::is_watch(head.uri.query()) {
         return Err(Status::new(StatusCode::METHOD_NOT_ALLOWED, "the catalog does not support watches"));
     }
     let path = path::decode(head.uri.path())?;
     let segments = path::segments(&path);
     let route = Route::parse(&segments);
     if !context.user.proxied && !matches!(route, Route::Clusters | Route::Unknown) {
-        api.authorizer.require(&context.user, &route::path_permission(&segments)).await?;
+        api.authorizer.require(&context.user, &Permission::for_request(&head.method, &segments, None)).await?;
     }
     within(api.args.query_timeout, dispatch(&context, route)).await
 }

@@ -123,10 +123,15 @@ pub struct Gates {
 impl ControllerArgs {
     /// The program's namespace.
     pub fn namespace(&self) -> String {
-        let of_pod = || {
-            let text = std::fs::read_to_string("/var/run/secrets/kubernetes.io/serviceaccount/namespace").ok()?;
-            Some(text.trim().to_owned()).filter(|name| !name.is_empty())
-        };
-        self.system_namespace.clone().or_else(of_pod).unwrap_or_else(|| "clusterpedia-system".to_owned())
+        system_namespace(self.system_namespace.clone())
     }
+}
+
+/// The value of `--system-namespace`, or its default.
+pub fn system_namespace(flag: Option<String>) -> String {
+    let of_pod = || {
+        let text = std::fs::read_to_string("/var/run/secrets/kubernetes.io/serviceaccount/namespace").ok()?;
+        Some(text.trim().to_owned()).filter(|name| !name.is_empty())
+    };
+    flag.or_else(of_pod).unwrap_or_else(|| "clusterpedia-system".to_owned())
 }

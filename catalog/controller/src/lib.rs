@@ -17,5 +17,6 @@ mod remote;
 mod replica;
 mod role;
 
-pub use args::{ControllerArgs, ElectionArgs, Gates, LimitArgs, RoleArgs, RoleFrom};
+pub use args::{ControllerArgs, ElectionArgs, Gates, LimitArgs, RoleArgs, RoleFrom, system_namespace};
+pub use cluster::PediaClusters;
 pub use replica::{Context, Error, check_namespace, run};

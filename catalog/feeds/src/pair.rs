@@ -48,6 +48,11 @@ impl Pair {
         Side::BOTH.iter().filter_map(|side| self.args.name(*side)).map(str::to_owned).collect()
     }
 
+    /// The value of `--primary-proxy`, with its files.
+    pub fn primary_proxy(&self) -> Option<&common_net::Proxy> {
+        self.config.primary.proxy()
+    }
+
     /// A client of the standby's etcd, if it has a feed.
     pub fn standby(&self) -> Result<Option<Etcd>, Error> {
         Ok(self.args.name(Side::Standby).map(|_| self.config.standby.etcd()).transpose()?)

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use common_runtime::Shutdown;
 use etcd_sync_catalog_api::ServerArgs;
+use etcd_sync_catalog_controller::system_namespace;
 use etcd_sync_catalog_store::{Access, Store, WriteArgs};
 
 use super::Common;
@@ -15,6 +16,9 @@ use super::component::ComponentArgs;
 pub struct Args {
     #[command(flatten)]
     server: ServerArgs,
+    /// Namespace of the Secrets of PediaClusters. Default: the pod's namespace, or clusterpedia-system outside a pod
+    #[arg(long, value_name = "NAMESPACE", help_heading = "Forwarding")]
+    system_namespace: Option<String>,
     /// The flags that `clustersynchro-manager` has too.
     #[command(flatten)]
     pub component: ComponentArgs,
@@ -23,10 +27,12 @@ pub struct Args {
 /// Runs the command.
 pub async fn run(mut args: Args, common: Common) -> Result<ExitCode> {
     let shutdown = Shutdown::on_signals()?;
-    args.server.remaining_item_count = args.component.gates().remaining_item_count;
-    let local = args.component.local().await?;
+    let gates = args.component.gates();
+    args.server.forward.allow_proxy_requests = gates.allow_proxy_requests;
+    args.server.remaining_item_count = gates.remaining_item_count;
+    let clusters = args.component.live_clusters(system_namespace(args.system_namespace), gates.controller).await?;
     // The server only reads, but it may start before any feed has created the database.
     let store = Store::open(&common.storage, Access::Write(&WriteArgs::default())).await?;
-    etcd_sync_catalog_api::serve(&args.server, local, store, shutdown).await?;
+    etcd_sync_catalog_api::serve(&args.server, clusters, store, shutdown).await?;
     Ok(ExitCode::SUCCESS)
 }

@@ -4,9 +4,11 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use common_kube::{ApiServer, Cluster};
+use common_runtime::flags::feature_gate;
 use common_runtime::logging::LogLevel;
+use etcd_sync_catalog_api::LiveClusters;
 use etcd_sync_catalog_controller as controller;
-use etcd_sync_config::{environment, pod_api_server};
+use etcd_sync_config::environment;
 use tracing::warn;
 
 /// The local cluster, the feature gates and the verbosity.
@@ -19,10 +21,10 @@ pub struct ComponentArgs {
 
     /// Feature gates, such as AllowSyncAllResources=true
     ///
-    /// The gates are AllowSyncAllCustomResources, AllowSyncAllResources, IgnoreSyncLease,
+    /// The gates are AllowProxyRequestToClusters, AllowSyncAllCustomResources, AllowSyncAllResources, IgnoreSyncLease,
     /// ClusterAuthenticationFromSecret, RemainingItemCount, PruneManagedFields (on by default) and
     /// PruneLastAppliedConfiguration (always on).
-    #[arg(long, value_name = "NAME=BOOL", value_delimiter = ',', value_parser = parse_gate)]
+    #[arg(long, value_name = "NAME=BOOL", value_delimiter = ',', value_parser = feature_gate)]
     feature_gates: Vec<(String, bool)>,
 
     /// Verbosity as in Kubernetes: 4 or more logs at the debug level
@@ -39,6 +41,8 @@ pub struct ComponentArgs {
 pub struct Gates {
     /// The gates of PediaClusters.
     pub controller: controller::Gates,
+    /// Any request can be forwarded to a live cluster.
+    pub allow_proxy_requests: bool,
     /// Lists have a `remainingItemCount` by default.
     pub remaining_item_count: bool,
     /// `metadata.managedFields` is not stored.
@@ -47,21 +51,38 @@ pub struct Gates {
 
 impl Default for Gates {
     fn default() -> Gates {
-        Gates { controller: controller::Gates::default(), remaining_item_count: false, prune_managed_fields: true }
+        Gates {
+            controller: controller::Gates::default(),
+            allow_proxy_requests: false,
+            remaining_item_count: false,
+            prune_managed_fields: true,
+        }
     }
 }
 
 impl ComponentArgs {
     /// The client of the local cluster; `None` outside a pod and without `--kubeconfig`. Nothing is sent yet.
     pub async fn local(&self) -> Result<Option<kube::Client>> {
+        Ok(self.local_cluster().await?.as_ref().map(Cluster::client))
+    }
+
+    /// The clusters that the API server can contact. `namespace` has the Secrets of PediaClusters.
+    pub async fn live_clusters(&self, namespace: String, gates: controller::Gates) -> Result<LiveClusters> {
+        let local = self.local_cluster().await?;
+        let pedia_clusters =
+            local.as_ref().map(|local| controller::PediaClusters { local: local.client(), namespace, gates });
+        Ok(LiveClusters { local, pedia_clusters, peer_proxy: None })
+    }
+
+    async fn local_cluster(&self) -> Result<Option<Cluster>> {
         if let Some(file) = &self.kubeconfig {
-            return Ok(Some(Cluster::from_kubeconfig("local cluster", file).await?.client()));
+            return Ok(Some(Cluster::from_kubeconfig("local cluster", file).await?));
         }
-        let Some(server) = pod_api_server(&environment::read()) else { return Ok(None) };
+        let Some(server) = ApiServer::of_pod(&environment::read()) else { return Ok(None) };
         // The CA certificate beside the token is used if it exists, and otherwise the system's.
         let server = ApiServer { cacert: None, ..server };
-        let client = common_kube::client(&server).context("cannot use the pod's service account; set --kubeconfig")?;
-        Ok(Some(client))
+        let cluster = Cluster::from_server("local cluster", &server);
+        Ok(Some(cluster.context("cannot use the pod's service account; set --kubeconfig")?))
     }
 
     /// Evaluates `--feature-gates`, and logs a warning for each entry that has no effect.
@@ -69,6 +90,7 @@ impl ComponentArgs {
         let mut gates = Gates::default();
         for (name, enabled) in &self.feature_gates {
             match name.as_str() {
+                "AllowProxyRequestToClusters" => gates.allow_proxy_requests = *enabled,
                 "AllowSyncAllCustomResources" => gates.controller.allow_sync_all_custom_resources = *enabled,
                 "AllowSyncAllResources" => gates.controller.allow_sync_all_resources = *enabled,
                 "IgnoreSyncLease" => gates.controller.ignore_sync_lease = *enabled,
@@ -89,15 +111,6 @@ impl ComponentArgs {
     pub fn log_level(&self) -> Option<LogLevel> {
         // Libraries log request contents at the trace level, so no verbosity selects it.
         self.verbosity.map(|verbosity| if verbosity >= 4 { LogLevel::Debug } else { LogLevel::Info })
-    }
-}
-
-fn parse_gate(text: &str) -> Result<(String, bool), String> {
-    let (name, value) = text.split_once('=').unwrap_or((text, ""));
-    match value.trim().to_ascii_lowercase().as_str() {
-        "true" | "t" | "1" => Ok((name.trim().to_owned(), true)),
-        "false" | "f" | "0" => Ok((name.trim().to_owned(), false)),
-        _ => Err("expected NAME=true or NAME=false".to_owned()),
     }
 }
 

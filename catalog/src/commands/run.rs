@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use common_kube::Cluster;
 use common_runtime::Shutdown;
 use etcd_sync_catalog_api::ServerArgs;
 use etcd_sync_catalog_controller::{Context, ControllerArgs};
@@ -36,14 +37,16 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let shutdown = Shutdown::on_signals()?;
     let gates = component.gates();
     server.remaining_item_count = gates.remaining_item_count;
+    server.forward.allow_proxy_requests = gates.allow_proxy_requests;
     let decoder = Options { keep_managed_fields: !gates.prune_managed_fields, ..write.decoder_options() };
     let pair = Pair::new(pair)?;
     pair.validate(&decoder)?;
-    let local = component.local().await?;
+    let mut clusters = component.live_clusters(controller.namespace(), gates.controller).await?;
+    clusters.peer_proxy = pair.primary_proxy().cloned();
     let store = Store::open(&common.storage, Access::Write(&write)).await?;
 
     let context = Context {
-        local: local.clone(),
+        local: clusters.local.as_ref().map(Cluster::client),
         standby: pair.standby()?,
         pair_names: pair.names(),
         store: store.clone(),
@@ -55,7 +58,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         tokio::try_join!(pair.run(&store, &decoder, term), maintenance).map(drop)
     };
     let writing = etcd_sync_catalog_controller::run(&controller, context, shutdown.clone(), as_leader);
-    let serving = etcd_sync_catalog_api::serve(&server, local, store.clone(), shutdown);
+    let serving = etcd_sync_catalog_api::serve(&server, clusters, store.clone(), shutdown);
     tokio::try_join!(writing.err_into::<anyhow::Error>(), serving.err_into())?;
     store.close().await;
     Ok(ExitCode::SUCCESS)

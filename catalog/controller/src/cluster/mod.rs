@@ -1,5 +1,6 @@
 //! The task of one PediaCluster: it validates the spec, runs the feed, and writes the status.
 
+mod address;
 mod settings;
 mod spec;
 mod status;
@@ -16,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+pub use self::address::PediaClusters;
 use self::settings::{Refusal, Settings};
 pub use self::spec::{Desired, cluster_sync_resources, pedia_clusters};
 use self::status::{StatusWriter, Validation};

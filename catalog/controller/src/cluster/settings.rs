@@ -25,7 +25,14 @@ pub struct Refusal {
     pub message: String,
 }
 
-enum Failure {
+/// The place of the Secrets that `authenticationFrom` names.
+pub struct Secrets<'a> {
+    pub local: &'a kube::Client,
+    pub namespace: &'a str,
+}
+
+/// The reason why a PediaCluster has no settings.
+pub enum Failure {
     Refused(Refusal),
     /// The local API server or the database failed.
     Undecided(String),
@@ -36,7 +43,8 @@ pub async fn resolve(shared: &Shared, name: &str, desired: &Desired) -> Result<R
     let settings = async {
         check_name(shared, name).await?;
         let spec = desired.spec().ok_or_else(|| invalid("the spec does not match the schema of the CRD"))?;
-        let endpoint = endpoint(shared, &spec).await?;
+        let secrets = Secrets { local: &shared.local, namespace: &shared.namespace };
+        let endpoint = endpoint(&secrets, shared.gates, &spec).await?;
         let selection = selection(shared.gates, spec, desired)
             .map_err(|message| Failure::Refused(Refusal { reason: "InvalidSyncResources", message }))?;
         Ok(Settings { endpoint, selection })
@@ -59,7 +67,8 @@ async fn check_name(shared: &Shared, name: &str) -> Result<(), Failure> {
     }
 }
 
-async fn endpoint(shared: &Shared, spec: &Spec) -> Result<Endpoint, Failure> {
+/// The API server and the credentials that a spec names.
+pub async fn endpoint(secrets: &Secrets<'_>, gates: Gates, spec: &Spec) -> Result<Endpoint, Failure> {
     let data = |field: &Option<ByteString>| field.as_ref().map(|data| data.0.clone()).filter(|data| !data.is_empty());
     let mut kubeconfig = data(&spec.kubeconfig);
     let mut credentials = Credentials {
@@ -70,15 +79,15 @@ async fn endpoint(shared: &Shared, spec: &Spec) -> Result<Endpoint, Failure> {
         ..Credentials::default()
     };
     if let Some(from) = spec.authentication_from.as_ref().filter(|_| kubeconfig.is_none() && !credentials.has_user()) {
-        if !shared.gates.cluster_authentication_from_secret {
+        if !gates.cluster_authentication_from_secret {
             return Err(invalid(needs_gate("spec.authenticationFrom", "ClusterAuthenticationFromSecret")));
         }
-        kubeconfig = secret(shared, from.kubeconfig.as_ref()).await?;
+        kubeconfig = secret(secrets, from.kubeconfig.as_ref()).await?;
         if kubeconfig.is_none() {
-            credentials.ca = secret(shared, from.ca.as_ref()).await?.or(credentials.ca);
-            credentials.token = secret(shared, from.token.as_ref()).await?;
-            credentials.cert = secret(shared, from.cert.as_ref()).await?;
-            credentials.key = secret(shared, from.key.as_ref()).await?;
+            credentials.ca = secret(secrets, from.ca.as_ref()).await?.or(credentials.ca);
+            credentials.token = secret(secrets, from.token.as_ref()).await?;
+            credentials.cert = secret(secrets, from.cert.as_ref()).await?;
+            credentials.key = secret(secrets, from.key.as_ref()).await?;
         }
     }
     if let Some(kubeconfig) = kubeconfig {
@@ -95,13 +104,13 @@ async fn endpoint(shared: &Shared, spec: &Spec) -> Result<Endpoint, Failure> {
     Endpoint::new(url, credentials).map_err(invalid)
 }
 
-async fn secret(shared: &Shared, source: Option<&SecretKey>) -> Result<Option<Vec<u8>>, Failure> {
+async fn secret(secrets: &Secrets<'_>, source: Option<&SecretKey>) -> Result<Option<Vec<u8>>, Failure> {
     let Some(SecretKey { name, key }) = source else { return Ok(None) };
     // The name becomes part of a URL, which is requested with the catalog's own credentials.
     if !remote::is_name(name) {
         return Err(invalid("spec.authenticationFrom has an invalid Secret name"));
     }
-    let (api, path) = (Api::<Secret>::namespaced(shared.local.clone(), &shared.namespace), &shared.namespace);
+    let (api, path) = (Api::<Secret>::namespaced(secrets.local.clone(), secrets.namespace), secrets.namespace);
     let found =
         match common_kube::request("local cluster", &format!("read the Secret {path}/{name}"), api.get(name)).await {
             Ok(found) => found,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use common_apiserver::proxy::Target;
 use common_runtime::pem;
 use common_text::causes;
 use http::Uri;
@@ -80,6 +81,18 @@ impl Endpoint {
     /// Whether the server's certificate is verified.
     pub fn is_verified(&self) -> bool {
         !self.credentials.insecure
+    }
+
+    /// The server as the target of forwarded requests, without the credentials.
+    pub fn target(&self) -> Result<Target, String> {
+        if !self.is_verified() {
+            return Err("credentials are forwarded only to a verified server; give the PediaCluster a CA".to_owned());
+        }
+        let target = Target::parse(&self.url)
+            .and_then(|target| target.with_server_name(self.credentials.server_name.as_deref()));
+        let mut target = target.ok_or("the PediaCluster's URL or TLS server name is invalid")?;
+        target.authorities = self.config()?.root_cert;
+        Ok(target)
     }
 
     /// Builds a client that uses no proxy, follows no redirect and accepts no compression.

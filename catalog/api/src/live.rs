@@ -1,0 +1,103 @@
+//! Authorizes a request for a live cluster, and passes it to [`forward`](crate::forward).
+
+use std::slice;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use common_apiserver::auth::Permission;
+use common_apiserver::path;
+use common_apiserver::proxy::Credentials;
+use common_apiserver::status::{Result, Status};
+use etcd_sync_catalog_core::feed::{Feed, Source};
+use etcd_sync_catalog_core::kind::GroupResource;
+use etcd_sync_catalog_store::Store;
+use http::StatusCode;
+use http::header::AUTHORIZATION;
+use http::request::Parts;
+
+use crate::access::{self, Wanted};
+use crate::clusters;
+use crate::context::Context;
+use crate::database::Reader;
+use crate::forward::Selection;
+use crate::route::cluster_permission;
+
+/// Serves a request that was selected for forwarding.
+pub async fn serve(
+    context: &Context<'_>,
+    selection: Selection,
+    mut credentials: Credentials,
+    mut head: Parts,
+    body: Body,
+) -> Result<Response> {
+    let Context { api, user, .. } = context;
+    if !user.proxied {
+        let permission = Permission::for_request(&head.method, &path::segments(&path::decode(head.uri.path())?), None);
+        api.authorizer.require(user, &permission).await?;
+    }
+    let reader = api.database.reader()?;
+    let feeds = reader.run(Store::feeds).await?;
+    let feed = clusters::in_path(&feeds, Some(&selection.cluster))?[0];
+    for permission in required(selection.permission, feed) {
+        api.authorizer.require(user, &permission).await?;
+        check_catalog_access(context, &reader, &feeds, feed, &permission).await?;
+    }
+    // A forwarded request can stay open for hours, and must not count as a query.
+    drop(reader);
+
+    // The clusters of a pair share their users. A PediaCluster could use such a token against the local cluster.
+    if let Some(own) = head.headers.get(AUTHORIZATION)
+        && credentials.is_anonymous()
+        && feed.source != Source::Kubernetes
+    {
+        credentials.set_authorization(own)?;
+    }
+    // This also keeps a browser from opening a pod's page under the origin of the catalog's page.
+    if credentials.is_anonymous() {
+        return Err(Status::new(
+            StatusCode::UNAUTHORIZED,
+            "a forwarded request needs your credentials for that cluster; send X-Fleet-Child-Authorization: Bearer TOKEN",
+        ));
+    }
+    let uri = selection.query.map_or("/".to_owned(), |query| format!("/?{query}"));
+    head.uri = uri.parse().map_err(|error| Status::bad_request(format!("cannot forward the query: {error}")))?;
+    api.forwarder.send(feed, &selection.path, credentials, Request::from_parts(head, body)).await
+}
+
+/// The permissions that the local cluster must grant, whatever `--authorization` says.
+fn required(mut permission: Permission, feed: &Feed) -> Vec<Permission> {
+    if let (Permission::Resource { namespace, .. }, Source::Kubernetes) = (&mut permission, feed.source) {
+        // A PediaCluster's namespaces are unrelated to the local ones.
+        namespace.clear();
+    }
+    let mut permissions = vec![permission.clone()];
+    // A WebSocket starts with GET. As in Kubernetes, the permission to read must not be enough to run commands.
+    if let Permission::Resource { verb: verb @ "get", subresource, .. } = &mut permission
+        && matches!(subresource.as_str(), "exec" | "attach" | "portforward")
+    {
+        *verb = "create";
+        permissions.push(permission);
+    }
+    permissions
+}
+
+/// Applies the checks of stored objects, such as whether a namespace is the same in both clusters of the pair.
+async fn check_catalog_access(
+    context: &Context<'_>,
+    reader: &Reader,
+    feeds: &[Feed],
+    feed: &Feed,
+    permission: &Permission,
+) -> Result<()> {
+    if feed.source == Source::Kubernetes {
+        return context.api.authorizer.require(&context.user, &cluster_permission(&feed.cluster)).await;
+    }
+    let Permission::Resource { verb, group, resource, subresource, namespace, name } = permission else {
+        return Ok(());
+    };
+    let resources = &[GroupResource::new(group, resource)];
+    let namespaces = if namespace.is_empty() { &[] } else { slice::from_ref(namespace) };
+    let wanted = Wanted { verb, resources, subresource, namespaces, name, history: false, events: false };
+    access::grant(context, reader, feeds, &[feed], wanted).await.map(drop)
+}
