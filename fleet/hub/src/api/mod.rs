@@ -1,0 +1,111 @@
+//! The aggregated API. This module authenticates and authorizes requests, and passes them to the module of their group.
+
+mod proxy;
+mod sockets;
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Extension, Request, State};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use common_apiserver::auth::{Authenticator, Authorizer, Permission, Trust};
+use common_apiserver::discovery::{self, Discovery};
+use common_apiserver::limits::check_size;
+use common_apiserver::path;
+use common_apiserver::proxy::Credentials;
+use common_apiserver::status::{Result, Status};
+use common_http::{Limits, Peer};
+use common_runtime::Shutdown;
+use futures_util::FutureExt;
+use http::{Method, StatusCode};
+use tracing::debug;
+
+use self::sockets::{GROUP, Sockets, VERSION};
+use crate::context::Hub;
+use crate::tunnel::Tunnels;
+
+/// The flags of the aggregated API.
+pub type Args = common_apiserver::ServingArgs;
+
+/// The served groups with their versions.
+const GROUPS: [(&str, &str); 1] = [(GROUP, VERSION)];
+
+const HEAD_BYTES_MAX: usize = 64 << 10;
+
+/// The server reads heads above the limit, so that its refusal can name the size. The number of connections lets 2,000
+/// agents connect at once.
+const LIMITS: Limits = Limits { header_bytes: 2 * HEAD_BYTES_MAX, connection_scale: 12 };
+
+struct Server {
+    authenticator: Authenticator,
+    authorizer: Authorizer,
+    sockets: Sockets,
+}
+
+/// Serves until the shutdown, whether or not this replica leads.
+pub async fn serve(args: Args, hub: Hub, tunnels: Tunnels, shutdown: Shutdown) -> anyhow::Result<()> {
+    common_http::raise_open_file_limit();
+    let trust = Arc::new(Trust::new(args.client_ca_file.clone(), Some(hub.client.clone()))?);
+    let server = Server {
+        authenticator: Authenticator::new(Arc::clone(&trust), Some(hub.client.clone())),
+        authorizer: Authorizer::new(Some(hub.client.clone())),
+        sockets: Sockets { hub, tunnels },
+    };
+    let router = Router::new()
+        .route("/healthz", get("ok"))
+        .route("/livez", get("ok"))
+        .route("/readyz", get(ready))
+        .fallback(authenticated)
+        .with_state(Arc::new(server));
+    tokio::select! {
+        served = common_apiserver::serve(&args, router, LIMITS, shutdown) => Ok(served?),
+        never = trust.follow().then(|()| pending()) => never,
+    }
+}
+
+async fn ready(State(server): State<Arc<Server>>) -> Result<&'static str> {
+    server.sockets.require_synced().map(|()| "ok")
+}
+
+async fn authenticated(
+    State(server): State<Arc<Server>>,
+    Extension(peer): Extension<Peer>,
+    request: Request,
+) -> Response {
+    let (method, uri) = (request.method().clone(), request.uri().clone());
+    let response = handle(&server, &peer, request).await.into_response();
+    // The query is not logged, because the command of an `exec` can contain credentials.
+    debug!(%method, path = ?uri.path(), status = response.status().as_u16(), "request");
+    response
+}
+
+async fn handle(server: &Server, peer: &Peer, request: Request) -> Result<Response> {
+    check_size(&request, HEAD_BYTES_MAX, HEAD_BYTES_MAX)?;
+    let mut user = server.authenticator.authenticate(peer, request.headers()).await?;
+    let credentials = Credentials::take(&mut user, request.headers())?;
+    let path = path::decode(request.uri().path())?;
+    let segments = path::segments(&path);
+    if !user.proxied {
+        let permission = Permission::for_request(request.method(), &segments, request.uri().query());
+        server.authorizer.require(&user, &permission).await?;
+    }
+    let groups = || BTreeMap::from(GROUPS.map(|(group, version)| (group, vec![version])));
+    let sockets = &server.sockets;
+    match segments[..] {
+        ["apis", GROUP, VERSION, "sockets", id, "proxy", ref rest @ ..] => {
+            proxy::forward(sockets, id, rest, credentials, request).await
+        }
+        _ if request.method() != Method::GET => {
+            Err(Status::new(StatusCode::METHOD_NOT_ALLOWED, "this path supports only GET"))
+        }
+        ["apis"] => discovery::groups(groups(), Discovery::Groups),
+        ["apis", group] => discovery::groups(groups(), Discovery::Group(group)),
+        ["apis", GROUP, VERSION] => Ok(sockets::resources()),
+        ["apis", GROUP, VERSION, "sockets"] => sockets.list(&request),
+        ["apis", GROUP, VERSION, "sockets", id] => sockets.get(id, &user, request).await,
+        _ => Err(Status::unknown_path()),
+    }
+}
