@@ -132,6 +132,11 @@ pub fn informer() -> Result<PathBuf> {
     Ok(find("informer", "0.36", "informer")?.join("informer"))
 }
 
+/// `go-template`, which renders templates with Go and Sprig: in `ETCD_SYNC_GO_TEMPLATE_1` when set, else where `tools/build.sh` says.
+pub fn go_template() -> Result<PathBuf> {
+    Ok(find("go-template", "1", "go-template")?.join("go-template"))
+}
+
 /// The folder with `cert-manager`, which takes a kubeconfig, and with the definitions of its kinds in `crds`: `ETCD_SYNC_CERT_MANAGER_1_21` when
 /// set, else what `tools/build.sh` says.
 pub fn cert_manager() -> Result<PathBuf> {
@@ -170,6 +175,16 @@ pub fn etcd_sync_monitor() -> Result<PathBuf> {
 /// The `etcd-sync-catalog` under test: `ETCD_SYNC_CATALOG_BIN` when set, else found likewise.
 pub fn etcd_sync_catalog() -> Result<PathBuf> {
     ours("etcd-sync-catalog", "ETCD_SYNC_CATALOG_BIN")
+}
+
+/// The `etcd-sync-hub` under test: `ETCD_SYNC_HUB_BIN` when set, else found likewise.
+pub fn etcd_sync_hub() -> Result<PathBuf> {
+    ours("etcd-sync-hub", "ETCD_SYNC_HUB_BIN")
+}
+
+/// The `etcd-sync-agent` under test: `ETCD_SYNC_AGENT_BIN` when set, else found likewise.
+pub fn etcd_sync_agent() -> Result<PathBuf> {
+    ours("etcd-sync-agent", "ETCD_SYNC_AGENT_BIN")
 }
 
 fn ours(name: &str, variable: &str) -> Result<PathBuf> {

@@ -25,7 +25,8 @@ const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const IMAGE_AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// The programs of the image.
-pub(crate) const PROGRAMS: [&str; 3] = ["etcd-sync", "etcd-sync-monitor", "etcd-sync-catalog"];
+pub(crate) const PROGRAMS: [&str; 5] =
+    ["etcd-sync", "etcd-sync-monitor", "etcd-sync-catalog", "etcd-sync-hub", "etcd-sync-agent"];
 
 /// For the programs that build the tree.
 pub(crate) const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
@@ -106,9 +107,18 @@ impl Container {
         if spec["automountServiceAccountToken"] != false {
             mounts += &format!("{} {ACCOUNT} ro\n", files.account().await?.display());
         }
-        let built = [tools::etcd_sync()?, tools::etcd_sync_monitor()?, tools::etcd_sync_catalog()?];
+        let built = [
+            tools::etcd_sync(),
+            tools::etcd_sync_monitor(),
+            tools::etcd_sync_catalog(),
+            tools::etcd_sync_hub(),
+            tools::etcd_sync_agent(),
+        ];
         for (program, file) in PROGRAMS.into_iter().zip(built) {
-            mounts += &format!("{} /usr/local/bin/{program} ro\n", file.display());
+            // Only the container's own program has to be built.
+            if file.is_ok() || container["command"][0].as_str().is_some_and(|command| command.ends_with(program)) {
+                mounts += &format!("{} /usr/local/bin/{program} ro\n", file?.display());
+            }
         }
         // The image has the authorities that everybody knows: of nobody here.
         let known = folder.path().join("ca-certificates.crt");

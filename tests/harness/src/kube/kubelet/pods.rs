@@ -141,11 +141,11 @@ impl Pods {
         let address = address();
         self.addresses.add(address)?;
         // Every pod is on this machine: each has its own address, and not all of them.
-        if let Some(listen) = made.environment.get_mut("ETCD_SYNC_LISTEN") {
+        for (_, listen) in made.environment.iter_mut().filter(|(name, _)| name.ends_with("_LISTEN")) {
             let port = listen.rsplit_once(':').context("an address has a port")?.1.to_owned();
             *listen = format!("{address}:{port}");
         }
-        if container == "etcd-sync-catalog" {
+        if ["etcd-sync-catalog", "etcd-sync-hub"].contains(&container) {
             made.environment.insert("ETCD_SYNC_BIND_ADDRESS".to_owned(), address.to_string());
         }
         for program in pod::PROGRAMS {
