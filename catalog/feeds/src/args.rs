@@ -6,7 +6,9 @@ use common_runtime::config::ConfigError;
 use common_runtime::flags::{bytes, number};
 use common_runtime::logging::{LogArgs, LogFormat};
 use common_runtime::traces::TraceArgs;
-use etcd_sync_config::args::{CompressionArg, GlobalArgs, KubernetesArgs, PrimaryArgs, ScopeArgs, StandbyArgs, link};
+use etcd_sync_config::args::{
+    CompressionArg, GlobalArgs, KubernetesArgs, PrimaryArgs, PrimaryProxyArgs, ScopeArgs, StandbyArgs, link,
+};
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES, environment};
 use etcd_sync_core::link::side::Side;
 
@@ -60,6 +62,9 @@ pub struct PairArgs {
     primary_compression: CompressionArg,
 
     #[command(flatten)]
+    primary_proxy: PrimaryProxyArgs,
+
+    #[command(flatten)]
     standby: StandbyArgs,
 
     #[command(flatten)]
@@ -107,6 +112,7 @@ impl From<PairArgs> for GlobalArgs {
             traces: TraceArgs { otlp_endpoint: None },
             primary: args.primary,
             primary_compression: args.primary_compression,
+            primary_proxy: args.primary_proxy,
             standby: args.standby,
             scope: args.scope,
             kubernetes: KubernetesArgs { encryption_config: args.encryption_config, ..KubernetesArgs::default() },

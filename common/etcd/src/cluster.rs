@@ -94,6 +94,7 @@ impl Etcd {
             tls: settings,
             with_tls_files: options.tls.is_some(),
             known: options.addresses,
+            proxy: options.proxy.map(Arc::new),
             timeout: options.connect_timeout,
         };
         let auth = options.auth.map(|auth| Authenticator::new(options.labels, auth));

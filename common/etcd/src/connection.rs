@@ -14,10 +14,10 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use common_net::{Io, Proxy, tcp};
 use http::Uri;
 use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::lookup_host;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
@@ -36,7 +36,7 @@ use crate::fault::{CLOSED_WITHOUT_ALERT, Fault, Refused};
 use crate::proto::Answer;
 use crate::timeouts::{Counted, Received};
 use crate::tls::Flaw;
-use crate::{MAX_ANSWER_BYTES, tcp, tls};
+use crate::{MAX_ANSWER_BYTES, tls};
 
 /// HTTP/2 window of a stream and of a connection. A window is what may be in flight per round trip: hyper's default of
 /// 2 MiB caps a 100 ms connection at 20 MiB/s, this at 80 MiB/s.
@@ -60,6 +60,7 @@ pub(crate) struct Dial {
     pub tls: Option<Arc<tls::Settings>>,
     /// The host's addresses, when the system is not to be asked for them.
     pub known: Option<Vec<IpAddr>>,
+    pub proxy: Option<Arc<Proxy>>,
     pub timeout: Duration,
     pub wire: Arc<Wire>,
 }
@@ -72,6 +73,7 @@ pub(crate) struct Dialer {
     pub with_tls_files: bool,
     /// Host names with their addresses, for which the system is not asked.
     pub known: BTreeMap<String, Vec<IpAddr>>,
+    pub proxy: Option<Arc<Proxy>>,
     pub timeout: Duration,
     pub wire: Arc<Wire>,
 }
@@ -81,7 +83,8 @@ impl Dialer {
     pub(crate) fn dial(&self, address: Address) -> Option<Dial> {
         let tls = if address.tls { Some(Arc::clone(self.tls.as_ref()?)) } else { None };
         let known = self.known.get(&address.host).cloned();
-        Some(Dial { address: Arc::new(address), tls, known, timeout: self.timeout, wire: Arc::clone(&self.wire) })
+        let (proxy, wire) = (self.proxy.clone(), Arc::clone(&self.wire));
+        Some(Dial { address: Arc::new(address), tls, known, proxy, timeout: self.timeout, wire })
     }
 }
 
@@ -321,10 +324,6 @@ struct Connector {
     connected: Arc<Connected>,
 }
 
-trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
-
 impl tower_service::Service<Uri> for Connector {
     type Response = TokioIo<Box<dyn Io>>;
     type Error = Refused;
@@ -346,15 +345,20 @@ impl tower_service::Service<Uri> for Connector {
                     let counted = Counted::new(io, Arc::clone(&connected.received));
                     TokioIo::new(Box::new(counted) as Box<dyn Io>)
                 }),
-                Err(_) => Err(Refused::Slow(dial.timeout)),
+                Err(_) => Err(dial.proxy.map_or(Refused::Slow(dial.timeout), |proxy| {
+                    Refused::Tcp(format!("no connection through the proxy {} within {:?}", proxy.url, dial.timeout))
+                })),
             }
         })
     }
 }
 
-async fn connect(dial: &Dial, connected: &Connected) -> Result<Box<dyn Io>, Refused> {
+async fn connect_tcp(dial: &Dial, connected: &Connected) -> Result<Box<dyn Io>, Refused> {
     let address = &dial.address;
     let refused = |error: io::Error| Refused::Tcp(error.to_string());
+    if let Some(proxy) = dial.proxy.as_deref() {
+        return common_net::connect(Some(proxy), &address.host, address.port).await.map_err(refused);
+    }
     let addresses: Vec<SocketAddr> = match &dial.known {
         Some(known) => known.iter().map(|&known| SocketAddr::new(known, address.port)).collect(),
         None => lookup_host((address.host.as_str(), address.port)).await.map_err(refused)?.collect(),
@@ -364,8 +368,13 @@ async fn connect(dial: &Dial, connected: &Connected) -> Result<Box<dyn Io>, Refu
     if let Ok(peer) = tcp.peer_addr() {
         let _ = connected.peer.set(peer);
     }
+    Ok(Box::new(tcp))
+}
+
+async fn connect(dial: &Dial, connected: &Connected) -> Result<Box<dyn Io>, Refused> {
+    let (address, tcp) = (&dial.address, connect_tcp(dial, connected).await?);
     let Some(settings) = &dial.tls else {
-        return Ok(Box::new(tcp));
+        return Ok(tcp);
     };
     let material = load(settings).await.map_err(|error| Refused::Files(Box::new(error)))?;
     let tls_failed = |problem| Refused::Tls { problem, flaw: material.flaw() };

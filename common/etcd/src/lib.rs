@@ -46,7 +46,6 @@ mod raft;
 mod read;
 mod replaced;
 mod status;
-mod tcp;
 mod timeouts;
 mod tls;
 mod txn_limits;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
+use common_net::Proxy;
 
 use crate::compression::Compression;
 use crate::labels::Labels;
@@ -30,6 +31,8 @@ pub struct Options {
     pub server_name: Option<String>,
     /// Addresses of host names that are known otherwise, as with curl's `--resolve`: the system is not asked for these.
     pub addresses: BTreeMap<String, Vec<IpAddr>>,
+    /// The proxy for all connections. It resolves the host names, so `addresses` is not used.
+    pub proxy: Option<Proxy>,
     /// How long a watch that has caught up may be silent, although its progress is requested fifteen times meanwhile.
     pub watch_silence: Duration,
     /// Whether reads and watches are compressed.
@@ -52,6 +55,7 @@ impl Options {
             compression: Compression::None,
             probe_key: Bytes::from_static(b"health"),
             addresses: BTreeMap::new(),
+            proxy: None,
             watch_silence: Duration::from_secs(15),
         }
     }

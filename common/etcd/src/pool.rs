@@ -245,6 +245,7 @@ pub(crate) mod tests {
             address: Arc::new(address),
             tls: None,
             known: None,
+            proxy: None,
             wire: Arc::default(),
             timeout: Duration::from_secs(1),
         };

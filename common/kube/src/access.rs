@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use common_runtime::config::Environment;
+use common_net::Proxy;
 use kube::Config;
 
 /// How an API server is reached.
@@ -27,6 +29,8 @@ pub struct ApiServer {
     pub cacert: Option<PathBuf>,
     /// The flag that names it, for messages; `None` for the cluster this program runs in.
     pub flag: Option<&'static str>,
+    /// The proxy for all connections.
+    pub proxy: Option<Proxy>,
 }
 
 /// The current context of a kubeconfig.
@@ -51,12 +55,32 @@ impl fmt::Debug for KubeconfigFile {
     }
 }
 
+impl ApiServer {
+    /// The API server of the cluster that this program runs in; `None` outside a pod.
+    pub fn of_pod(environment: &Environment) -> Option<ApiServer> {
+        let variable = |name: &str| environment.get(name)?.to_str().filter(|value| !value.is_empty());
+        let host = variable("KUBERNETES_SERVICE_HOST")?;
+        let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        let url = format!("https://{host}:{}", variable("KUBERNETES_SERVICE_PORT").unwrap_or("443"));
+        let file = |name| Some(Path::new("/var/run/secrets/kubernetes.io/serviceaccount").join(name));
+        Some(ApiServer { url, token_file: file("token"), cacert: file("ca.crt"), flag: None, proxy: None })
+    }
+}
+
 impl Access {
     /// URL of the API server.
     pub fn url(&self) -> &str {
         match self {
             Access::Server(server) => &server.url,
             Access::Kubeconfig(file) => &file.url,
+        }
+    }
+
+    /// The proxy that flags have set.
+    pub fn proxy(&self) -> Option<&Proxy> {
+        match self {
+            Access::Server(server) => server.proxy.as_ref(),
+            Access::Kubeconfig(_) => None,
         }
     }
 

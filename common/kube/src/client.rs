@@ -22,7 +22,14 @@ const ROOTS: &str = "kube-root-ca.crt";
 /// # Errors
 /// A file that cannot be read or used.
 pub fn client(server: &ApiServer) -> Result<Client, ClientError> {
-    crate::retry::client(config(server)?)
+    build(server, config(server)?)
+}
+
+fn build(server: &ApiServer, config: Config) -> Result<Client, ClientError> {
+    match &server.proxy {
+        Some(proxy) => crate::retry::with_connector(config, Some(proxy.clone())),
+        None => crate::retry::client(config),
+    }
 }
 
 fn config(server: &ApiServer) -> Result<Config, ClientError> {
@@ -57,7 +64,7 @@ pub async fn fetch_ca_certificates(name: &str, server: &ApiServer, namespace: &s
     }
     let mut config = config(server).map_err(bad)?;
     config.accept_invalid_certs = true;
-    let api: Api<ConfigMap> = Api::namespaced(crate::retry::client(config).map_err(bad)?, namespace);
+    let api: Api<ConfigMap> = Api::namespaced(build(server, config).map_err(bad)?, namespace);
     let found = request(name, &format!("read the ConfigMap {namespace}/{ROOTS}"), api.get(ROOTS)).await?;
     Ok(found.data.and_then(|mut data| data.remove("ca.crt")).map(String::into_bytes))
 }
@@ -96,7 +103,7 @@ mod tests {
             stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").unwrap();
             String::from_utf8(request).unwrap()
         });
-        let client = client(&ApiServer { url, token_file: Some(file.clone()), cacert: None, flag: None });
+        let client = client(&ApiServer { url, token_file: Some(file.clone()), cacert: None, flag: None, proxy: None });
         std::fs::remove_file(&file).unwrap();
         // The answer is none; only the request is checked.
         let _ = client.unwrap().apiserver_version().await;
@@ -118,6 +125,7 @@ mod tests {
             token_file: Some("/none/token".into()),
             cacert: None,
             flag,
+            proxy: None,
         };
         // Else a server that answers would be taken for a silent one.
         assert!(client(&server(Some("server"))).is_ok());

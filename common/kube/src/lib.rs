@@ -15,6 +15,7 @@
 mod access;
 mod client;
 mod cluster;
+mod connector;
 mod credentials;
 pub mod discovery;
 pub mod election;
@@ -30,4 +31,4 @@ pub use access::{Access, ApiServer, KubeconfigFile};
 pub use client::{ca_file, client, fetch_ca_certificates};
 pub use cluster::Cluster;
 pub use error::{ClientError, Error, request};
-pub use retry::client as client_from_config;
+pub use retry::{client as client_from_config, low_latency_client};

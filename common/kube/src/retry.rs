@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
+use common_net::Proxy;
 use http::header::RETRY_AFTER;
 use http::{Request, Response, StatusCode};
+use hyper_util::client::legacy::Client as Transport;
+use hyper_util::client::legacy::connect::Connect;
+use hyper_util::rt::TokioExecutor;
 use kube::client::{Body, ClientBuilder, ConfigExt};
 use kube::{Client, Config};
 use tokio::time::{Sleep, sleep};
@@ -11,6 +15,7 @@ use tower::buffer::BufferLayer;
 use tower::retry::{Policy, RetryLayer};
 use tower::{BoxError, ServiceBuilder};
 
+use crate::connector::Connector;
 use crate::error::ClientError;
 use crate::version_1;
 
@@ -31,8 +36,29 @@ pub fn client(mut config: Config) -> Result<Client, ClientError> {
         let builder = ClientBuilder::try_from(config).map_err(Box::new)?;
         return Ok(builder.with_layer(&BufferLayer::new(QUEUE)).with_layer(&retry).build());
     };
+    with_transport(config, transport)
+}
+
+/// Builds a client whose connections send small writes at once, as a tunnel needs. With a `proxy_url`, this is an ordinary
+/// client.
+pub fn low_latency_client(config: Config) -> Result<Client, ClientError> {
+    if config.proxy_url.is_some() { client(config) } else { with_connector(config, None) }
+}
+
+pub(crate) fn with_connector(config: Config, proxy: Option<Proxy>) -> Result<Client, ClientError> {
+    // An error means that a provider is installed already.
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+    let connector = Connector { proxy, timeout: config.connect_timeout.unwrap_or(Duration::MAX) };
+    let https = config.rustls_https_connector_with_connector(connector).map_err(Box::new)?;
+    with_transport(config, Transport::builder(TokioExecutor::new()).build(https))
+}
+
+fn with_transport<C>(config: Config, transport: Transport<C, Body>) -> Result<Client, ClientError>
+where
+    C: Connect + Clone + Send + Sync + 'static,
+{
     let service = ServiceBuilder::new()
-        .layer(retry)
+        .layer(RetryLayer::new(RetryAfter { retries: 0 }))
         .layer(BufferLayer::new(QUEUE))
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer().map_err(Box::new)?)

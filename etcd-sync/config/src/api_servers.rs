@@ -3,14 +3,18 @@
 use std::path::PathBuf;
 
 use common_kube::ApiServer;
+use common_net::Proxy;
 use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_cluster::ApiServers;
 
 use crate::args::KubernetesArgs;
-use crate::environment::{SERVICE_ACCOUNT, service_host, variable};
 
 /// What the flags say, and for the standby the cluster around.
-pub(crate) fn api_servers(args: KubernetesArgs, environment: &Environment) -> Result<ApiServers, ConfigError> {
+pub(crate) fn api_servers(
+    args: KubernetesArgs,
+    primary_proxy: Option<Proxy>,
+    environment: &Environment,
+) -> Result<ApiServers, ConfigError> {
     let server = |flag: &'static str, url: Option<String>, files: [(&'static str, Option<PathBuf>); 2]| {
         let Some(url) = url else {
             let given = files.into_iter().find(|(_, file)| file.is_some());
@@ -19,7 +23,7 @@ pub(crate) fn api_servers(args: KubernetesArgs, environment: &Environment) -> Re
             });
         };
         let [(_, token_file), (_, cacert)] = files;
-        Ok(Some(ApiServer { url, token_file, cacert, flag: Some(flag) }))
+        Ok(Some(ApiServer { url, token_file, cacert, flag: Some(flag), proxy: None }))
     };
     let primary = server(
         "active-cluster-vip",
@@ -35,22 +39,8 @@ pub(crate) fn api_servers(args: KubernetesArgs, environment: &Environment) -> Re
         [("standby-api-token-file", args.standby_api_token_file), ("standby-api-cacert", args.standby_api_cacert)],
     )?;
     Ok(ApiServers {
-        primary,
-        standby: standby.or_else(|| pod_api_server(environment)),
+        primary: primary.map(|server| ApiServer { proxy: primary_proxy, ..server }),
+        standby: standby.or_else(|| ApiServer::of_pod(environment)),
         standby_kubeconfig: args.standby_kubeconfig,
-    })
-}
-
-/// The API server of the cluster this program runs in; `None` outside a pod. A synchronizer runs in the standby.
-pub fn pod_api_server(environment: &Environment) -> Option<ApiServer> {
-    let host = service_host(environment)?;
-    let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
-    let port = variable(environment, "KUBERNETES_SERVICE_PORT").unwrap_or("443");
-    let file = |name: &str| Some(PathBuf::from(SERVICE_ACCOUNT).join(name));
-    Some(ApiServer {
-        url: format!("https://{host}:{port}"),
-        token_file: file("token"),
-        cacert: file("ca.crt"),
-        flag: None,
     })
 }

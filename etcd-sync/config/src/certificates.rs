@@ -23,6 +23,7 @@ const FILES: Duration = Duration::from_secs(2);
 pub struct Watched {
     primary: TlsFiles,
     standby: TlsFiles,
+    primary_proxy: TlsFiles,
 }
 
 /// When each side's [`expiry`] is.
@@ -36,14 +37,18 @@ impl Watched {
     /// The files that the flags of both sides name.
     pub fn new(config: &Config) -> Self {
         let of = |connection: &Connection| connection.options().tls.unwrap_or_default();
-        Watched { primary: of(&config.primary), standby: of(&config.standby) }
+        let proxy = config.primary.proxy().cloned().map(|proxy| {
+            let (cert, key) = proxy.identity.unzip();
+            TlsFiles { ca: proxy.cacert, cert, key }
+        });
+        Watched { primary: of(&config.primary), standby: of(&config.standby), primary_proxy: proxy.unwrap_or_default() }
     }
 
     /// Reads the files. A disk that hangs is no reason to be silent: then nothing is known.
     pub async fn ends(&self) -> Ends {
         let files = self.clone();
         let read = tokio::task::spawn_blocking(move || Ends {
-            primary: expiry(&files.primary),
+            primary: expiry(&files.primary).into_iter().chain(expiry(&files.primary_proxy)).min(),
             standby: expiry(&files.standby),
         });
         tokio::time::timeout(FILES, read).await.ok().and_then(Result::ok).unwrap_or_default()

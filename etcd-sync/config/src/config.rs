@@ -75,6 +75,7 @@ impl Config {
             restart: Restart::default(),
         });
         let scope = rules_file.as_ref().map_or(Ok(scope), RulesFile::scope)?;
+        let proxy = global.primary_proxy.proxy()?;
         Ok(Config {
             link: global.link,
             reviewed: global.reviewed,
@@ -82,11 +83,12 @@ impl Config {
             otlp_endpoint: global.traces.otlp_endpoint,
             log: LogConfig { detail: global.detail, ..global.log.into() },
             primary: Connection::new(Side::Primary, global.primary.into(), needs.primary, environment)?
-                .compressed(global.primary_compression),
+                .compressed(global.primary_compression)
+                .with_proxy(proxy.clone()),
             standby: Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?,
             scope: Arc::new(scope),
             encryption_config: global.kubernetes.encryption_config.clone(),
-            api_servers: api_servers::api_servers(global.kubernetes, environment)?,
+            api_servers: api_servers::api_servers(global.kubernetes, proxy, environment)?,
         })
     }
 

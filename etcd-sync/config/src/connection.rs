@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use common_etcd::{Auth, Compression, Etcd, Options, TlsFiles};
+use common_net::Proxy;
 use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_store::Side;
 
@@ -16,6 +17,7 @@ pub struct Connection {
     side: Side,
     flags: ConnectionArgs,
     compression: Compression,
+    proxy: Option<Proxy>,
 }
 
 /// The certificates for one cluster.
@@ -59,7 +61,7 @@ impl Connection {
                 _ => {}
             }
         }
-        Ok(Connection { side, flags, compression: Compression::None })
+        Ok(Connection { side, flags, compression: Compression::None, proxy: None })
     }
 
     /// The same, behind a link that may be narrow.
@@ -70,6 +72,16 @@ impl Connection {
             CompressionArg::None => Compression::None,
         };
         Connection { compression, ..self }
+    }
+
+    /// The same cluster, reached through a proxy.
+    pub(crate) fn with_proxy(self, proxy: Option<Proxy>) -> Connection {
+        Connection { proxy, ..self }
+    }
+
+    /// The proxy for all connections to the cluster.
+    pub fn proxy(&self) -> Option<&Proxy> {
+        self.proxy.as_ref()
     }
 
     /// The same cluster on the other side of a link.
@@ -84,7 +96,7 @@ impl Connection {
     /// The same cluster, with these files instead of those that the flags name.
     pub fn with_files(&self, files: ConnectionFiles<'_>) -> Connection {
         let [cacert, cert, key] = [files.cacert, files.cert, files.key].map(|file| file.map(Path::to_owned));
-        Connection { flags: ConnectionArgs { cacert, cert, key, ..self.flags.clone() }, ..*self }
+        Connection { flags: ConnectionArgs { cacert, cert, key, ..self.flags.clone() }, ..self.clone() }
     }
 
     /// The endpoints, as they were given.
@@ -102,6 +114,7 @@ impl Connection {
         options.auth = user.zip(password_file).map(|(user, password_file)| Auth { user, password_file });
         options.server_name = server_name;
         options.compression = self.compression;
+        options.proxy = self.proxy.clone();
         options
     }
 

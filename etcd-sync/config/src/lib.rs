@@ -13,7 +13,6 @@ pub mod reload;
 mod rules_file;
 mod sources;
 
-pub use api_servers::pod_api_server;
 pub use config::{Config, NeedsEtcd};
 pub use connection::{Connection, ConnectionFiles};
 pub use file_keys::FILE_KEYS;

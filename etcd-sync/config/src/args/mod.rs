@@ -2,6 +2,7 @@
 
 mod connection;
 mod kubernetes;
+mod proxy;
 mod scope;
 mod values;
 
@@ -13,6 +14,7 @@ use common_runtime::traces::TraceArgs;
 
 pub use connection::{CompressionArg, ConnectionArgs, PrimaryArgs, StandbyArgs};
 pub use kubernetes::KubernetesArgs;
+pub use proxy::PrimaryProxyArgs;
 pub use scope::{ScopeArgs, or_none};
 pub use values::link;
 
@@ -62,6 +64,10 @@ pub struct GlobalArgs {
     /// shows that the network is the bottleneck.
     #[arg(long, global = true, value_name = "HOW", default_value = "auto", help_heading = "Primary etcd")]
     pub primary_compression: CompressionArg,
+
+    /// The proxy in front of the primary.
+    #[command(flatten)]
+    pub primary_proxy: PrimaryProxyArgs,
 
     /// The cluster that is written.
     #[command(flatten)]

@@ -54,6 +54,17 @@ impl Life {
         signs.into_iter().max().unwrap_or(Life::Silent)
     }
 
+    /// Corrects an observation that was made through a proxy. A broken tunnel is as silent as a failed primary, so only the
+    /// operator can confirm that the primary is down.
+    pub fn through_proxy(self, url: &str) -> Life {
+        match self {
+            Life::Silent => Life::Unknown(format!(
+                "it does not answer through the proxy {url}, but the proxy or its tunnel may have failed instead"
+            )),
+            life => life,
+        }
+    }
+
     /// What shows that it is alive; `None`: nothing does. `receiving`: a synchronizer still has contact with it.
     pub fn alive(self, receiving: bool) -> Option<Alive> {
         match self {
@@ -77,6 +88,13 @@ impl Alive {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn silence_through_a_proxy_needs_confirmation() {
+        let alive = Life::Silent.through_proxy("https://hub:8123").alive(false).unwrap();
+        assert!(!alive.serves() && alive.to_string().contains("https://hub:8123"), "{alive}");
+        assert_eq!(Life::Serves(Server::Etcd).through_proxy("https://hub:8123"), Life::Serves(Server::Etcd));
+    }
 
     #[test]
     fn the_strongest_sign_counts() {

@@ -313,6 +313,28 @@ fn connections_reach_the_store() {
 }
 
 #[test]
+fn the_proxy_stays_with_the_cluster_that_was_named_as_primary() {
+    let flags =
+        ["plan", "--primary-proxy=https://hub:8123", "--active-cluster-vip=p", "--standby-api-server=https://s"];
+    let proxied = |config: &Config| {
+        let servers = [&config.api_servers.primary, &config.api_servers.standby];
+        let etcds = [&config.primary, &config.standby].map(|etcd| etcd.options().proxy.is_some());
+        (etcds, servers.map(|server| server.as_ref().unwrap().proxy.is_some()))
+    };
+    let made = config(&flags, &env(&[])).unwrap();
+    assert_eq!(proxied(&made), ([true, false], [true, false]));
+    assert_eq!(proxied(&made.turned()), ([false, true], [false, true]));
+    for (flag, expected) in [
+        ("--primary-proxy=hub:8123", "expected https://HOST[:PORT]"),
+        ("--primary-proxy-cacert=ca", "does nothing without --primary-proxy"),
+        ("--primary-proxy-cert=c", "without --primary-proxy-key"),
+    ] {
+        let error = config(&["plan", flag], &env(&[])).unwrap_err().to_string();
+        assert!(error.contains(expected), "{flag}: {error}");
+    }
+}
+
+#[test]
 fn api_servers_are_named_or_found_around() {
     let servers = |args: &[&str], around: &[(&str, &str)]| config(args, &env(around)).unwrap().api_servers;
     for (given, url) in [

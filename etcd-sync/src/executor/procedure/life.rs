@@ -47,7 +47,11 @@ pub async fn primary_life(config: &Config, pair: &Pair) -> Life {
         }
     };
     // What fails is the answer: the log would say it every second, to somebody who reads the plan.
-    ask.with_subscriber(NoSubscriber::new()).await
+    let life = ask.with_subscriber(NoSubscriber::new()).await;
+    match config.primary.proxy() {
+        Some(proxy) => life.through_proxy(&proxy.url.to_string()),
+        None => life,
+    }
 }
 
 /// One that is not ready may serve all the same: a single check of many fails.

@@ -140,9 +140,11 @@ async fn lived(etcd: &Etcd, prefixes: &[&str]) -> Result<bool> {
     Ok(false)
 }
 
-/// Whether an API server answers at all, be it with a refusal; `None`: nobody said where it is.
+/// Whether an API server answers at all, be it with a refusal; `None`: its address is unknown, or it is silent behind
+/// a proxy.
 async fn answers(api: Option<&ApiServer>) -> Option<bool> {
-    Some(apiserver::answers(api?).await)
+    let api = api?;
+    Some(apiserver::answers(api).await).filter(|answers| *answers || api.proxy.is_none())
 }
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ pub async fn monitor_knows(monitor: &Monitor) -> Result<Comparison, String> {
 async fn last(monitor: &Monitor) -> Result<Comparison> {
     // The client of API servers does for it, too: an address, perhaps a token.
     let (url, token_file) = (monitor.url.clone(), monitor.token_file.clone());
-    let client = common_kube::client(&ApiServer { url, token_file, cacert: None, flag: Some("monitor") })?;
+    let client = common_kube::client(&ApiServer { url, token_file, cacert: None, flag: Some("monitor"), proxy: None })?;
     let request = Request::get("/check?last=1&format=json").body(Body::empty())?;
     let response = client.send(request).await.with_context(|| format!("ask {}", monitor.url))?;
     let status = response.status();

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use axum::http::Uri;
+use common_net::Proxy;
 use etcd_sync_config::Config;
 use etcd_sync_config::certificates::parse;
 use etcd_sync_core::link::side::Side;
@@ -18,7 +19,6 @@ use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::{Clusters, within};
@@ -54,6 +54,7 @@ struct Server {
     name: Option<String>,
     /// The client's certificate and key: some servers tell nothing without one.
     client: Option<(PathBuf, PathBuf)>,
+    proxy: Option<Proxy>,
 }
 
 /// Connects to every etcd member and both API servers.
@@ -85,9 +86,19 @@ pub async fn answering(config: &Config, pair: &Pair) -> Option<String> {
 /// The platform's page stands at the virtual address of the API server.
 fn page(servers: &[Server]) -> Option<Server> {
     let api_server = servers.iter().find(|server| !server.is_etcd && server.port != 443)?;
-    let host = api_server.host.clone();
+    let (host, proxy) = (api_server.host.clone(), api_server.proxy.clone());
     let who = format!("the primary's page at {host}");
-    Some(Server { who, host, port: 443, tls: true, side: Side::Primary, is_etcd: false, name: None, client: None })
+    Some(Server {
+        who,
+        host,
+        port: 443,
+        tls: true,
+        side: Side::Primary,
+        is_etcd: false,
+        name: None,
+        client: None,
+        proxy,
+    })
 }
 
 fn servers(config: &Config, clusters: &Clusters, pair: &Pair) -> Vec<Server> {
@@ -107,6 +118,7 @@ fn servers(config: &Config, clusters: &Clusters, pair: &Pair) -> Vec<Server> {
                 is_etcd: true,
                 name: options.server_name.clone(),
                 client: client.clone(),
+                proxy: options.proxy.clone(),
             });
         }
     }
@@ -123,6 +135,7 @@ fn servers(config: &Config, clusters: &Clusters, pair: &Pair) -> Vec<Server> {
             is_etcd: false,
             name: cluster.access().server_name().map(str::to_owned),
             client: None,
+            proxy: cluster.access().proxy().cloned(),
         });
     }
     servers
@@ -130,8 +143,7 @@ fn servers(config: &Config, clusters: &Clusters, pair: &Pair) -> Vec<Server> {
 
 async fn look_at(server: &Server) -> Shown {
     let mut shown = Shown::default();
-    let address = (server.host.as_str(), server.port);
-    let connected = within(CONNECT_LIMIT, TcpStream::connect(address)).await;
+    let connected = within(CONNECT_LIMIT, common_net::connect(server.proxy.as_ref(), &server.host, server.port)).await;
     if server.is_etcd {
         let host = if server.host.contains(':') { format!("[{}]", server.host) } else { server.host.clone() };
         let address = format!("{host}:{}", server.port);

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use common_net::Proxy;
 use etcd_sync_planner::procedure::Outcome;
 use futures_util::future::join_all;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::executor::procedure::Context;
@@ -14,12 +14,15 @@ const CLIENT_PORT: &str = "2379";
 
 /// Only tells: nobody but the operator can close it, and the role keeps every synchronizer from writing.
 pub async fn client_port(context: &Context<'_>) -> Outcome {
-    let tried =
-        join_all(context.pair.primary.addresses().into_iter().map(async |at| (is_open(&at.host, at.port).await, at)));
+    let proxy = context.config.primary.proxy();
+    let tried = join_all(
+        context.pair.primary.addresses().into_iter().map(async |at| (is_open(proxy, &at.host, at.port).await, at)),
+    );
     let open: Vec<String> =
         tried.await.into_iter().filter(|(open, _)| *open).map(|(_, at)| at.authority().to_owned()).collect();
     if open.is_empty() {
-        return Outcome::Done("the old primary's etcd is unreachable".into());
+        let route = proxy.map(|proxy| format!(" through the proxy {}", proxy.url)).unwrap_or_default();
+        return Outcome::Done(format!("the old primary's etcd is unreachable{route}"));
     }
     Outcome::Warned(format!(
         "the old primary's port {CLIENT_PORT} is still open at {} (possibly only its load balancer). No synchronizer \
@@ -28,6 +31,6 @@ pub async fn client_port(context: &Context<'_>) -> Outcome {
     ))
 }
 
-async fn is_open(host: &str, port: u16) -> bool {
-    matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect((host, port))).await, Ok(Ok(_)))
+async fn is_open(proxy: Option<&Proxy>, host: &str, port: u16) -> bool {
+    matches!(timeout(CONNECT_TIMEOUT, common_net::connect(proxy, host, port)).await, Ok(Ok(_)))
 }

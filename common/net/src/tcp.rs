@@ -7,14 +7,22 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::sleep;
 
 /// How long an attempt has before the next one starts beside it: RFC 8305's recommended "Connection Attempt Delay".
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
+/// Resolves a host and connects to it, with Nagle's algorithm off.
+pub async fn dial(host: &str, port: u16) -> io::Result<TcpStream> {
+    let addresses: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
+    let stream = connect(&addresses).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
 /// Connects to the first of these addresses that answers. An attempt that fails starts the next one at once; those that hang go on beside it.
-pub(crate) async fn connect(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+pub async fn connect(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
     let mut waiting = interleave(addresses).into_iter();
     let mut attempts = FuturesUnordered::new();
     let mut problems = Vec::new();
