@@ -1,0 +1,37 @@
+//! The limits and decisions of the tunnel. Points in time are durations since an origin that the caller chooses.
+
+mod rate;
+mod registry;
+mod target;
+mod unread;
+
+use std::time::Duration;
+
+pub use rate::{BURST, REQUESTS_PER_SECOND, RateLimit};
+pub use registry::{Refusal, Registry, TunnelId};
+pub use target::{InvalidTarget, Target};
+pub use unread::{FULL_WINDOW_TIMEOUT, Overflow, STALL_TIMEOUT, UNREAD_BYTES_MAX, Unread, UnreadPolicy};
+
+/// Open streams per tunnel.
+pub const STREAMS_MAX: usize = 256;
+
+/// The largest WebSocket message.
+pub const MESSAGE_BYTES_MAX: usize = 32 << 10;
+
+/// The flow-control window of one stream.
+pub const STREAM_WINDOW_BYTES: u32 = 4 << 20;
+
+/// The flow-control window that all streams of a tunnel share.
+pub const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+
+/// The time between two pings.
+pub const PING_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The silence after which a tunnel is closed.
+pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The time in which a tunnel must answer a ping, or be replaced by a new one for its cluster.
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The time that the agent has to connect to a target.
+pub const DIAL_TIMEOUT: Duration = Duration::from_secs(10);

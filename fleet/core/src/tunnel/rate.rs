@@ -1,0 +1,47 @@
+//! The request rate of one cluster.
+
+use std::time::Duration;
+
+/// Sustained proxy and CONNECT requests per cluster.
+pub const REQUESTS_PER_SECOND: u32 = 200;
+
+/// Requests that an idle cluster may receive at once.
+pub const BURST: u32 = 400;
+
+/// A token bucket, stored as the time at which it is full again.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RateLimit {
+    full_at: Duration,
+}
+
+impl RateLimit {
+    /// Takes a token if there is one.
+    pub fn admit(&mut self, now: Duration) -> bool {
+        let interval = Duration::from_secs(1) / REQUESTS_PER_SECOND;
+        let full_at = self.full_at.max(now) + interval;
+        let admitted = full_at <= now + interval * BURST;
+        if admitted {
+            self.full_at = full_at;
+        }
+        admitted
+    }
+
+    /// Whether the bucket is full, and so need not be stored.
+    pub fn is_idle(&self, now: Duration) -> bool {
+        self.full_at <= now
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_burst_of_400_is_followed_by_200_per_second() {
+        let mut limit = RateLimit::default();
+        for (second, expected) in [(0, 400), (0, 0), (1, 200), (2, 200), (60, 400)] {
+            assert_eq!((0..1_000).filter(|_| limit.admit(Duration::from_secs(second))).count(), expected);
+        }
+        assert!(!limit.is_idle(Duration::from_secs(61)) && limit.is_idle(Duration::from_secs(62)));
+    }
+}

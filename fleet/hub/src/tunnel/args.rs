@@ -1,0 +1,60 @@
+//! The flags of the CONNECT listener.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use anyhow::{Result, bail};
+use common_runtime::flags::listen;
+
+/// The flags of the CONNECT listener.
+#[derive(Clone, Debug, clap::Args)]
+#[group(skip)]
+#[command(next_help_heading = "Tunnel")]
+pub struct Args {
+    /// Address of an HTTP CONNECT proxy into the tunnels, such as `[::]:8123`.
+    ///
+    /// The synchronizer uses it with --primary-proxy. It is off by default, and requires the other --connect flags.
+    #[arg(long, value_name = "ADDRESS", value_parser = listen)]
+    connect_listen: Option<SocketAddr>,
+
+    /// PEM file with the server certificate of --connect-listen.
+    ///
+    /// It is read again when it changes.
+    #[arg(long, value_name = "FILE")]
+    connect_tls_cert_file: Option<PathBuf>,
+
+    /// PEM file with the private key of --connect-tls-cert-file
+    #[arg(long, value_name = "FILE")]
+    connect_tls_key_file: Option<PathBuf>,
+
+    /// PEM file with the CA certificates of the clients of --connect-listen.
+    ///
+    /// The common name of a client's certificate is the ID of the only cluster that the client may reach. The file is
+    /// read again for every connection.
+    #[arg(long, value_name = "FILE")]
+    connect_client_ca_file: Option<PathBuf>,
+}
+
+/// The validated flags.
+pub(super) struct Listener {
+    pub address: SocketAddr,
+    pub cert: PathBuf,
+    pub key: PathBuf,
+    pub client_ca: PathBuf,
+}
+
+impl Args {
+    pub(super) fn listener(self) -> Result<Option<Listener>> {
+        match (self.connect_listen, self.connect_tls_cert_file, self.connect_tls_key_file, self.connect_client_ca_file)
+        {
+            (None, None, None, None) => Ok(None),
+            (Some(address), Some(cert), Some(key), Some(client_ca)) => {
+                Ok(Some(Listener { address, cert, key, client_ca }))
+            }
+            _ => bail!(
+                "set all or none of --connect-listen, --connect-tls-cert-file, --connect-tls-key-file and \
+                 --connect-client-ca-file"
+            ),
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! The agents' tunnels, and the CONNECT listener that lets other programs use them.
+
+mod args;
+mod error;
+mod listener;
+mod tunnels;
+
+use anyhow::{Result, ensure};
+use common_runtime::Shutdown;
+
+pub use self::args::Args;
+pub use self::error::TunnelError;
+pub use self::tunnels::Tunnels;
+use crate::context::Hub;
+
+/// Runs on every replica until the shutdown.
+pub async fn serve(args: Args, hub: Hub, tunnels: Tunnels, mut shutdown: Shutdown) -> Result<()> {
+    let listen = async {
+        let Some(settings) = args.listener()? else {
+            shutdown.requested().await;
+            return Ok(());
+        };
+        ensure!(
+            hub.gates.socket_connection,
+            "--connect-listen needs tunnels: set --feature-gates=SocketConnection=true"
+        );
+        listener::serve(settings, tunnels.clone(), shutdown).await
+    };
+    tokio::select! {
+        ended = listen => ended,
+        () = tunnels.follow_election() => Ok(()),
+    }
+}

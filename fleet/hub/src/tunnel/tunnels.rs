@@ -1,0 +1,123 @@
+//! The open tunnels of this replica.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use etcd_sync_fleet_core::tunnel::{RateLimit, Registry, TunnelId};
+use etcd_sync_fleet_tunnel::{Buffers, Client, ConnectError, Connection, Stream, handshake};
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::TokioIo;
+use tokio::sync::oneshot;
+use tracing::info;
+
+use super::error::TunnelError;
+use crate::context::Hub;
+
+/// A handle to the open tunnels.
+#[derive(Clone)]
+pub struct Tunnels {
+    hub: Hub,
+    started: Instant,
+    buffers: Arc<Buffers>,
+    state: Arc<Mutex<State>>,
+}
+
+impl Tunnels {
+    /// No tunnels. They are accepted while [`serve`](super::serve) runs and this replica leads.
+    pub fn new(hub: Hub) -> Tunnels {
+        Tunnels { hub, started: Instant::now(), buffers: Buffers::start(), state: Arc::default() }
+    }
+
+    /// Answers an agent's upgrade request. The caller has checked that `user` is the cluster's service account, and the tunnel is
+    /// closed when that is no longer true.
+    pub async fn accept(&self, cluster_id: &str, user: &str, request: Request) -> Result<Response, TunnelError> {
+        let response = handshake::response(&request)?;
+        let silent = match self.current(cluster_id) {
+            Some((id, current)) => (!current.answers_ping().await).then_some(id),
+            None => None,
+        };
+        let (client, connection) = Client::new(&self.buffers).await.map_err(|_| ConnectError::Closed)?;
+        let (_open, removed) = oneshot::channel();
+        let id = self.state().registry.insert(cluster_id, silent, Tunnel { client, _open })?;
+        let (tunnels, cluster, user) = (self.clone(), cluster_id.to_owned(), user.to_owned());
+        let upgrade = hyper::upgrade::on(request);
+        tokio::spawn(async move {
+            info!(cluster, "tunnel opened");
+            let reason = tokio::select! {
+                reason = run(connection, upgrade) => reason,
+                () = tunnels.hub.revoked(&cluster, &user) => "the cluster was deleted, or has a new key".into(),
+                _ = removed => match tunnels.hub.is_leader() {
+                    true => "a new tunnel replaced it".into(),
+                    false => "this replica is no longer the leader".into(),
+                },
+            };
+            tunnels.state().registry.remove(&cluster, id);
+            info!(cluster, reason, "tunnel closed");
+        });
+        Ok(response.map(|()| Body::empty()))
+    }
+
+    /// Counts one request of an authenticated caller against the cluster's rate limit.
+    pub fn admit(&self, cluster_id: &str) -> Result<(), TunnelError> {
+        let rates = &mut self.state().rates;
+        let now = self.started.elapsed();
+        if !rates.contains_key(cluster_id) {
+            rates.retain(|_, rate| !rate.is_idle(now));
+        }
+        if rates.entry(cluster_id.to_owned()).or_default().admit(now) { Ok(()) } else { Err(TunnelError::RateLimited) }
+    }
+
+    /// Opens a stream to `host:port` in a cluster.
+    pub async fn connect(&self, cluster_id: &str, target: &str) -> Result<Stream, TunnelError> {
+        let target = target.parse()?;
+        let (_, client) = self.current(cluster_id).ok_or_else(|| TunnelError::NotConnected(cluster_id.to_owned()))?;
+        Ok(client.connect(&target).await?)
+    }
+
+    /// Whether a cluster has a tunnel to this replica.
+    pub fn is_connected(&self, cluster_id: &str) -> bool {
+        self.state().registry.get(cluster_id).is_some()
+    }
+
+    /// Closes all tunnels whenever this replica loses its Lease.
+    pub(super) async fn follow_election(&self) {
+        let mut leading = self.hub.leading.subscribe();
+        leading.mark_changed();
+        while leading.changed().await.is_ok() {
+            let is_leader = *leading.borrow_and_update();
+            self.state().registry.set_leading(is_leader);
+        }
+    }
+
+    fn current(&self, cluster_id: &str) -> Option<(TunnelId, Client)> {
+        self.state().registry.get(cluster_id).map(|(id, tunnel)| (id, tunnel.client.clone()))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[derive(Default)]
+struct State {
+    registry: Registry<Tunnel>,
+    rates: HashMap<String, RateLimit>,
+}
+
+struct Tunnel {
+    client: Client,
+    /// Dropping this closes the WebSocket.
+    _open: oneshot::Sender<()>,
+}
+
+/// Runs a tunnel, and returns the reason for its end.
+async fn run(connection: Connection, upgrade: OnUpgrade) -> String {
+    match upgrade.await {
+        Ok(upgraded) => connection.run(TokioIo::new(upgraded)).await.to_string(),
+        Err(error) => format!("the upgrade failed: {error}"),
+    }
+}

@@ -1,0 +1,44 @@
+//! The HTTP/2 settings of both ends.
+
+use etcd_sync_fleet_core::tunnel::{
+    BURST, CONNECTION_WINDOW_BYTES, MESSAGE_BYTES_MAX, REQUESTS_PER_SECOND, SILENCE_TIMEOUT, STREAM_WINDOW_BYTES,
+    STREAMS_MAX,
+};
+
+/// The response header in which the agent explains a failed connection.
+pub(crate) const REASON: &str = "x-fleet-reason";
+
+/// The longest explanation.
+pub(crate) const REASON_BYTES_MAX: usize = 256;
+
+/// Data that one stream may queue for sending. A short queue lets the streams take turns.
+pub(crate) const SEND_BUFFER_BYTES: usize = MESSAGE_BYTES_MAX;
+
+const HEADER_BYTES_MAX: u32 = 4 << 10;
+
+/// Streams that callers can reset while frames are in flight. With its defaults, h2 would take that many for an attack and close
+/// the whole tunnel.
+const RESETS_MAX: usize = STREAMS_MAX + (BURST + REQUESTS_PER_SECOND * SILENCE_TIMEOUT.as_secs() as u32) as usize;
+
+/// The two builders have the same methods, but no common trait.
+macro_rules! configure {
+    ($builder:expr) => {
+        $builder
+            .initial_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .max_send_buffer_size(SEND_BUFFER_BYTES)
+            .max_header_list_size(HEADER_BYTES_MAX)
+            .max_concurrent_reset_streams(RESETS_MAX)
+            .max_pending_accept_reset_streams(RESETS_MAX)
+            .reset_stream_duration(SILENCE_TIMEOUT)
+    };
+}
+
+pub(crate) fn client() -> h2::client::Builder {
+    configure!(h2::client::Builder::new()).enable_push(false).clone()
+}
+
+/// The hub enforces the limit on streams. The margin is for streams that are still closing.
+pub(crate) fn server() -> h2::server::Builder {
+    configure!(h2::server::Builder::new()).max_concurrent_streams(2 * STREAMS_MAX as u32).clone()
+}
