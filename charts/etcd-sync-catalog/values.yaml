@@ -75,7 +75,7 @@ standby_cluster_etcd_endpoints: ""
 link: default
 
 # The pods mount the Secrets that the synchronizer's chart creates.
-primary: {caSecret: remote-etcd-ca, clientSecret: remote-etcd-client, serverName: "", user: "", passwordSecret: ""}
+primary: {caSecret: remote-etcd-ca, clientSecret: remote-etcd-client, serverName: "", user: "", passwordSecret: "", tunnel: false, proxy: {}}
 standby: {certificates: host, secret: etcd-sync-standby-etcd, serverName: "", user: "", passwordSecret: ""}
 encryption: {secret: "", hostFile: "", kmsFolder: ""}
 

@@ -67,6 +67,13 @@ primary:
   # An etcd user, if authentication is enabled, and the Secret with its `password`.
   user: ""
   passwordSecret: ""
+  # Reach the primary's etcd and API server through the hub's tunnel, if the primary accepts no inbound connections.
+  tunnel: false
+  proxy:
+    # The hub's CONNECT listener.
+    url: https://etcd-sync-hub.clusternet-system.svc:8123
+    # Secret with the hub's ca.crt, and with tls.crt and tls.key for the primary's cluster ID. The hub's chart creates it.
+    secret: etcd-sync-tunnel-client
 
 # How to log in to this cluster's own etcd.
 standby:

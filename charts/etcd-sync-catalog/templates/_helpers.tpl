@@ -44,6 +44,11 @@ labels:
 - {flag: primary-cert, secret: {{ quote . }}, key: tls.crt}
 - {flag: primary-key, secret: {{ quote . }}, key: tls.key}
 {{- end }}
+{{- with include "etcd-sync.proxySecret" . }}
+- {flag: primary-proxy-cacert, secret: {{ quote . }}, key: ca.crt, optional: true}
+- {flag: primary-proxy-cert, secret: {{ quote . }}, key: tls.crt, optional: true}
+- {flag: primary-proxy-key, secret: {{ quote . }}, key: tls.key, optional: true}
+{{- end }}
 {{- with $values.catalog.standby.secret | default $values.standby.secret }}
 - {flag: standby-cacert, secret: {{ quote . }}, key: ca.crt}
 - {flag: standby-cert, secret: {{ quote . }}, key: tls.crt}
@@ -85,6 +90,7 @@ prefix plain-prefix all-keys rule rules-file profiles-file exclude-namespace inc
       "primary-endpoints" (splitList "," (include "etcd-sync.primaryEndpoints" .)) -}}
 {{- if eq $values.primaryName $values.standbyName }}{{ fail "primaryName and standbyName must differ" }}{{ end -}}
 {{- with include "etcd-sync.standbyEndpoints" . }}{{ $_ := set $config "standby-endpoints" (splitList "," .) }}{{ end -}}
+{{- with include "etcd-sync.proxyUrl" . }}{{ $_ := set $config "primary-proxy" . }}{{ end -}}
 {{- range include "catalog.secretFiles" . | fromYamlArray }}{{ $_ := set $config .flag (printf "/etc/etcd-sync/%s" .flag) }}{{ end -}}
 {{- range $side := list "primary" "standby" }}
 {{- with (get $values.catalog $side).user | default (get $values $side).user }}{{ $_ := set $config (printf "%s-user" $side) . }}{{ end }}

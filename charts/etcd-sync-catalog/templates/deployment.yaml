@@ -95,7 +95,7 @@ spec:
                   items: [{key: rules, path: rules}, {key: profiles, path: profiles}]
                   optional: true
               {{- range include "catalog.secretFiles" . | fromYamlArray }}
-              {{- include "etcd-sync.source" (dict "secret" .secret "key" .key "path" .flag) | nindent 14 }}
+              {{- include "etcd-sync.source" (dict "secret" .secret "key" .key "path" .flag "optional" .optional) | nindent 14 }}
               {{- end }}
         {{- with .Values.encryption.kmsFolder }}
         - name: kms

@@ -87,6 +87,15 @@ true{{ end }}
 {{- if and .Values.standby.renew (or (include "etcd-sync.fromHost" .) (include "etcd-sync.makesPrimary" .)) }}true{{ end }}
 {{- end }}
 
+{{/* The proxy's URL and Secret, or nothing. The defaults are repeated for `helm upgrade --reuse-values` from an earlier release. */}}
+{{- define "etcd-sync.proxyUrl" -}}
+{{- if .Values.primary.tunnel }}{{ (.Values.primary.proxy).url | default "https://etcd-sync-hub.clusternet-system.svc:8123" }}{{ end }}
+{{- end }}
+
+{{- define "etcd-sync.proxySecret" -}}
+{{- if .Values.primary.tunnel }}{{ (.Values.primary.proxy).secret | default "etcd-sync-tunnel-client" }}{{ end }}
+{{- end }}
+
 {{/* The name of the Lease: "none" switches it off. */}}
 {{- define "etcd-sync.lease" -}}
 {{- get (.Values.config | default dict) "lease" | default "etcd-sync-mirror" -}}
@@ -117,6 +126,12 @@ true{{ end }}
 {{- $_ := set $config "primary-key" (printf "%s/primary-client/tls.key" $files) }}
 {{- end -}}
 {{- with .Values.primary.serverName }}{{ $_ := set $config "primary-server-name" . }}{{ end -}}
+{{- with include "etcd-sync.proxyUrl" . }}
+{{- $_ := set $config "primary-proxy" . }}
+{{- $_ := set $config "primary-proxy-cacert" (printf "%s/primary-proxy/ca.crt" $files) }}
+{{- $_ := set $config "primary-proxy-cert" (printf "%s/primary-proxy/tls.crt" $files) }}
+{{- $_ := set $config "primary-proxy-key" (printf "%s/primary-proxy/tls.key" $files) }}
+{{- end -}}
 {{- if .Values.primary.user }}
 {{- if not .Values.primary.passwordSecret }}{{ fail "primary.passwordSecret is not set: primary.user needs the Secret with its password" }}{{ end }}
 {{- $_ := set $config "primary-user" .Values.primary.user }}
@@ -222,6 +237,12 @@ pod that never starts.
       {{- with include "etcd-sync.credential" (dict "root" $root "who" $who "side" "primary" "key" "clientSecret") }}
       {{- include "etcd-sync.source" (dict "secret" . "key" "tls.crt" "path" "primary-client/tls.crt" "optional" $job) | nindent 6 }}
       {{- include "etcd-sync.source" (dict "secret" . "key" "tls.key" "path" "primary-client/tls.key" "optional" $job) | nindent 6 }}
+      {{- end }}
+      {{- with $proxy := include "etcd-sync.proxySecret" $root }}
+      {{- /* The Secret belongs to the hub's release. Pods must start without it, so that no failover depends on the hub. */}}
+      {{- range $key := list "ca.crt" "tls.crt" "tls.key" }}
+      {{- include "etcd-sync.source" (dict "secret" $proxy "key" $key "path" (printf "primary-proxy/%s" $key) "optional" true) | nindent 6 }}
+      {{- end }}
       {{- end }}
       {{- range $side := list "primary" "standby" }}
       {{- with include "etcd-sync.credential" (dict "root" $root "who" $who "side" $side "key" "passwordSecret") }}

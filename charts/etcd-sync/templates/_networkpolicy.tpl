@@ -39,7 +39,7 @@ spec:
         - {protocol: UDP, port: {{ . }}}
         - {protocol: TCP, port: {{ . }}}
         {{- end }}
-    # The two etcds, the two API servers, and a collector of traces.
+    # The two etcds, the two API servers, the primary's proxy, and a collector of traces.
     - ports:
         {{- $etcd := splitList "," (include "etcd-sync.primaryEndpoints" .root) }}
         {{- $etcd = concat $etcd (splitList "," (include "etcd-sync.standbyEndpoints" .root | default "node:2379")) }}
@@ -48,6 +48,7 @@ spec:
         {{- range $values.networkPolicy.apiServerPorts }}{{ $ports = append $ports (int .) }}{{ end }}
         {{- if $values.active_cluster_vip }}{{ $ports = append $ports 6443 }}{{ end }}
         {{- with get ($values.config | default dict) "otlp-endpoint" }}{{ $ports = append $ports (trimSuffix "/" . | regexFind ":[0-9]+$" | trimPrefix ":" | default 80 | int) }}{{ end }}
+        {{- with include "etcd-sync.proxyUrl" .root }}{{ $ports = append $ports (regexFind "[0-9]+$" . | int) }}{{ end }}
         {{- range uniq $ports }}
         - {protocol: TCP, port: {{ . }}}
         {{- end }}

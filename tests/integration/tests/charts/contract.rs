@@ -65,6 +65,43 @@ fn the_objects_have_the_names_of_the_contract() -> Result<()> {
 }
 
 #[test]
+fn the_tunnel_is_configured_for_every_pod_and_job() -> Result<()> {
+    let helm = Helm::new()?;
+    let all = [VIP, "--set=drill.enabled=true,console.enabled=true,networkPolicy.enabled=true"];
+    ensure!(!helm.text(NAMESPACE, &all)?.contains("primary-proxy"));
+    for (values, url, port, secret) in [
+        ("", "https://etcd-sync-hub.clusternet-system.svc:8123", 8123, "etcd-sync-tunnel-client"),
+        (",primary.proxy.url=https://hub:9000,primary.proxy.secret=own", "https://hub:9000", 9000, "own"),
+    ] {
+        let objects = helm.render(NAMESPACE, &[all[0], all[1], &format!("--set=primary.tunnel=true{values}")])?;
+        let pods: Vec<&Value> = objects.iter().map(crate::template).filter(|pod| pod.is_object()).collect();
+        ensure!(pods.len() == 7, "{} pods", pods.len());
+        for pod in pods {
+            let app = pod["metadata"]["labels"]["app"].as_str().context("no label")?;
+            let sources = pod["spec"]["volumes"][0]["projected"]["sources"].as_array().context("no files")?;
+            let map = object(&objects, "ConfigMap", sources[0]["configMap"]["name"].as_str().context("no ConfigMap")?)?;
+            let flags: Value = serde_saphyr::from_str(map["data"]["config.yaml"].as_str().context("no config.yaml")?)?;
+            ensure!(flags["primary-proxy"] == url, "{app}: {flags}");
+            for (flag, key) in [("cacert", "ca.crt"), ("cert", "tls.crt"), ("key", "tls.key")] {
+                let path = flags[format!("primary-proxy-{flag}")]
+                    .as_str()
+                    .and_then(|path| path.strip_prefix("/etc/etcd-sync/"));
+                let source =
+                    json!({"secret": {"name": secret, "items": [{"key": key, "path": path}], "optional": true}});
+                ensure!(sources.contains(&source), "{app} lacks {source}");
+            }
+            let egress = &object(&objects, "NetworkPolicy", app)?["spec"]["egress"];
+            let is_open =
+                egress[1]["ports"].as_array().is_some_and(|ports| ports.iter().any(|one| one["port"] == port));
+            ensure!(is_open || *egress == json!([{}]), "{app}: {egress}");
+        }
+    }
+    let refusal = helm.refusal(&[VIP, "--set=primary.proxy.url=http://hub"])?;
+    ensure!(refusal.contains("proxy"), "{refusal}");
+    Ok(())
+}
+
+#[test]
 fn every_parameter_changes_what_it_says() -> Result<()> {
     let helm = Helm::new()?;
     let configured = |args: &[&str]| config(&helm.render(NAMESPACE, args)?);
