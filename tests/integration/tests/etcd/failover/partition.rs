@@ -3,16 +3,11 @@
 //! It runs in a network namespace of its own, which takes CAP_NET_ADMIN and Linux's `ip`: without them the test fails and
 //! says so. What it sends meanwhile waits in its sockets and arrives when the link is healed.
 
-use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
-use std::process::{Command, Stdio};
-
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, ensure};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::load::{Writer, WriterOptions};
+use etcd_sync_harness::network::Network;
 use etcd_sync_harness::tools;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
 
 use super::*;
 
@@ -55,90 +50,4 @@ async fn a_synchronizer_that_was_cut_off_writes_nothing_after_the_promotion() ->
     ensure!(link.synchronized_state().await? == promoted, "it wrote to the promoted cluster:\n{}", log.join("\n"));
     ensure!(role(&link.standby, &link).await? == "primary");
     Ok(())
-}
-
-/// A namespace, and a link between it and this one.
-struct Network {
-    name: String,
-    outside: String,
-    /// Ours on the link.
-    address: String,
-    forwards: std::sync::Mutex<JoinSet<()>>,
-}
-
-impl Network {
-    fn new() -> Result<Network> {
-        let id = std::process::id() % 4_096;
-        let (name, outside) = (format!("etcd-sync-{id}"), format!("es{id}o"));
-        let (net, inside) = (format!("10.{}.{}", 200 + id / 256, id % 256), format!("es{id}i"));
-        let network = Network {
-            name: name.clone(),
-            outside: outside.clone(),
-            address: format!("{net}.1"),
-            forwards: Default::default(),
-        };
-        let (here, there) = (format!("{net}.1/24"), format!("{net}.2/24"));
-        ip(&["netns", "add", &name])?;
-        ip(&["link", "add", &outside, "type", "veth", "peer", "name", &inside, "netns", &name])?;
-        ip(&["address", "add", &here, "dev", &outside])?;
-        ip(&["link", "set", &outside, "up"])?;
-        ip(&["-n", &name, "address", "add", &there, "dev", &inside])?;
-        ip(&["-n", &name, "link", "set", &inside, "up"])?;
-        ip(&["-n", &name, "link", "set", "lo", "up"])?;
-        Ok(network)
-    }
-
-    /// The URL under which a cluster of this machine's loopback is reached from inside.
-    async fn forward(&self, cluster: &etcd_sync_harness::etcd::Cluster) -> Result<String> {
-        let to: SocketAddr = cluster.endpoint(0).trim_start_matches("http://").parse()?;
-        let listener = TcpListener::bind((self.address.as_str(), 0)).await.context("listen on the link")?;
-        let url = format!("http://{}", listener.local_addr()?);
-        let forward = async move {
-            let mut connections = JoinSet::new();
-            while let Ok((mut from, _)) = listener.accept().await {
-                connections.spawn(async move {
-                    if let Ok(mut to) = TcpStream::connect(to).await {
-                        let _ = tokio::io::copy_bidirectional(&mut from, &mut to).await;
-                    }
-                });
-            }
-        };
-        self.forwards.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).spawn(forward);
-        Ok(url)
-    }
-
-    /// A program that runs another one inside.
-    fn wrapper(&self, folder: &Path, program: &Path) -> Result<std::path::PathBuf> {
-        let path = folder.join("inside");
-        std::fs::write(&path, format!("#!/bin/sh\nexec ip netns exec {} '{}' \"$@\"\n", self.name, program.display()))?;
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))?;
-        Ok(path)
-    }
-
-    fn cut(&self) -> Result<()> {
-        ip(&["link", "set", &self.outside, "down"])
-    }
-
-    fn heal(&self) -> Result<()> {
-        ip(&["link", "set", &self.outside, "up"])
-    }
-}
-
-impl Drop for Network {
-    fn drop(&mut self) {
-        // Its end of the link goes with it.
-        let _ = ip(&["netns", "delete", &self.name]);
-        let _ = ip(&["link", "delete", &self.outside]);
-    }
-}
-
-fn ip(args: &[&str]) -> Result<()> {
-    let output = Command::new("ip").args(args).stdin(Stdio::null()).output();
-    let output = output.context("run `ip`: install the package iproute2")?;
-    match output.status.success() {
-        true => Ok(()),
-        false => {
-            bail!("ip {}: {} (it takes CAP_NET_ADMIN)", args.join(" "), String::from_utf8_lossy(&output.stderr).trim())
-        }
-    }
 }

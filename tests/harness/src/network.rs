@@ -1,0 +1,96 @@
+//! A network namespace whose programs reach only the servers that are forwarded to it. It needs CAP_NET_ADMIN and Linux's `ip`.
+
+use std::net::{IpAddr, SocketAddr};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, bail};
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+use crate::etcd::Cluster;
+use crate::virtual_ip::forward;
+
+/// A namespace, and a link between it and this one.
+pub struct Network {
+    name: String,
+    outside: String,
+    /// The address of the link's outer end.
+    pub address: IpAddr,
+    forwards: std::sync::Mutex<JoinSet<()>>,
+}
+
+impl Network {
+    /// Creates the namespace and the link.
+    pub fn new() -> Result<Network> {
+        let id = std::process::id() % 4_096;
+        let (name, outside) = (format!("etcd-sync-{id}"), format!("es{id}o"));
+        let (net, inside) = (format!("10.{}.{}", 200 + id / 256, id % 256), format!("es{id}i"));
+        let network = Network {
+            name: name.clone(),
+            outside: outside.clone(),
+            address: format!("{net}.1").parse()?,
+            forwards: Default::default(),
+        };
+        let (here, there) = (format!("{net}.1/24"), format!("{net}.2/24"));
+        ip(&["netns", "add", &name])?;
+        ip(&["link", "add", &outside, "type", "veth", "peer", "name", &inside, "netns", &name])?;
+        ip(&["address", "add", &here, "dev", &outside])?;
+        ip(&["link", "set", &outside, "up"])?;
+        ip(&["-n", &name, "address", "add", &there, "dev", &inside])?;
+        ip(&["-n", &name, "link", "set", &inside, "up"])?;
+        ip(&["-n", &name, "link", "set", "lo", "up"])?;
+        Ok(network)
+    }
+
+    /// The URL under which a cluster of this machine's loopback is reached from inside.
+    pub async fn forward(&self, cluster: &Cluster) -> Result<String> {
+        Ok(format!("http://{}", self.forward_to(cluster.endpoint(0).trim_start_matches("http://").parse()?).await?))
+    }
+
+    /// Forwards a port of the link to a server, and returns the address to use inside.
+    pub async fn forward_to(&self, to: SocketAddr) -> Result<SocketAddr> {
+        let listener = TcpListener::bind((self.address, 0)).await.context("listen on the link")?;
+        let address = listener.local_addr()?;
+        self.forwards.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).spawn(forward(listener, to));
+        Ok(address)
+    }
+
+    /// A program that runs another one inside.
+    pub fn wrapper(&self, folder: &Path, program: &Path) -> Result<std::path::PathBuf> {
+        let path = folder.join("inside");
+        std::fs::write(&path, format!("#!/bin/sh\nexec ip netns exec {} '{}' \"$@\"\n", self.name, program.display()))?;
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))?;
+        Ok(path)
+    }
+
+    /// Takes the link down.
+    pub fn cut(&self) -> Result<()> {
+        ip(&["link", "set", &self.outside, "down"])
+    }
+
+    /// Brings the link up again.
+    pub fn heal(&self) -> Result<()> {
+        ip(&["link", "set", &self.outside, "up"])
+    }
+}
+
+impl Drop for Network {
+    fn drop(&mut self) {
+        // Its end of the link goes with it.
+        let _ = ip(&["netns", "delete", &self.name]);
+        let _ = ip(&["link", "delete", &self.outside]);
+    }
+}
+
+fn ip(args: &[&str]) -> Result<()> {
+    let output = Command::new("ip").args(args).stdin(Stdio::null()).output();
+    let output = output.context("run `ip`: install the package iproute2")?;
+    match output.status.success() {
+        true => Ok(()),
+        false => {
+            bail!("ip {}: {} (it takes CAP_NET_ADMIN)", args.join(" "), String::from_utf8_lossy(&output.stderr).trim())
+        }
+    }
+}
