@@ -35,6 +35,9 @@ const INSTALLATION: [(&str, &[&str], &str); 2] = [
 ];
 const OWN_NAME: &str = "etcd-sync";
 
+/// The label of the objects that a hub keeps for the other cluster of its own pair.
+const FLEET_CLUSTER_LOCAL: &str = "fleet.etcd-sync.io/cluster-local";
+
 /// A token Secret names its ServiceAccount here; the token controller deletes the Secret when it does not find it.
 /// Source: k8s.io/api/core/v1, ServiceAccountNameKey and ServiceAccountUIDKey.
 const SERVICE_ACCOUNT: (&str, &str) = ("kubernetes.io/service-account.name", "kubernetes.io/service-account.uid");
@@ -129,7 +132,7 @@ pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) 
             && kinds.contains(&header.kind.as_str())
             && header.label(label) == Some(OWN_NAME)
     });
-    if installation {
+    if installation || header.label(FLEET_CLUSTER_LOCAL) == Some("true") {
         return Decision::Out(Reason::OwnInstallation);
     }
     let out = |owner: &Owner| {
@@ -349,6 +352,24 @@ mod tests {
         let key = "/registry/clusterroles/etcd-sync-drill-dr";
         assert_eq!(decide(key, &role("etcd-sync")), Decision::Out(Reason::OwnInstallation));
         assert_eq!(decide(key, &role("other")), Decision::InScope);
+    }
+
+    #[test]
+    fn the_local_objects_of_a_hub_are_filtered() {
+        let scope = Scope::new(&ScopeConfig::default()).unwrap();
+        let decide = |key: &str, header: Header| decide(&scope, &Kinds::default(), key.as_bytes(), &header);
+        let local =
+            |value: &str| Header { labels: vec![(FLEET_CLUSTER_LOCAL.into(), value.into())], ..Header::default() };
+        let key = "/registry/clusters.clusternet.io/managedclusters/clusternet-b7x2k/peer";
+        assert_eq!(decide(key, local("true")), Decision::Out(Reason::OwnInstallation));
+        assert_eq!(decide(key, local("false")), Decision::InScope);
+        let service = Header {
+            kind: "APIService".into(),
+            bound_to: "clusternet-system/etcd-sync-hub".into(),
+            ..Header::default()
+        };
+        let key = "/registry/apiregistration.k8s.io/apiservices/v1alpha1.proxies.clusternet.io";
+        assert_eq!(decide(key, service), Decision::Out(Reason::ReferenceOutOfScope));
     }
 
     #[test]

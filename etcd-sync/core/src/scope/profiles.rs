@@ -9,8 +9,10 @@ use crate::scope::profile::{BUILT_IN, Class, Profile};
 
 /// The local patterns that each release has added since the table exists, oldest first. Add an entry for new patterns, so that
 /// the links of earlier releases resume without a resync.
-const ADDED_PATTERNS: [&[&str]; 1] =
-    [&["configmaps/*/etcd-sync-role", "apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io"]];
+const ADDED_PATTERNS: [&[&str]; 2] = [
+    &["configmaps/*/etcd-sync-role", "apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io"],
+    &["namespaces/clusternet-system*", "*/clusternet-system*/**", "*/*/clusternet-system*/**"],
+];
 
 /// See the module. A directory is that of a resource behind the Kubernetes prefix, without the last slash.
 #[derive(Clone, Debug, Default)]

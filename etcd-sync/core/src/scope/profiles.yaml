@@ -257,6 +257,13 @@
   why: Registers this cluster's catalog; a copy without a running catalog would block the deletion of namespaces.
   source: https://kubernetes.io/docs/concepts/extend-kubernetes/api-extension/apiserver-aggregation/
 
+# The fleet: each cluster has its own hub and agents
+- keys: [namespaces/clusternet-system*, "*/clusternet-system*/**", "*/*/clusternet-system*/**"]
+  class: local
+  label: fleet
+  why: This cluster's hub and agents run here; a copy would give the standby's agent the primary's key and credentials.
+  source: https://github.com/clusternet/clusternet/tree/19245ba/deploy
+
 # OpenShift: the cluster itself, its machines and its networks
 - keys: [config.openshift.io/**]
   class: local

@@ -72,6 +72,12 @@ fn decisions_by_default() {
         ("/registry/apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io", "catalog"),
         ("/registry/apiextensions.k8s.io/customresourcedefinitions/pediaclusters.cluster.clusterpedia.io", "in"),
         ("/registry/cluster.clusterpedia.io/pediaclusters/edge", "in"),
+        ("/registry/namespaces/clusternet-system", "fleet"),
+        ("/registry/secrets/clusternet-system-b/etcd-sync-agent-key", "fleet"),
+        ("/registry/services/specs/clusternet-system/etcd-sync-hub", "fleet"),
+        ("/registry/secrets/team/clusternet-system", "in"),
+        ("/registry/namespaces/clusternet-b7x2k", "in"),
+        ("/registry/clusters.clusternet.io/managedclusters/clusternet-b7x2k/edge", "in"),
         ("/registry/clusterroles/system:node", "bootstrap_policy"),
         ("/registry/clusterrolebindings/system:node", "bootstrap_policy"),
         ("/registry/roles/team/system:r", "bootstrap_policy"),
@@ -415,17 +421,19 @@ proptest! {
 }
 
 #[test]
-fn a_link_from_before_the_catalog_resumes_without_a_resync() {
-    // The default fingerprint of commit d2ea7533.
-    assert!(scope().narrows("15deb0a43802c04a"));
+fn links_of_earlier_releases_resume_without_a_resync() {
     let other_flags = ScopeConfig { excluded_namespaces: strings(&["team"]), ..ScopeConfig::default() };
-    assert!(!Scope::new(&other_flags).unwrap().matches("15deb0a43802c04a"));
+    // The default fingerprints before the catalog (commit d2ea7533) and before the fleet (67a9466d).
+    for recorded in ["15deb0a43802c04a", "0b19876f25ce2039"] {
+        assert!(scope().narrows(recorded));
+        assert!(!Scope::new(&other_flags).unwrap().matches(recorded));
+    }
 }
 
 #[test]
 fn earlier_policies_include_the_operators_profiles() {
     let own = profile::parse("- {keys: [configmaps/*/etcd-sync-role, secrets/team/a], class: local}").unwrap();
-    let earlier = &profiles::earlier_local_patterns(&own)[0];
+    let earlier = profiles::earlier_local_patterns(&own).pop().unwrap();
     let has = |pattern: &str| earlier.iter().any(|earlier| earlier == pattern);
     assert!(has("secrets/team/a") && has("configmaps/*/etcd-sync-role"));
     assert!(!has("apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io"));
