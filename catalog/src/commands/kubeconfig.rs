@@ -111,8 +111,7 @@ fn direct(url: &str, args: &Args) -> Result<Connection> {
         let unusable = || format!("cannot use --certificate-authority {}", file.display());
         // Only the certificates are printed, as the file can also hold a key.
         let certificates = pem::certificates(&pem::read(file).with_context(unusable)?).with_context(unusable)?;
-        let block = |der| format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", STANDARD.encode(der));
-        let text: String = certificates.iter().map(block).collect();
+        let text = pem::encode(&certificates);
         connection.insert("certificate-authority-data".to_owned(), STANDARD.encode(text).into());
     } else if args.insecure_skip_tls_verify {
         connection.insert("insecure-skip-tls-verify".to_owned(), true.into());

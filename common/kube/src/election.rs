@@ -3,9 +3,12 @@
 //! Clocks of different hosts are never compared: a candidate takes the Lease after it has seen no change for the lease duration,
 //! and the leader gives up after the shorter renew deadline.
 
+use std::hash::{BuildHasher, RandomState};
+use std::pin::pin;
 use std::time::Duration;
 
 use common_runtime::retry::jitter;
+use common_runtime::{Shutdown, clock};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
@@ -19,6 +22,9 @@ use crate::error::{Error, request};
 
 /// A process that ends does not wait longer for an API server.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The time for the leader's work to end after the Lease was lost.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The Lease and the timing of an election.
 #[derive(Clone, Debug)]
@@ -37,6 +43,14 @@ pub struct Settings {
     pub retry_period: Duration,
 }
 
+/// The durations of an election are not in ascending order.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "--leader-elect-retry-period ({0:?}) must be shorter than --leader-elect-renew-deadline ({1:?}), and that must be \
+     shorter than --leader-elect-lease-duration ({2:?})"
+)]
+pub struct TimingError(Duration, Duration, Duration);
+
 /// A candidate in an election.
 #[derive(Clone)]
 pub struct Election {
@@ -52,6 +66,50 @@ pub struct Leadership {
 
 /// A Lease's content, and the time at which this candidate first saw it.
 type Seen = Option<(LeaseSpec, Instant)>;
+
+/// Runs `work` whenever this replica holds the Lease, or at once without an election. `work` gets a shutdown for
+/// the end of its term.
+pub async fn lead<E>(
+    election: Option<&Election>,
+    mut shutdown: Shutdown,
+    work: impl AsyncFn(Shutdown) -> Result<(), E>,
+) -> Result<(), E> {
+    let Some(election) = election else { return work(shutdown).await };
+    loop {
+        let mut leadership = tokio::select! {
+            biased;
+            () = shutdown.requested() => return Ok(()),
+            leadership = election.acquire() => leadership,
+        };
+        let (guard, stop) = shutdown.child();
+        let mut work = pin!(work(stop));
+        tokio::select! {
+            result = &mut work => {
+                leadership.release().await;
+                return result;
+            }
+            () = leadership.lost() => warn!("lost the Lease; stopping the leader's work until this replica is elected again"),
+        }
+        drop(guard);
+        timeout(STOP_TIMEOUT, work).await.unwrap_or(Ok(()))?;
+    }
+}
+
+/// A unique name for this candidate. It begins with the name of the pod or the host, or else with `program`.
+pub fn identity(program: &str) -> String {
+    let host = ["POD_NAME", "HOSTNAME"].into_iter().find_map(|name| std::env::var(name).ok());
+    format!("{}_{:016x}", host.as_deref().unwrap_or(program), RandomState::new().hash_one(clock::now_ms()))
+}
+
+impl Settings {
+    /// Checks the order of the durations.
+    pub fn validated(self) -> Result<Settings, TimingError> {
+        match self.retry_period < self.renew_deadline && self.renew_deadline < self.lease_duration {
+            true => Ok(self),
+            false => Err(TimingError(self.retry_period, self.renew_deadline, self.lease_duration)),
+        }
+    }
+}
 
 impl Election {
     /// Prepares a candidate. Nothing is sent yet.

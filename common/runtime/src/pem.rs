@@ -4,6 +4,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -55,6 +58,21 @@ pub fn read(path: &Path) -> io::Result<String> {
 pub fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, PemError> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     Some(found.map_err(|_| PemError::Damaged)?).filter(|found| !found.is_empty()).ok_or(PemError::NoCertificate)
+}
+
+/// Encodes certificates that are given in DER.
+pub fn encode(certificates: &[impl AsRef<[u8]>]) -> String {
+    let blocks = certificates.iter().map(|certificate| {
+        let lines: Vec<String> = certificate.as_ref().chunks(48).map(|line| STANDARD.encode(line)).collect();
+        format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))
+    });
+    blocks.collect()
+}
+
+/// The hash of a certificate's public key as `sha256:HEX`, in the form that kubeadm prints. `None` if the DER is damaged.
+pub fn public_key_hash(certificate: &[u8]) -> Option<String> {
+    let hash = digest(&SHA256, parse_x509_certificate(certificate).ok()?.1.public_key().raw);
+    Some(hash.as_ref().iter().fold("sha256:".to_owned(), |text, byte| text + &format!("{byte:02x}")))
 }
 
 /// Whether a certificate is X.509 version 1, as `openssl x509 -req` makes it without extensions.

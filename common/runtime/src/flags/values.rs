@@ -66,6 +66,16 @@ pub fn address(text: &str) -> Result<IpAddr, String> {
     text.parse().map_err(|_| "expected an IP address, like 10.0.0.20 or fd00::20".to_owned())
 }
 
+/// A feature gate as `NAME=BOOL`.
+pub fn feature_gate(text: &str) -> Result<(String, bool), String> {
+    let (name, value) = text.split_once('=').unwrap_or((text, ""));
+    match value.trim().to_ascii_lowercase().as_str() {
+        "true" | "t" | "1" => Ok((name.trim().to_owned(), true)),
+        "false" | "f" | "0" => Ok((name.trim().to_owned(), false)),
+        _ => Err("expected NAME=true or NAME=false".to_owned()),
+    }
+}
+
 /// A text that is not empty.
 pub fn some_text(text: &str) -> Result<String, String> {
     match text.trim() {
