@@ -1,1 +1,8 @@
 //! The decisions of the hub and the agent, without I/O, clock or async code.
+
+pub mod heartbeat;
+pub mod link;
+pub mod names;
+pub mod quantity;
+pub mod registration;
+pub mod tunnel;

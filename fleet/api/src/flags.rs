@@ -1,0 +1,86 @@
+//! The flags that the hub and the agent share.
+
+use std::time::Duration;
+
+use common_kube::election::{self, Settings, TimingError};
+use common_runtime::config::Sources;
+use common_runtime::flags;
+use etcd_sync_fleet_core::names;
+use tracing::warn;
+
+/// The environment variables and the configuration file of both programs.
+pub const SOURCES: Sources = Sources { confirmations: &["key"], ..Sources::new("ETCD_SYNC_") };
+
+/// The feature gates as given.
+#[derive(Clone, Debug, clap::Args)]
+pub struct GateArgs {
+    /// Feature gates. SocketConnection=true enables the tunnel
+    #[arg(long, value_name = "NAME=BOOL", value_delimiter = ',', value_parser = flags::feature_gate)]
+    feature_gates: Vec<(String, bool)>,
+}
+
+/// The state of the feature gates. All are off by default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Gates {
+    /// `SocketConnection` enables the tunnel.
+    pub socket_connection: bool,
+}
+
+/// The flags of the leader election.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Leader election")]
+pub struct ElectionArgs {
+    /// Namespace of the Lease, and of the agent's Secrets
+    #[arg(long, value_name = "NAMESPACE", default_value = names::SYSTEM_NAMESPACE, value_parser = namespace)]
+    pub leader_elect_resource_namespace: String,
+    /// Time after which another replica takes a Lease that is not renewed
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = flags::duration("2s", "1h"))]
+    leader_elect_lease_duration: Duration,
+    /// Time after which a hub that cannot renew its Lease stops leading. Must be shorter than the lease duration
+    #[arg(long, value_name = "DURATION", default_value = "7s", value_parser = flags::duration("1s", "1h"))]
+    leader_elect_renew_deadline: Duration,
+    /// Time between attempts to take or renew the Lease. Must be shorter than the renew deadline
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = flags::duration("100ms", "1h"))]
+    leader_elect_retry_period: Duration,
+}
+
+impl GateArgs {
+    /// Evaluates the gates, and logs a warning for each unknown one.
+    pub fn gates(&self) -> Gates {
+        let mut gates = Gates::default();
+        for (name, enabled) in &self.feature_gates {
+            match name.as_str() {
+                "SocketConnection" => gates.socket_connection = *enabled,
+                _ => warn!(gate = ?name, "ignoring an unknown feature gate"),
+            }
+        }
+        gates
+    }
+}
+
+impl ElectionArgs {
+    /// The settings of an election with the Lease `name`.
+    pub fn settings(&self, name: &str) -> Result<Settings, TimingError> {
+        let settings = Settings {
+            namespace: self.leader_elect_resource_namespace.clone(),
+            name: name.to_owned(),
+            identity: election::identity(name),
+            lease_duration: self.leader_elect_lease_duration,
+            renew_deadline: self.leader_elect_renew_deadline,
+            retry_period: self.leader_elect_retry_period,
+        };
+        settings.validated()
+    }
+}
+
+/// Parses the name of a namespace.
+pub fn namespace(text: &str) -> Result<String, &'static str> {
+    let expected = "expected a namespace: at most 63 lower-case letters, digits and inner dashes";
+    names::is_dns_label(text).then(|| text.to_owned()).ok_or(expected)
+}
+
+/// Parses a cluster ID.
+pub fn cluster_id(text: &str) -> Result<String, &'static str> {
+    let expected = "expected a UUID, as in the column CLUSTER ID of `kubectl get clsrr`";
+    Some(text.trim().to_ascii_lowercase()).filter(|id| names::is_cluster_id(id)).ok_or(expected)
+}

@@ -1,0 +1,50 @@
+//! The agent's choice between the two requests that its ID and key allow.
+
+use super::denial::OTHER_KEY;
+use super::request::{Phase, Request};
+use crate::names;
+
+/// The agent's next step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Create the request with this name.
+    Create(String),
+    /// Wait for the hub or the operator. The text is the hub's explanation, if any.
+    Wait(String),
+    /// Use the token of the request with this name.
+    Adopt(String),
+    /// Report that the operator must delete a request.
+    Denied {
+        /// The request's name.
+        name: String,
+        /// The hub's reason.
+        reason: String,
+    },
+}
+
+/// The names of the requests to read before calling [`next_step`].
+pub fn request_names(cluster_id: &str, key: &str) -> [String; 2] {
+    [names::request(cluster_id), names::request_for_key(cluster_id, key)]
+}
+
+/// Decides from those of the two requests that exist. `key` is the agent's fingerprint.
+pub fn next_step(cluster_id: &str, key: &str, found: &[Request]) -> Step {
+    let is_own = |request: &Request| request.cluster_id == cluster_id && request.key.as_deref() == Some(key);
+    let own = |phase| found.iter().find(|request| is_own(request) && request.phase == phase);
+    if let Some(approved) = own(Phase::Approved) {
+        return Step::Adopt(approved.name.clone());
+    }
+    if let Some(open) = own(Phase::Pending).or(own(Phase::New)) {
+        return Step::Wait(open.message.clone());
+    }
+    let [first, second] = request_names(cluster_id, key);
+    let named = |name: &str| found.iter().find(|request| request.name == name);
+    match (named(&first), named(&second)) {
+        (None, _) => Step::Create(first),
+        (Some(denied), _) if is_own(denied) && !denied.message.starts_with(OTHER_KEY) => {
+            Step::Denied { name: first, reason: denied.message.clone() }
+        }
+        (_, None) => Step::Create(second),
+        (_, Some(denied)) => Step::Denied { name: second, reason: denied.message.clone() },
+    }
+}

@@ -1,0 +1,169 @@
+//! The hub's decision about a request.
+
+use super::denial::Denial;
+use super::request::{Phase, Request};
+use crate::names;
+
+/// The most registered clusters.
+pub const CLUSTERS_MAX: usize = 2_000;
+/// The most requests that wait for approval.
+pub const PENDING_MAX: usize = 500;
+/// The number of generated namespaces that are tried for one cluster.
+const NAMESPACE_ATTEMPTS: usize = 8;
+
+/// The hub's settings.
+#[derive(Clone, Copy, Debug)]
+pub struct Policy {
+    /// Whether the first request for an unknown ID needs no approval.
+    pub auto_approve: bool,
+    /// The most registered clusters.
+    pub clusters_max: usize,
+    /// The most pending requests.
+    pub pending_max: usize,
+}
+
+/// The state of the parent, as far as it concerns one request.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// The fingerprint in the ManagedCluster with this ID, if that exists. Empty if it records no key.
+    pub recorded_key: Option<String>,
+    /// The other approved requests with this ID.
+    pub approved: Vec<Request>,
+    /// The number of registered clusters.
+    pub clusters: usize,
+    /// The number of pending requests.
+    pub pending: usize,
+    /// Whether the ID is that of the other cluster of the hub's pair.
+    pub is_peer: bool,
+}
+
+/// The hub's next step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// Leave a denied request as it is.
+    Ignore,
+    /// Deny the request, and remove its token.
+    Deny(Denial),
+    /// Mark the request as pending.
+    Wait {
+        /// The key that an approval would replace.
+        registered_key: Option<String>,
+    },
+    /// In this order: deny the replaced requests, record the key in the ManagedCluster, and issue a token. After an interruption,
+    /// a replaced key therefore cannot return.
+    Register {
+        /// The names of the requests that lose their approval, with the reason.
+        replaced: Vec<(String, Denial)>,
+    },
+    /// Keep the token of a registered cluster valid.
+    Maintain,
+}
+
+/// Decides about a request.
+pub fn decide(request: &Request, facts: &Facts, policy: &Policy) -> Decision {
+    match request.phase {
+        Phase::Denied => Decision::Ignore,
+        _ => admit(request, facts, policy).unwrap_or_else(Decision::Deny),
+    }
+}
+
+/// The namespaces to try for a cluster that has none yet, in order. The peer's prefix keeps all contents from being synchronized.
+pub fn namespace_candidates(request: &Request, is_peer: bool) -> Vec<String> {
+    let prefix = if is_peer { names::SYSTEM_NAMESPACE } else { "clusternet" };
+    let generated = |attempt| names::generated(prefix, &format!("{}/{attempt}", request.cluster_id));
+    match &request.profile.namespace {
+        Some(namespace) => vec![namespace.clone()],
+        None => (0..NAMESPACE_ATTEMPTS).map(generated).collect(),
+    }
+}
+
+/// Whether an admitted request may use an existing namespace that records this ID and key. The namespace of a removed cluster can
+/// still contain its Secret, so another key needs the operator's approval.
+pub fn owns_namespace(request: &Request, cluster_id: Option<&str>, key: Option<&str>) -> bool {
+    cluster_id == Some(&request.cluster_id) && (key == request.key.as_deref() || request.approval == request.key)
+}
+
+fn admit(request: &Request, facts: &Facts, policy: &Policy) -> Result<Decision, Denial> {
+    let key = request.validate(facts.is_peer)?;
+    let other_key = |key: &str| Denial::OtherKey(names::request_for_key(&request.cluster_id, key));
+    if request.phase == Phase::Approved {
+        return match facts.recorded_key.as_deref() {
+            Some(recorded) if recorded == key => Ok(Decision::Maintain),
+            Some(_) => Err(other_key(key)),
+            None => Ok(Decision::Register { replaced: Vec::new() }),
+        };
+    }
+    // Anyone can copy a public key into a second request, with other labels.
+    if let Some(original) = facts.approved.iter().find(|other| other.key == request.key) {
+        return Err(Denial::Duplicate(original.name.clone()));
+    }
+    // An approved request keeps the ID known while its ManagedCluster is missing.
+    let registered_key = facts.recorded_key.clone().or_else(|| facts.approved.first()?.key.clone());
+    let has_first_name = request.name == names::request(&request.cluster_id);
+    let needs_approval = match registered_key.as_deref() {
+        Some(registered) if registered == key => false,
+        Some(_) if has_first_name => return Err(other_key(key)),
+        Some(_) => true,
+        None if facts.clusters >= policy.clusters_max => return Err(Denial::TooManyClusters(policy.clusters_max)),
+        None => !(policy.auto_approve && has_first_name),
+    };
+    if !needs_approval || request.approval.as_deref() == Some(key) {
+        let replaced = |other: &Request| (other.name.clone(), other_key(other.key.as_deref().unwrap_or_default()));
+        Ok(Decision::Register { replaced: facts.approved.iter().map(replaced).collect() })
+    } else if request.phase == Phase::New && facts.pending >= policy.pending_max {
+        Err(Denial::TooManyPending(policy.pending_max))
+    } else {
+        Ok(Decision::Wait { registered_key })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: &str = "00000000-0000-4000-8000-000000000001";
+    const AUTO: Policy = Policy { auto_approve: true, clusters_max: CLUSTERS_MAX, pending_max: PENDING_MAX };
+    const MANUAL: Policy = Policy { auto_approve: false, ..AUTO };
+    const REGISTER: Decision = Decision::Register { replaced: Vec::new() };
+    const WAIT: Decision = Decision::Wait { registered_key: None };
+
+    fn first(phase: Phase) -> Request {
+        Request { name: names::request(ID), cluster_id: ID.into(), key: Some("a".into()), phase, ..Request::default() }
+    }
+
+    #[test]
+    fn a_full_hub_denies_only_new_clusters() {
+        let (new, facts) = (first(Phase::New), |clusters| Facts { clusters, ..Facts::default() });
+        assert_eq!(decide(&new, &facts(1_999), &AUTO), REGISTER);
+        assert_eq!(decide(&new, &facts(2_000), &AUTO), Decision::Deny(Denial::TooManyClusters(2_000)));
+        assert_eq!(decide(&new, &Facts { recorded_key: Some("a".into()), ..facts(2_000) }, &MANUAL), REGISTER);
+    }
+
+    #[test]
+    fn a_full_queue_denies_only_requests_that_would_join_it() {
+        let (new, facts) = (first(Phase::New), |pending| Facts { pending, ..Facts::default() });
+        assert_eq!(decide(&new, &facts(499), &MANUAL), WAIT);
+        assert_eq!(decide(&new, &facts(500), &MANUAL), Decision::Deny(Denial::TooManyPending(500)));
+        assert_eq!(decide(&first(Phase::Pending), &facts(500), &MANUAL), WAIT);
+        assert_eq!(decide(&new, &facts(500), &AUTO), REGISTER);
+    }
+
+    #[test]
+    fn an_approval_names_the_key_and_is_used_once() {
+        let approved = |phase, key: &str| Request { approval: Some(key.into()), ..first(phase) };
+        assert_eq!(decide(&approved(Phase::Pending, "b"), &Facts::default(), &MANUAL), WAIT);
+        assert_eq!(decide(&approved(Phase::Pending, "a"), &Facts::default(), &MANUAL), REGISTER);
+        let replaced = Facts { recorded_key: Some("b".into()), ..Facts::default() };
+        assert!(matches!(
+            decide(&approved(Phase::Approved, "a"), &replaced, &AUTO),
+            Decision::Deny(Denial::OtherKey(_))
+        ));
+    }
+
+    #[test]
+    fn the_namespace_of_a_removed_cluster_needs_its_key_or_an_approval() {
+        let (new, approved) = (first(Phase::New), Request { approval: Some("a".into()), ..first(Phase::Pending) });
+        assert!(owns_namespace(&new, Some(ID), Some("a")) && owns_namespace(&approved, Some(ID), Some("b")));
+        assert!(!owns_namespace(&new, Some(ID), Some("b")) && !owns_namespace(&approved, None, Some("a")));
+    }
+}

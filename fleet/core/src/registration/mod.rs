@@ -1,0 +1,10 @@
+//! The registration of a child: the hub's and the agent's decisions about a request.
+
+pub mod agent;
+mod denial;
+pub mod hub;
+mod request;
+pub mod token;
+
+pub use denial::{CLUSTER_LABELS_MAX, CLUSTER_NAME_MAX, Denial};
+pub use request::{Phase, Profile, Request};

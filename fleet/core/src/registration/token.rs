@@ -1,0 +1,40 @@
+//! The time at which the hub renews a cluster's token.
+//!
+//! The hub remembers its tokens only in memory. A new leader, and the hub of a promoted cluster, therefore renew all at once.
+
+use std::time::Duration;
+
+/// A silent agent may have lost its access, for example through a new signing key or a deleted service account.
+const SILENT_RENEWAL: Duration = Duration::from_secs(5 * 60);
+
+/// A token that this leader has issued.
+#[derive(Clone, Copy, Debug)]
+pub struct Issued {
+    /// The time of the TokenRequest, on a monotonic clock.
+    pub at_ms: u64,
+    /// The lifetime that the API server granted.
+    pub lifetime: Duration,
+}
+
+impl Issued {
+    /// The time until the token must be renewed; `None` if that is due.
+    pub fn renew_in(&self, now_ms: u64, is_silent: bool) -> Option<Duration> {
+        let regular = self.lifetime * 2 / 3;
+        let after = if is_silent { regular.min(SILENT_RENEWAL) } else { regular };
+        after.checked_sub(Duration::from_millis(now_ms.saturating_sub(self.at_ms))).filter(|rest| !rest.is_zero())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_is_renewed_after_two_thirds_or_when_its_agent_is_silent() {
+        const HOUR_MS: u64 = 3_600_000;
+        let issued = Issued { at_ms: HOUR_MS, lifetime: Duration::from_hours(24) };
+        assert_eq!(issued.renew_in(17 * HOUR_MS - 1, false), Some(Duration::from_millis(1)));
+        assert_eq!(issued.renew_in(17 * HOUR_MS, false), None);
+        assert_eq!(issued.renew_in(HOUR_MS, true), Some(SILENT_RENEWAL));
+    }
+}
