@@ -1,0 +1,103 @@
+//! Keeps the hub's copies of the ManagedClusters and their heartbeats current.
+
+use std::fmt::Debug;
+use std::pin::pin;
+use std::time::Duration;
+
+use common_runtime::{clock, retry};
+use etcd_sync_fleet_api::cluster::Lease;
+use etcd_sync_fleet_api::{ManagedCluster, StateLog};
+use etcd_sync_fleet_core::names;
+use futures_util::StreamExt;
+use k8s_openapi::jiff::Timestamp;
+use kube::runtime::reflector::ObjectRef;
+use kube::runtime::reflector::store::Writer;
+use kube::runtime::watcher::{Config, Event};
+use kube::runtime::{WatchStreamExt, utils, watcher};
+use kube::{Api, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
+
+use crate::context::Hub;
+
+/// The pauses of a failing watch. kube's own grow to a minute, which would delay a failover.
+pub struct WatchBackoff(retry::Backoff);
+
+/// Fills the store behind [`Hub::clusters`]. Never returns.
+pub async fn follow_clusters(hub: &Hub, mut writer: Writer<ManagedCluster>) {
+    let store = writer.as_reader();
+    let identity = |cluster: &ManagedCluster| (cluster.spec.cluster_id.clone(), cluster.user_name());
+    let on_event = |event: Event<ManagedCluster>| {
+        let may_revoke = match &event {
+            Event::Apply(new) => {
+                store.get(&ObjectRef::from_obj(new)).is_some_and(|old| identity(&old) != identity(new))
+            }
+            Event::Delete(cluster) => {
+                hub.heartbeats().forget(&cluster.namespace().unwrap_or_default());
+                true
+            }
+            Event::InitDone => true,
+            Event::Init | Event::InitApply(_) => false,
+        };
+        writer.apply_watcher_event(&event);
+        if may_revoke {
+            hub.revocations.send_replace(());
+        }
+    };
+    follow(hub, Config::default(), on_event).await;
+}
+
+/// Records the renewals of the agents' Leases. Never returns.
+pub async fn follow_heartbeats(hub: &Hub) {
+    let on_event = |event| {
+        if let Event::Apply(lease) | Event::InitApply(lease) = event {
+            observe(hub, &lease);
+        }
+    };
+    follow(hub, Config::default().fields(&format!("metadata.name={}", names::AGENT_LEASE)), on_event).await;
+}
+
+/// Records the state of one Lease.
+pub fn observe(hub: &Hub, lease: &Lease) {
+    if let (Some(namespace), Some(renewed)) = (&lease.metadata.namespace, &lease.spec.renew_time) {
+        hub.heartbeats().observe(namespace, renewed.0, Timestamp::now(), clock::elapsed_ms());
+    }
+}
+
+impl Default for WatchBackoff {
+    fn default() -> WatchBackoff {
+        WatchBackoff(retry::Backoff::exponential(Duration::from_millis(500), Duration::from_secs(5)))
+    }
+}
+
+impl Iterator for WatchBackoff {
+    type Item = Duration;
+
+    fn next(&mut self) -> Option<Duration> {
+        Some(self.0.next_pause())
+    }
+}
+
+impl utils::Backoff for WatchBackoff {
+    fn reset(&mut self) {
+        self.0.reset();
+    }
+}
+
+async fn follow<K>(hub: &Hub, config: Config, mut on_event: impl FnMut(Event<K>))
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+{
+    let mut events = pin!(watcher(Api::<K>::all(hub.client.clone()), config).backoff(WatchBackoff::default()));
+    let mut log = StateLog::default();
+    while let Some(event) = events.next().await {
+        match event {
+            // This event precedes every attempt to list, so it is no success.
+            Ok(Event::Init) => on_event(Event::Init),
+            Ok(event) => {
+                log.success();
+                on_event(event);
+            }
+            Err(error) => log.failure(format!("cannot watch {}: {error}; run `etcd-sync-hub check`", K::plural(&()))),
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Labels the leader's pod, so that the hub's Service sends traffic only to it.
+
+use std::future::pending;
+use std::time::Duration;
+
+use anyhow::Result;
+use common_kube::request;
+use etcd_sync_fleet_api::StateLog;
+use etcd_sync_fleet_core::names::LEADER_LABEL;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::{Api, ResourceExt};
+use serde_json::json;
+use tokio::time::sleep;
+
+use crate::context::Hub;
+
+const REPAIR_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Keeps the label correct if `POD_NAME` is set. The pods are in `POD_NAMESPACE`, or else in `namespace`. Never returns.
+pub async fn run(hub: &Hub, namespace: &str) {
+    let Ok(own) = std::env::var("POD_NAME") else { return pending().await };
+    let pods = Api::namespaced(hub.client.clone(), std::env::var("POD_NAMESPACE").as_deref().unwrap_or(namespace));
+    let (mut leading, mut log) = (hub.leading.subscribe(), StateLog::default());
+    loop {
+        let is_leader = *leading.borrow_and_update();
+        let round = async {
+            log.record(repair(&pods, &own, is_leader).await);
+            sleep(REPAIR_INTERVAL).await;
+        };
+        tokio::select! {
+            () = round => {}
+            _ = leading.changed() => {}
+        }
+    }
+}
+
+/// The leader also removes the label from other pods, because a leader that crashed cannot remove its own.
+async fn repair(pods: &Api<Pod>, own: &str, is_leader: bool) -> Result<()> {
+    let selector = ListParams::default().labels(&format!("{LEADER_LABEL}=true"));
+    let labelled = request("parent", "list the hub's pods", pods.list_metadata(&selector)).await?;
+    let labelled: Vec<String> = labelled.iter().map(ResourceExt::name_any).collect();
+    if labelled.iter().any(|name| name == own) != is_leader {
+        set_label(pods, own, is_leader).await?;
+    }
+    for other in labelled.iter().filter(|name| is_leader && *name != own) {
+        set_label(pods, other, false).await?;
+    }
+    Ok(())
+}
+
+async fn set_label(pods: &Api<Pod>, name: &str, is_leader: bool) -> Result<()> {
+    let patch = Patch::Merge(json!({"metadata": {"labels": {LEADER_LABEL: is_leader.then_some("true")}}}));
+    request("parent", &format!("label the pod {name}"), pods.patch_metadata(name, &PatchParams::default(), &patch))
+        .await?;
+    Ok(())
+}

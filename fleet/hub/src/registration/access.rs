@@ -1,0 +1,121 @@
+//! A child's service account, its permissions and its tokens.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use common_kube::Cluster;
+use etcd_sync_fleet_api::ManagedCluster;
+use etcd_sync_fleet_core::names;
+use etcd_sync_fleet_core::registration::agent::request_names;
+use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
+use k8s_openapi::api::core::v1::{Namespace, ServiceAccount};
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
+use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
+use kube::{Api, Resource, ResourceExt};
+use serde_json::{Value, json};
+
+/// The Role and the RoleBinding in the dedicated namespace.
+const ROLE: &str = "clusternet-agent";
+const CLUSTERS: &str = "clusters.clusternet.io";
+const MANAGE: [&str; 7] = ["get", "list", "watch", "create", "update", "patch", "delete"];
+
+/// The access of one registered cluster to the parent.
+pub struct Access<'a> {
+    pub parent: &'a Cluster,
+    pub namespace: &'a Namespace,
+    pub cluster: &'a ManagedCluster,
+}
+
+#[derive(Clone, Copy)]
+enum Scope {
+    Namespace,
+    Cluster,
+}
+
+impl Access<'_> {
+    /// Creates or repairs the service account and its rules, and deletes the accounts of replaced keys.
+    pub async fn grant(&self, fingerprint: &str) -> Result<()> {
+        let (id, account) = (&self.cluster.spec.cluster_id, self.cluster.service_account());
+        let binding = |kind: &str, name: &str| {
+            json!({
+                "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": name},
+                "subjects": [{"kind": "ServiceAccount", "namespace": self.namespace.name_any(), "name": account}],
+            })
+        };
+        let cluster_role = names::request(id);
+        self.apply::<ServiceAccount>(Scope::Namespace, &account, json!({})).await?;
+        self.apply::<Role>(Scope::Namespace, ROLE, namespace_rules()).await?;
+        self.apply::<RoleBinding>(Scope::Namespace, ROLE, binding("Role", ROLE)).await?;
+        self.apply::<ClusterRole>(Scope::Cluster, &cluster_role, cluster_rules(id, fingerprint)).await?;
+        self.apply::<ClusterRoleBinding>(Scope::Cluster, &cluster_role, binding("ClusterRole", &cluster_role)).await?;
+        if self.cluster.is_cluster_local() {
+            // Kubernetes adds this account to every namespace, and it would be synchronized without the label.
+            self.apply::<ServiceAccount>(Scope::Namespace, "default", json!({})).await?;
+        }
+        let replaced = ListParams::default()
+            .labels(&format!("{}={id}", names::CLUSTER_ID_LABEL))
+            .fields(&format!("metadata.name!={account},metadata.name!=default"));
+        let (accounts, params) = (self.accounts(), DeleteParams::default());
+        self.parent.request("delete replaced service accounts", accounts.delete_collection(&params, &replaced)).await?;
+        Ok(())
+    }
+
+    /// Requests a token, and returns it with its lifetime, which the API server may have shortened.
+    pub async fn token(&self, lifetime: Duration) -> Result<(String, Duration)> {
+        let spec =
+            TokenRequestSpec { expiration_seconds: Some(lifetime.as_secs() as i64), ..TokenRequestSpec::default() };
+        let request = TokenRequest { spec: Some(spec), ..TokenRequest::default() };
+        let (accounts, name, params) = (self.accounts(), self.cluster.service_account(), PostParams::default());
+        let response =
+            self.parent.request("request a token", accounts.create_token_request(&name, &params, &request)).await?;
+        let token = response.status.and_then(|status| status.token).context("the API server returned no token")?;
+        let granted = response.spec.and_then(|spec| spec.expiration_seconds);
+        Ok((token, granted.map_or(lifetime, |seconds| Duration::from_secs(seconds.unsigned_abs()))))
+    }
+
+    fn accounts(&self) -> Api<ServiceAccount> {
+        Api::namespaced(self.parent.client(), &self.namespace.name_any())
+    }
+
+    async fn apply<K: Resource<DynamicType = ()>>(&self, scope: Scope, name: &str, content: Value) -> Result<()> {
+        let resource = ApiResource::erase::<K>(&());
+        let mut object = DynamicObject::new(name, &resource).data(content);
+        *object.labels_mut() = names::labels(&self.cluster.spec.cluster_id, self.cluster.is_cluster_local());
+        let api: Api<DynamicObject> = match scope {
+            Scope::Namespace => Api::namespaced_with(self.parent.client(), &self.namespace.name_any(), &resource),
+            Scope::Cluster => {
+                // Deleting the dedicated namespace then removes everything.
+                object.owner_references_mut().extend(self.namespace.owner_ref(&()));
+                Api::all_with(self.parent.client(), &resource)
+            }
+        };
+        let (what, params) =
+            (format!("apply the {} {name}", resource.kind), PatchParams::apply(names::FIELD_MANAGER).force());
+        self.parent.request(&what, api.patch(name, &params, &Patch::Apply(object))).await?;
+        Ok(())
+    }
+}
+
+fn namespace_rules() -> Value {
+    json!({"rules": [
+        {"apiGroups": [CLUSTERS], "resources": ["managedclusters"], "verbs": ["get", "list", "watch"]},
+        {"apiGroups": [CLUSTERS], "resources": ["managedclusters/status"], "verbs": ["get", "update", "patch"]},
+        {"apiGroups": ["fleet.etcd-sync.io"], "resources": ["links"], "verbs": MANAGE},
+        {"apiGroups": ["fleet.etcd-sync.io"], "resources": ["links/status"], "verbs": ["get", "update", "patch"]},
+        {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": MANAGE},
+        {"apiGroups": ["", "events.k8s.io"], "resources": ["events"], "verbs": MANAGE},
+        // A rule with a name allows `create` only through server-side apply.
+        {
+            "apiGroups": [""], "resources": ["secrets"], "resourceNames": [names::DEPLOYER_SECRET],
+            "verbs": ["get", "create", "update", "patch", "delete"],
+        },
+    ]})
+}
+
+fn cluster_rules(id: &str, fingerprint: &str) -> Value {
+    let requests = request_names(id, fingerprint);
+    json!({"rules": [
+        {"apiGroups": [CLUSTERS], "resources": ["clusterregistrationrequests"], "resourceNames": requests, "verbs": ["get"]},
+        {"apiGroups": ["proxies.clusternet.io"], "resources": ["sockets"], "resourceNames": [id], "verbs": ["get"]},
+    ]})
+}

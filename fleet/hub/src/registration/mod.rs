@@ -1,0 +1,64 @@
+//! The controller of ClusterRegistrationRequests.
+
+mod access;
+mod args;
+mod provision;
+mod reconcile;
+mod requests;
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::Arc;
+
+pub use args::RegistrationArgs;
+use common_kube::Cluster;
+use etcd_sync_fleet_api::{ClusterRegistrationRequest, StateLog};
+use futures_util::{StreamExt, stream};
+use kube::Api;
+use kube::runtime::{Controller, controller, watcher};
+use reconcile::Reconciler;
+
+use crate::cache::WatchBackoff;
+use crate::context::Hub;
+
+/// The number of tokens that are renewed at once.
+const CONCURRENCY: u16 = 16;
+
+/// Runs the controller. A role change cancels its writes and restarts it, so a promotion renews all tokens. Never returns.
+pub async fn run(args: &RegistrationArgs, hub: &Hub, parent: &Cluster) {
+    let mut writable = hub.writable.subscribe();
+    loop {
+        tokio::select! {
+            biased;
+            _ = writable.changed() => {}
+            () = control(args, hub, parent) => {}
+        }
+    }
+}
+
+async fn control(args: &RegistrationArgs, hub: &Hub, parent: &Cluster) {
+    let revocations = stream::unfold(hub.revocations.subscribe(), |mut receiver| async move {
+        receiver.changed().await.ok().map(|()| ((), receiver))
+    });
+    let controller =
+        Controller::new(Api::<ClusterRegistrationRequest>::all(hub.client.clone()), watcher::Config::default())
+            .with_config(controller::Config::default().concurrency(CONCURRENCY))
+            .trigger_backoff(WatchBackoff::default())
+            .reconcile_all_on(revocations);
+    let reconciler = Arc::new(Reconciler::new(args.clone(), hub.clone(), parent.clone(), controller.store()));
+    let mut results = pin!(controller.run(
+        |request, reconciler: Arc<Reconciler>| async move { Ok(reconciler.reconcile(&request).await) },
+        |_, never: &Infallible, _| match *never {},
+        reconciler.clone(),
+    ));
+    let mut log = StateLog::default();
+    while let Some(result) = results.next().await {
+        match result {
+            Err(controller::Error::QueueError(error)) => {
+                log.failure(format!("cannot watch registration requests: {error}; run `etcd-sync-hub check`"));
+            }
+            Err(controller::Error::ObjectNotFound(deleted)) => reconciler.forget(&deleted.name),
+            _ => _ = log.success(),
+        }
+    }
+}

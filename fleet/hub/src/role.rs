@@ -1,0 +1,95 @@
+//! Decides from the role ConfigMap whether the hub may write synchronized objects.
+
+use std::future::pending;
+use std::time::Duration;
+
+use common_kube::role::{self, Observation};
+use etcd_sync_fleet_api::{StateLog, flags};
+use k8s_openapi::jiff::Timestamp;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tracing::info;
+
+use crate::context::Hub;
+
+/// Unlike a watch, a read cannot go silent or back off during a promotion.
+const READ_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The flags of a hub in a pair.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Role")]
+pub struct RoleArgs {
+    /// Where to read the cluster's role. Default: configmap if --role-namespace or --peer-cluster-id is set, otherwise none
+    #[arg(long, value_name = "SOURCE")]
+    role_from: Option<RoleFrom>,
+    /// Namespace of the catalog, which publishes the ConfigMap etcd-sync-role. Default: clusterpedia-system
+    #[arg(long, value_name = "NAMESPACE", value_parser = flags::namespace)]
+    role_namespace: Option<String>,
+    /// ID of the other cluster of this pair. It is served under every role, and its objects are not synchronized
+    #[arg(long, value_name = "ID", value_parser = flags::cluster_id)]
+    pub peer_cluster_id: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum RoleFrom {
+    /// Write only while the ConfigMap etcd-sync-role allows it
+    Configmap,
+    /// The cluster is not part of a pair
+    None,
+}
+
+impl RoleArgs {
+    /// The namespace of the role ConfigMap; `None` outside a pair.
+    pub fn namespace(&self) -> Option<&str> {
+        let is_implied = self.role_namespace.is_some() || self.peer_cluster_id.is_some();
+        let is_pair = self.role_from.map_or(is_implied, |source| source == RoleFrom::Configmap);
+        is_pair.then(|| self.role_namespace.as_deref().unwrap_or("clusterpedia-system"))
+    }
+}
+
+/// Keeps [`Hub::writable`] current. Never returns.
+pub async fn follow(hub: &Hub, args: &RoleArgs) {
+    let Some(namespace) = args.namespace() else {
+        hub.writable.send_replace(true);
+        return pending().await;
+    };
+    let (sender, mut latest) = watch::channel(None);
+    let read = async {
+        let (what, mut log) = (format!("read the ConfigMap {namespace}/{}", role::NAME), StateLog::default());
+        loop {
+            let result = common_kube::request("parent", &what, role::read(hub.client.clone(), namespace)).await;
+            if let Some(seen) = log.record(result) {
+                sender.send_replace(seen);
+            }
+            sleep(READ_INTERVAL).await;
+        }
+    };
+    // An observation also ages while a read hangs.
+    let evaluate = async {
+        let mut logged = None;
+        loop {
+            let _ = timeout(READ_INTERVAL, latest.changed()).await;
+            let seen = latest.borrow().clone();
+            let allowed = seen.as_ref().is_some_and(|seen| seen.allows_writes(Timestamp::now()));
+            hub.writable.send_if_modified(|writable| std::mem::replace(writable, allowed) != allowed);
+            let state = describe(seen.as_ref(), namespace).unwrap_or_else(|problem| problem);
+            if logged.as_ref() != Some(&state) {
+                info!("{state}; writing {}", if allowed { "all objects" } else { "only cluster-local objects" });
+                logged = Some(state);
+            }
+        }
+    };
+    tokio::join!(read, evaluate);
+}
+
+/// Names the role, or the reason why it is unknown.
+pub fn describe(seen: Option<&Observation>, namespace: &str) -> Result<String, String> {
+    let problem = match seen {
+        Some(seen) if Timestamp::now().duration_since(seen.observed_at).unsigned_abs() <= role::AGE_MAX => {
+            return Ok(format!("the cluster's role is {:?}", seen.role));
+        }
+        Some(_) => "stale",
+        None => "missing",
+    };
+    Err(format!("the role in the ConfigMap {namespace}/{} is {problem}; check that the catalog runs there", role::NAME))
+}
