@@ -1,1 +1,13 @@
 //! Registers its cluster with a parent, reports its state, and opens the tunnel.
+
+mod cli;
+mod context;
+mod link;
+mod parent;
+mod run;
+mod status;
+mod storage;
+mod tunnel;
+mod url;
+
+pub use cli::{command_line, run};

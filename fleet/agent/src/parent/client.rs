@@ -1,0 +1,78 @@
+//! Clients of the parent's API server, and the kinds of failure that the agent distinguishes.
+
+use std::time::Duration;
+
+use common_text::causes;
+use kube::{Client, Config};
+use tokio::time::timeout;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// A site that has failed may drop packets, and must not delay the move to the other site for long.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The reason why a round with the parent failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// The agent's own settings cannot be read or used.
+    #[error("{0}")]
+    Settings(String),
+    /// The parent did not respond, or reported an error of its own.
+    #[error("the parent is unreachable: {0}; check its URL and the network")]
+    Unreachable(String),
+    /// The parent's certificate is not trusted.
+    #[error(
+        "TLS error: {0}. The parent's certificate must name the host of its URL, and --cluster-reg-ca-file or \
+         --cluster-reg-ca-hash must list the CA of each of its sites"
+    )]
+    Tls(String),
+    /// The API server or the hub has refused.
+    #[error("{0}")]
+    Refused(String),
+    /// The hub or the operator must act first.
+    #[error("{0}")]
+    Waiting(String),
+}
+
+/// The verification of the parent's certificate.
+pub enum Trust {
+    /// Only these CA certificates (DER) are trusted.
+    Pinned(Vec<Vec<u8>>),
+    /// Any certificate is accepted. This is only for reading the published CA.
+    Unverified,
+}
+
+/// Creates a client with its own connections. An empty token makes it anonymous.
+pub fn client(url: &str, trust: Trust, token: &str) -> Result<Client, Failure> {
+    let mut config =
+        Config::new(url.parse().map_err(|error| Failure::Settings(format!("invalid parent URL: {error}")))?);
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    config.auth_info.token = (!token.is_empty()).then(|| token.to_owned().into());
+    (config.root_cert, config.accept_invalid_certs) = match trust {
+        Trust::Pinned(certificates) => (Some(certificates), false),
+        Trust::Unverified => (Some(Vec::new()), true),
+    };
+    common_kube::low_latency_client(config)
+        .map_err(|error| Failure::Refused(format!("cannot use the credentials for the parent: {}", causes(&error))))
+}
+
+/// Awaits a response. `what` completes "the parent refused to …".
+pub async fn call<T>(what: &str, response: impl Future<Output = kube::Result<T>>) -> Result<T, Failure> {
+    let silent = |_| Failure::Unreachable(format!("no response within {REQUEST_TIMEOUT:?}"));
+    timeout(REQUEST_TIMEOUT, response).await.map_err(silent)?.map_err(|error| match error {
+        kube::Error::Api(status) => {
+            let text = format!("{} ({})", status.message.trim(), status.code);
+            match status.code {
+                429 | 500.. => Failure::Unreachable(text),
+                _ => Failure::Refused(format!("the parent refused to {what}: {text}")),
+            }
+        }
+        other => {
+            // The TLS error is inside several I/O errors, which do not expose it as a source.
+            let text = causes(&other);
+            match text.find("invalid peer certificate") {
+                Some(start) => Failure::Tls(text[start..].to_owned()),
+                None => Failure::Unreachable(text.trim_start_matches("ServiceError: ").to_owned()),
+            }
+        }
+    })
+}

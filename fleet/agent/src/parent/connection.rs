@@ -1,0 +1,178 @@
+//! The loop that keeps the agent registered.
+
+use std::mem::discriminant;
+use std::time::{Duration, Instant};
+
+use common_runtime::pem;
+use common_runtime::retry::Backoff;
+use etcd_sync_fleet_api::StateLog;
+use kube::Client;
+use tokio::time::sleep;
+use tracing::info;
+
+use super::args::{ParentArgs, Settings};
+use super::client::{Failure, Trust, client};
+use super::register::{self, Grant};
+use super::report::Reporter;
+use super::trust;
+use crate::storage::{Credentials, Identity, Storage};
+
+const RETRY_FIRST: Duration = Duration::from_millis(500);
+const RETRY_UNREACHABLE: Duration = Duration::from_secs(5);
+const RETRY_REFUSED: Duration = Duration::from_secs(30);
+
+/// The state of the leading agent.
+pub struct Connection<'a> {
+    args: &'a ParentArgs,
+    storage: Storage,
+    identity: Identity,
+    reporter: Reporter,
+    settings: Settings,
+    credentials: Credentials,
+    /// Failures that do not stop the heartbeats.
+    settings_log: StateLog,
+    renewal_log: StateLog,
+}
+
+impl<'a> Connection<'a> {
+    pub fn new(
+        args: &'a ParentArgs,
+        storage: Storage,
+        identity: Identity,
+        credentials: Credentials,
+        reporter: Reporter,
+    ) -> Self {
+        let (settings, settings_log, renewal_log) = Default::default();
+        Connection { args, storage, identity, reporter, settings, credentials, settings_log, renewal_log }
+    }
+
+    /// Registers and sends heartbeats. Never returns.
+    pub async fn run(mut self) {
+        let (mut log, mut storage_log) = (StateLog::default(), StateLog::default());
+        let (mut saved, mut open, mut retry) = (self.credentials.clone(), None, None);
+        loop {
+            let started = Instant::now();
+            // After a switchover, the old site still responds. Only a new connection follows the parent's domain name, so
+            // each one carries only two heartbeats.
+            let result = match open.take() {
+                Some(client) => self.report(&client).await,
+                None => self.connect().await.map(|client| open = Some(client)),
+            };
+            if saved != self.credentials && storage_log.record(self.storage.save(&self.credentials).await).is_some() {
+                saved = self.credentials.clone();
+            }
+            let Err(failure) = result else {
+                if log.success() {
+                    info!("the parent accepts heartbeats");
+                }
+                retry = None;
+                self.reporter.due(started).await;
+                continue;
+            };
+            log.failure(&failure);
+            let (kind, max) = (
+                discriminant(&failure),
+                if matches!(failure, Failure::Refused(_)) { RETRY_REFUSED } else { RETRY_UNREACHABLE },
+            );
+            retry = retry.filter(|(earlier, _)| *earlier == kind);
+            let (_, backoff) = retry.get_or_insert_with(|| (kind, Backoff::exponential(RETRY_FIRST, max)));
+            sleep(backoff.next_pause().min(max)).await;
+        }
+    }
+
+    /// Verifies the parent on a new connection, and sends a heartbeat.
+    async fn connect(&mut self) -> Result<Client, Failure> {
+        self.reload_settings().await?;
+        let known = trust::pinned(&self.settings, &self.credentials.ca);
+        self.credentials.ca = pem::encode(&known);
+        if !known.is_empty() {
+            match self.authenticate().await {
+                // This may be another site, whose CA is pinned only by its hash.
+                Err(Failure::Tls(_)) if !self.settings.ca_hashes.is_empty() => {}
+                result => return result,
+            }
+        }
+        self.credentials.ca = pem::encode(&trust::discover(&self.settings, known).await?);
+        self.authenticate().await
+    }
+
+    /// Keeps the previous settings if the new ones are invalid.
+    async fn reload_settings(&mut self) -> Result<(), Failure> {
+        match self.args.settings(&self.storage).await {
+            Ok(settings) => {
+                self.settings_log.success();
+                self.settings = settings;
+            }
+            Err(error) if self.settings.url.is_empty() => return Err(Failure::Settings(error.to_string())),
+            Err(error) => self.settings_log.failure(format!("{error}; keeping the previous settings")),
+        }
+        if self.credentials.url != self.settings.url {
+            info!(url = self.settings.url, "registering with a new parent");
+            self.credentials = Credentials { url: self.settings.url.clone(), ..Credentials::default() };
+            self.reporter.end_session();
+        }
+        Ok(())
+    }
+
+    /// Tries the stored token, and then the registration token. A refused token is kept until there is another, because an API
+    /// server that has just started can refuse a valid one.
+    async fn authenticate(&mut self) -> Result<Client, Failure> {
+        if !self.credentials.token.is_empty() {
+            match self.report_with_stored_token().await {
+                Ok(client) => return Ok(self.renew(client).await),
+                Err(Failure::Refused(_) | Failure::Waiting(_)) => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        let grant = self.register().await?;
+        self.adopt(grant);
+        self.report_with_stored_token().await
+    }
+
+    /// Picks up a renewed token, or recreates a deleted request. Returns the client for the next heartbeat.
+    async fn renew(&mut self, client: Client) -> Client {
+        let result = match self.obtain(client.clone()).await {
+            Err(Failure::Refused(_)) => self.register().await,
+            result => result,
+        };
+        match self.renewal_log.record(result.map_err(|failure| format!("cannot renew the token: {failure}"))) {
+            Some(grant) if grant.token != self.credentials.token => {
+                self.adopt(grant);
+                self.client(&self.credentials.token).unwrap_or(client)
+            }
+            _ => client,
+        }
+    }
+
+    async fn register(&self) -> Result<Grant, Failure> {
+        if self.settings.token.is_empty() {
+            let advice = "set regToken in the registration Secret, or --cluster-reg-token";
+            return Err(Failure::Settings(format!("a registration token is needed; {advice}")));
+        }
+        self.obtain(self.client(&self.settings.token)?).await
+    }
+
+    async fn obtain(&self, client: Client) -> Result<Grant, Failure> {
+        register::obtain(client, &self.identity, self.args.spec(&self.identity.cluster_id)).await
+    }
+
+    fn adopt(&mut self, grant: Grant) {
+        if grant.token != self.credentials.token {
+            info!("received a new token");
+        }
+        (self.credentials.token, self.credentials.namespace) = (grant.token, grant.namespace);
+    }
+
+    async fn report_with_stored_token(&mut self) -> Result<Client, Failure> {
+        let client = self.client(&self.credentials.token)?;
+        self.report(&client).await.map(|()| client)
+    }
+
+    async fn report(&mut self, client: &Client) -> Result<(), Failure> {
+        self.reporter.report(client, &self.identity.cluster_id, &self.credentials.namespace).await
+    }
+
+    fn client(&self, token: &str) -> Result<Client, Failure> {
+        client(&self.settings.url, Trust::Pinned(trust::pinned(&self.settings, &self.credentials.ca)), token)
+    }
+}

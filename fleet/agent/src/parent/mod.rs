@@ -1,0 +1,12 @@
+//! The agent's relationship with its parent: trust, registration, credentials and heartbeats.
+
+mod args;
+mod client;
+mod connection;
+mod register;
+mod report;
+mod trust;
+
+pub use args::ParentArgs;
+pub use connection::Connection;
+pub use report::Reporter;

@@ -1,0 +1,140 @@
+//! Sends heartbeats and the status to the parent, and publishes the session that they confirm.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use etcd_sync_fleet_api::ManagedCluster;
+use etcd_sync_fleet_api::cluster::{Lease, ManagedClusterStatus, READY};
+use etcd_sync_fleet_core::names;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::{Api, Client, ResourceExt};
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
+use tracing::info;
+
+use super::client::{Failure, call};
+use crate::context::Session;
+use crate::status::StatusArgs;
+
+/// Refusals that the tunnel or the Link report start at most one round in this time.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
+
+/// Writes the Lease and the status in the dedicated namespace.
+pub struct Reporter {
+    args: StatusArgs,
+    latest: watch::Receiver<Option<ManagedClusterStatus>>,
+    written_at: Option<Instant>,
+    api_server: String,
+    sessions: watch::Sender<Option<Session>>,
+    current: Option<(Site, watch::Sender<Client>)>,
+    refusals: Arc<Notify>,
+}
+
+/// A change of these values starts a new session.
+#[derive(PartialEq)]
+struct Site {
+    /// Leases are not synchronized, so each site of a pair has its own.
+    lease_uid: Option<String>,
+    cluster_local: bool,
+}
+
+impl Reporter {
+    /// `latest` has the collected status, and `api_server` is the `host:port` of the child's API server.
+    pub fn new(
+        args: &StatusArgs,
+        latest: watch::Receiver<Option<ManagedClusterStatus>>,
+        api_server: String,
+    ) -> Reporter {
+        let (args, sessions) = (args.clone(), watch::Sender::new(None));
+        Reporter { args, latest, written_at: None, api_server, sessions, current: None, refusals: Arc::default() }
+    }
+
+    /// The current session. It outlasts failures, so that a working tunnel stays open.
+    pub fn sessions(&self) -> watch::Receiver<Option<Session>> {
+        self.sessions.subscribe()
+    }
+
+    /// Ends the session with a former parent.
+    pub(super) fn end_session(&mut self) {
+        self.current = None;
+        self.sessions.send_replace(None);
+    }
+
+    /// Waits until the next heartbeat is due, the status has changed, or a request was refused.
+    pub(super) async fn due(&mut self, last_round: Instant) {
+        let refused = async {
+            sleep(REFUSAL_PAUSE).await;
+            self.refusals.notified().await;
+        };
+        tokio::select! {
+            () = sleep(self.interval().saturating_sub(last_round.elapsed())) => {}
+            Ok(()) = self.latest.changed() => {}
+            () = refused => {}
+        }
+    }
+
+    /// Renews the Lease, and writes the status if the parent has another one or an old one.
+    pub(super) async fn report(&mut self, client: &Client, id: &str, namespace: &str) -> Result<(), Failure> {
+        let clusters = Api::<ManagedCluster>::namespaced(client.clone(), namespace);
+        let found = call("read the ManagedCluster", clusters.list(&ListParams::default())).await?;
+        let missing = || Failure::Waiting("the ManagedCluster is missing; registering again".to_owned());
+        let cluster = found.into_iter().find(|cluster| cluster.spec.cluster_id == id).ok_or_else(missing)?;
+
+        let mut lease = Lease::default();
+        lease.metadata.name = Some(names::AGENT_LEASE.to_owned());
+        lease.metadata.labels = Some(names::labels(id, cluster.is_cluster_local()));
+        lease.spec.holder_identity = Some(id.to_owned());
+        lease.spec.lease_duration_seconds =
+            Some((3 * self.args.cluster_heartbeat_frequency).as_secs_f64().ceil() as i32);
+        lease.spec.renew_time = Some(MicroTime(Timestamp::now()));
+        let (leases, params) =
+            (Api::<Lease>::namespaced(client.clone(), namespace), PatchParams::apply(names::FIELD_MANAGER).force());
+        let lease = call("renew the Lease", leases.patch(names::AGENT_LEASE, &params, &Patch::Apply(lease))).await?;
+
+        self.publish(client, &cluster, Site { lease_uid: lease.uid(), cluster_local: cluster.is_cluster_local() });
+        self.write_status(&clusters, cluster).await
+    }
+
+    fn interval(&self) -> Duration {
+        self.args.cluster_heartbeat_frequency.min(self.args.cluster_status_update_frequency)
+    }
+
+    fn publish(&mut self, client: &Client, cluster: &ManagedCluster, site: Site) {
+        if let Some((_, clients)) = self.current.as_ref().filter(|(current, _)| *current == site) {
+            clients.send_replace(client.clone());
+            return;
+        }
+        info!(namespace = cluster.namespace(), name = cluster.name_any(), "registered with the parent");
+        let (sender, clients) = watch::channel(client.clone());
+        self.sessions.send_replace(Some(Session {
+            api_server: self.api_server.clone(),
+            cluster_id: cluster.spec.cluster_id.clone(),
+            namespace: cluster.namespace().unwrap_or_default(),
+            cluster_local: site.cluster_local,
+            clients,
+            refusals: self.refusals.clone(),
+        }));
+        (self.current, self.written_at) = (Some((site, sender)), None);
+    }
+
+    async fn write_status(&mut self, api: &Api<ManagedCluster>, mut cluster: ManagedCluster) -> Result<(), Failure> {
+        let Some(mut status) = self.latest.borrow_and_update().clone() else { return Ok(()) };
+        let (now, stored) = (Time(Timestamp::now()), cluster.status.clone().unwrap_or_default());
+        for ready in &mut status.conditions {
+            let unchanged = cluster.ready().filter(|stored| stored.status == ready.status);
+            ready.last_transition_time = unchanged.map_or(&now, |stored| &stored.last_transition_time).clone();
+        }
+        status.conditions.extend(stored.conditions.iter().filter(|other| other.type_ != READY).cloned());
+        status.last_observed_time = stored.last_observed_time.clone();
+        let can_wait = |at: Instant| at.elapsed() + self.interval() < self.args.cluster_status_update_frequency;
+        if status == stored && self.written_at.is_some_and(can_wait) {
+            return Ok(());
+        }
+        cluster.status = Some(ManagedClusterStatus { last_observed_time: Some(now), ..status });
+        call("update the status", api.replace_status(&cluster.name_any(), &PostParams::default(), &cluster)).await?;
+        self.written_at = Some(Instant::now());
+        Ok(())
+    }
+}

@@ -1,0 +1,115 @@
+//! Runs one replica of the agent.
+
+use std::future::pending;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use axum::Router;
+use axum::routing::get;
+use common_kube::Cluster;
+use common_kube::election::{Election, Settings, lead};
+use common_runtime::{Shutdown, flags};
+use etcd_sync_fleet_api::flags::{ElectionArgs, GateArgs};
+use etcd_sync_fleet_api::{Gates, local};
+use etcd_sync_fleet_core::names;
+use futures_util::future::try_join;
+use tokio::sync::watch;
+
+use crate::context::Session;
+use crate::parent::{Connection, ParentArgs, Reporter};
+use crate::status::StatusArgs;
+use crate::storage::Storage;
+use crate::{link, status, tunnel};
+
+/// The leader continues until it sees another holder of the Lease. A switchover stops the child's API servers and then reads
+/// its etcd through the tunnel. Two active agents are harmless, because the hub keeps only one tunnel.
+const RENEW_DEADLINE: Duration = Duration::from_hours(365 * 24);
+
+/// The agent's flags.
+#[derive(clap::Args)]
+pub struct RunArgs {
+    /// Kubeconfig of the child. Default: KUBECONFIG, the pod's service account, or ~/.kube/config
+    #[arg(long, value_name = "FILE")]
+    kubeconfig: Option<PathBuf>,
+    /// Address for /healthz and /readyz. Off by default
+    #[arg(long, value_name = "ADDR:PORT", value_parser = flags::listen)]
+    listen: Option<SocketAddr>,
+    #[command(flatten)]
+    gates: GateArgs,
+    #[command(flatten)]
+    parent: ParentArgs,
+    #[command(flatten)]
+    status: StatusArgs,
+    #[command(flatten)]
+    tunnel: tunnel::Args,
+    #[command(flatten)]
+    link: link::Args,
+    #[command(flatten)]
+    election: ElectionArgs,
+}
+
+/// Takes part in the election until a signal arrives. Only the leader contacts the parent.
+pub async fn run(args: RunArgs) -> Result<()> {
+    args.parent.validate()?;
+    args.link.validate()?;
+    let gates = args.gates.gates();
+    let settings = Settings { renew_deadline: RENEW_DEADLINE, ..args.election.settings(names::AGENT_LEASE)? };
+    let child = local::connect("child", args.kubeconfig.as_deref()).await?;
+    let (namespace, election) = (settings.namespace.clone(), Election::new(child.client(), settings));
+    ensure!(
+        !election.lacks_namespace().await,
+        "the namespace {namespace} was not found; create it, or set --leader-elect-resource-namespace"
+    );
+    let shutdown = Shutdown::on_signals()?;
+    let term = async |mut end: Shutdown| {
+        tokio::select! {
+            biased;
+            () = end.requested() => Ok(()),
+            result = as_leader(&args, gates, &child) => result,
+        }
+    };
+    try_join(serve_probes(args.listen, shutdown.clone()), lead(Some(&election), shutdown, term)).await.map(drop)
+}
+
+async fn as_leader(args: &RunArgs, gates: Gates, child: &Cluster) -> Result<()> {
+    let storage = Storage::new(child.clone(), &args.election.leader_elect_resource_namespace);
+    let (identity, credentials) = storage.load().await;
+    let (statuses, latest) = watch::channel(None);
+    let reporter = Reporter::new(&args.status, latest, args.status.api_server(child)?);
+    let sessions = reporter.sessions();
+    tokio::select! {
+        () = status::collect(&args.status, gates, child, statuses) => Ok(()),
+        () = Connection::new(&args.parent, storage, identity, credentials, reporter).run() => Ok(()),
+        result = follow_sessions(args, gates, sessions) => result,
+    }
+}
+
+/// Runs the tunnel and the Link's updates, and restarts them for every new session.
+async fn follow_sessions(args: &RunArgs, gates: Gates, mut sessions: watch::Receiver<Option<Session>>) -> Result<()> {
+    loop {
+        let session = sessions.borrow_and_update().clone();
+        let work = async {
+            let Some(session) = session else { return pending().await };
+            let tunnel = async {
+                if gates.socket_connection { tunnel::run(args.tunnel.clone(), session.clone()).await } else { Ok(()) }
+            };
+            try_join(tunnel, link::run(args.link.clone(), session.clone())).await?;
+            pending().await
+        };
+        tokio::select! {
+            changed = sessions.changed() => changed?,
+            result = work => return result,
+        }
+    }
+}
+
+/// The probes do not depend on the parent, because a restart would not help and a rollout must be able to finish.
+async fn serve_probes(listen: Option<SocketAddr>, mut shutdown: Shutdown) -> Result<()> {
+    let Some(listen) = listen else { return Ok(()) };
+    let listener =
+        common_http::bind(listen).await.with_context(|| format!("cannot listen on {listen}; change --listen"))?;
+    let router = Router::new().route("/healthz", get(async || "ok\n")).route("/readyz", get(async || "ok\n"));
+    Ok(common_http::serve(listener, router, None, async move { shutdown.requested().await }).await?)
+}

@@ -1,0 +1,61 @@
+//! Counts the child's nodes and sums their resources.
+
+use std::collections::BTreeMap;
+
+use common_kube::paging::{continue_token, page_params};
+use common_kube::{Cluster, Error};
+use etcd_sync_fleet_api::cluster::{ManagedClusterStatus, NodeStatistics};
+use etcd_sync_fleet_core::quantity;
+use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::Api;
+
+/// The quantities of all nodes, by resource.
+#[derive(Default)]
+struct Resources(BTreeMap<String, Vec<String>>);
+
+/// Returns a status that has only the fields about nodes.
+pub async fn status(child: &Cluster) -> Result<ManagedClusterStatus, Error> {
+    let (api, mut token) = (Api::<Node>::all(child.client()), None);
+    let (mut counts, mut capacity, mut allocatable) =
+        (NodeStatistics::default(), Resources::default(), Resources::default());
+    loop {
+        let page = child.request("list the nodes", api.list(&page_params(token))).await?;
+        for status in page.items.into_iter().map(|node| node.status.unwrap_or_default()) {
+            let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready");
+            match ready.map(|ready| ready.status.as_str()) {
+                Some("True") => counts.ready_nodes += 1,
+                Some("False") => counts.not_ready_nodes += 1,
+                Some(_) => counts.unknown_nodes += 1,
+                None => counts.lost_nodes += 1,
+            }
+            capacity.add(status.capacity);
+            allocatable.add(status.allocatable);
+        }
+        token = continue_token(page.metadata.continue_);
+        if token.is_none() {
+            let (node_statistics, capacity, allocatable) = (Some(counts), capacity.sum(), allocatable.sum());
+            return Ok(ManagedClusterStatus {
+                node_statistics,
+                capacity,
+                allocatable,
+                ..ManagedClusterStatus::default()
+            });
+        }
+    }
+}
+
+impl Resources {
+    fn add(&mut self, of_node: Option<BTreeMap<String, Quantity>>) {
+        for (name, quantity) in of_node.into_iter().flatten() {
+            self.0.entry(name).or_default().push(quantity.0);
+        }
+    }
+
+    fn sum(self) -> BTreeMap<String, Quantity> {
+        self.0
+            .into_iter()
+            .filter_map(|(name, quantities)| Some((name, Quantity(quantity::sum(&quantities)?))))
+            .collect()
+    }
+}
