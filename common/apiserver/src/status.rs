@@ -69,7 +69,7 @@ impl Status {
             405 => "MethodNotAllowed",
             406 => "NotAcceptable",
             410 => "Gone",
-            414 | 431 => "RequestEntityTooLarge",
+            413 | 414 | 431 => "RequestEntityTooLarge",
             429 => "TooManyRequests",
             503 => "ServiceUnavailable",
             504 => "Timeout",

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use axum::extract::Request;
 use axum::response::Response;
 use common_apiserver::limits::RateLimiter;
-use common_apiserver::proxy::{Credentials, Outgoing, Target};
+use common_apiserver::proxy::{Credentials, Outgoing, Target, through_hub};
 use common_apiserver::status::{Result, Status};
 use common_kube::{Access, Cluster};
 use common_runtime::pem;
 use common_text::causes;
-use etcd_sync_catalog_controller::PediaClusters;
+use etcd_sync_catalog_controller::{Address, PediaClusters};
 use etcd_sync_catalog_core::feed::{Feed, Source};
 use http::StatusCode;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -65,8 +65,13 @@ impl Forwarder {
         let LiveClusters { local, pedia_clusters, peer_proxy } = &self.clusters;
         let no_cluster = || Status::unavailable("the catalog has no local cluster; start it with --kubeconfig");
         let (target, proxy) = if feed.source == Source::Kubernetes {
-            let target = pedia_clusters.as_ref().ok_or_else(no_cluster)?.target(&feed.cluster).await;
-            (target.map_err(Status::unavailable)?, None)
+            let pedia_clusters = pedia_clusters.as_ref().ok_or_else(no_cluster)?;
+            match pedia_clusters.address(&feed.cluster).await.map_err(Status::unavailable)? {
+                Address::Direct(target) => (*target, None),
+                Address::Hub(prefix) => {
+                    return through_hub(&pedia_clusters.local, request, &(prefix + path), credentials, permit).await;
+                }
+            }
         } else if feed.local {
             (local_target(local.as_ref().ok_or_else(no_cluster)?.access())?, None)
         } else {

@@ -20,9 +20,17 @@ pub struct PediaClusters {
     pub gates: Gates,
 }
 
+/// The route to a PediaCluster.
+pub enum Address {
+    /// Its own API server.
+    Direct(Box<Target>),
+    /// The path of the hub's proxy in the local API server.
+    Hub(String),
+}
+
 impl PediaClusters {
     /// Reads the address and the CA of a PediaCluster. The result contains none of its credentials.
-    pub async fn target(&self, name: &str) -> Result<Target, String> {
+    pub async fn address(&self, name: &str) -> Result<Address, String> {
         let PediaClusters { local, namespace, gates } = self;
         let api = Api::<DynamicObject>::all_with(local.clone(), &pedia_clusters());
         let found =
@@ -30,7 +38,8 @@ impl PediaClusters {
         let spec = Desired::new(Arc::new(found.map_err(|error| error.to_string())?), |_| None).spec();
         let spec = spec.ok_or("the PediaCluster's spec does not match the schema of the CRD")?;
         match settings::endpoint(&Secrets { local, namespace }, *gates, &spec).await {
-            Ok(endpoint) => endpoint.target(),
+            Ok(endpoint) if endpoint.is_behind_hub() => Ok(Address::Hub(endpoint.url().to_owned())),
+            Ok(endpoint) => Ok(Address::Direct(Box::new(endpoint.target()?))),
             Err(Failure::Refused(Refusal { message, .. }) | Failure::Undecided(message)) => {
                 Err(format!("cannot use the PediaCluster {name}: {message}"))
             }

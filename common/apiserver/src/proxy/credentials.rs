@@ -77,6 +77,16 @@ impl Credentials {
         }
     }
 
+    /// The `Authorization` header, if there are no other credentials.
+    pub(super) fn into_only_token(mut self) -> Result<HeaderValue> {
+        let token = self.headers.remove(AUTHORIZATION).filter(|_| self.headers.is_empty() && self.identity.is_none());
+        token.ok_or_else(|| {
+            Status::bad_request(
+                "this cluster accepts only a token here; use the hub's proxy for certificates and impersonation",
+            )
+        })
+    }
+
     fn set_token(&mut self, token: &[u8]) -> Result<()> {
         let token = token.trim_ascii();
         let is_valid = !token.is_empty() && token.iter().all(u8::is_ascii_graphic);

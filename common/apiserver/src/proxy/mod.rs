@@ -5,66 +5,57 @@
 
 mod credentials;
 mod headers;
+mod response;
 mod target;
 
-use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use common_text::{causes, span};
-use http::header::{HOST, LOCATION};
+use common_text::span;
+use http::header::HOST;
 use http::{Method, StatusCode};
 use hyper::client::conn::http1;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, split};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 pub use self::credentials::{CHILD_AUTHORIZATION, Credentials};
+use self::response::{Caller, bad_gateway};
 pub use self::target::{Target, path_below};
-use crate::status::{Result, Status, quoted};
+use crate::status::{Result, Status};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
-/// The time for which the target may go on sending after the caller has closed an upgraded connection.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The largest response head, and the read buffer of a connection.
 const BUFFER_BYTES: usize = 128 << 10;
+/// The largest body for [`through_hub`], whose client cannot stream one. kube-apiserver has the same limit for objects.
+const BUFFERED_BODY_BYTES_MAX: usize = 3 << 20;
 
 /// A valid request that waits for its connection.
 pub struct Outgoing {
     request: Request,
     tls: Option<(TlsConnector, ServerName<'static>)>,
-    /// The caller's connection, if the request asks for an upgrade.
-    upgrade: Option<OnUpgrade>,
-    permit: Option<Arc<OwnedSemaphorePermit>>,
+    caller: Caller,
 }
 
 impl Outgoing {
     /// Turns a caller's request into one for the target. `path` comes from [`path_below`], and the query stays as it is.
     pub fn new(request: Request, target: &Target, path: &str, credentials: Credentials) -> Result<Outgoing> {
-        let (mut head, body) = request.into_parts();
-        if head.method == Method::CONNECT {
-            return Err(Status::new(StatusCode::METHOD_NOT_ALLOWED, "the proxy does not forward CONNECT requests"));
-        }
-        let upgrade = head.extensions.remove::<OnUpgrade>().filter(|_| headers::is_upgrade(&head.headers));
-        let mut request = Request::new(body);
-        *request.method_mut() = head.method;
-        *request.uri_mut() = target.uri(path, head.uri.query())?;
-        *request.headers_mut() = headers::for_target(&head.headers, upgrade.is_some());
+        let (mut request, upgrade) = rewrite(request, &format!("{}{path}", target.prefix()))?;
         request.headers_mut().insert(HOST, target.host_header());
         request.headers_mut().extend(credentials.headers);
-        Ok(Outgoing { request, tls: target.tls(credentials.identity)?, upgrade, permit: None })
+        Ok(Outgoing { request, tls: target.tls(credentials.identity)?, caller: Caller { upgrade, permit: None } })
     }
 
-    /// Keeps a permit until the connection to the target has closed.
-    pub fn with_permit(self, permit: OwnedSemaphorePermit) -> Outgoing {
-        Outgoing { permit: Some(Arc::new(permit)), ..self }
+    /// Keeps a permit until the response or the upgraded connection ends.
+    pub fn with_permit(mut self, permit: OwnedSemaphorePermit) -> Outgoing {
+        self.caller.permit = Some(permit);
+        self
     }
 
     /// Sends the request over a new connection to [`Target::address`]. Dropping the response closes that connection.
@@ -83,56 +74,47 @@ impl Outgoing {
         let handshake = http1::Builder::new().max_buf_size(BUFFER_BYTES).handshake(TokioIo::new(stream)).await;
         let (mut sender, connection) = handshake.map_err(failed)?;
         // The response or its body reports the connection's errors.
-        spawn(self.permit.clone(), connection.with_upgrades());
-        let mut answer = sender.send_request(self.request).await.map_err(failed)?;
-        let is_upgraded = answer.status() == StatusCode::SWITCHING_PROTOCOLS;
-        let refuse = |message| Err(Status::new(StatusCode::BAD_GATEWAY, message));
-        match self.upgrade {
-            // After a refused upgrade, the caller must not get a raw connection (CVE-2018-1002105).
-            Some(caller) if is_upgraded => spawn(self.permit, relay(caller, hyper::upgrade::on(&mut answer))),
-            None if is_upgraded => return refuse("the target switched protocols, which the request did not ask for"),
-            // Clients would send their credentials to the new location (CVE-2022-3172).
-            _ if answer.status().is_redirection() && answer.headers().contains_key(LOCATION) => {
-                return refuse("the target answered with a redirect, which is not allowed; request the final path");
-            }
-            _ => {}
-        }
-        let (head, body) = answer.into_parts();
-        let mut response = Response::new(Body::new(body));
-        *response.status_mut() = head.status;
-        *response.headers_mut() = headers::for_caller(&head.headers, is_upgraded);
-        Ok(response)
+        tokio::spawn(connection.with_upgrades());
+        self.caller.respond(sender.send_request(self.request).await.map_err(failed)?.map(Body::new))
     }
 }
 
-fn spawn(permit: Option<Arc<OwnedSemaphorePermit>>, task: impl Future + Send + 'static) {
-    tokio::spawn(async move {
-        task.await;
-        drop(permit);
-    });
+/// Forwards a request to a hub's proxy, at `path` in the API server of `parent`. That client's account calls the proxy, and
+/// only the caller's token reaches the child.
+pub async fn through_hub(
+    parent: &kube::Client,
+    request: Request,
+    path: &str,
+    credentials: Credentials,
+    permit: OwnedSemaphorePermit,
+) -> Result<Response> {
+    let (mut request, upgrade) = rewrite(request, path)?;
+    request.headers_mut().insert(CHILD_AUTHORIZATION, credentials.into_only_token()?);
+    let (head, body) = request.into_parts();
+    let body = axum::body::to_bytes(body, BUFFERED_BODY_BYTES_MAX).await.map_err(|_| {
+        let limit = BUFFERED_BODY_BYTES_MAX >> 20;
+        Status::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("the body is incomplete or exceeds the limit of {limit} MiB; use the hub's proxy directly"),
+        )
+    })?;
+    let answer = parent.send(Request::from_parts(head, body.into())).await;
+    let answer = answer.map_err(|error| bad_gateway("cannot reach the hub through the local API server", &error))?;
+    Caller { upgrade, permit: Some(permit) }.respond(answer.map(Body::new))
 }
 
-/// Copies bytes between two upgraded connections until one of them closes.
-async fn relay(caller: OnUpgrade, target: OnUpgrade) {
-    let Ok((caller, target)) = tokio::try_join!(caller, target) else { return };
-    let (from_caller, to_caller) = split(TokioIo::new(caller));
-    let (from_target, to_target) = split(TokioIo::new(target));
-    let upstream = async {
-        copy_and_close(from_caller, to_target).await;
-        sleep(CLOSE_TIMEOUT).await;
-    };
-    tokio::select! {
-        () = upstream => {}
-        () = copy_and_close(from_target, to_caller) => {}
+/// A request with a new path and without credentials, and the caller's connection if it asks for an upgrade.
+fn rewrite(request: Request, path: &str) -> Result<(Request, Option<OnUpgrade>)> {
+    let (mut head, body) = request.into_parts();
+    if head.method == Method::CONNECT {
+        return Err(Status::new(StatusCode::METHOD_NOT_ALLOWED, "the proxy does not forward CONNECT requests"));
     }
-}
-
-async fn copy_and_close(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) {
-    let _ = copy(&mut from, &mut to).await;
-    let _ = to.shutdown().await;
-}
-
-/// The cause is quoted, because it can contain names from the target's certificate.
-fn bad_gateway(problem: &str, cause: &(dyn Error + 'static)) -> Status {
-    Status::new(StatusCode::BAD_GATEWAY, format!("{problem}: {}", quoted(&causes(cause))))
+    let upgrade = head.extensions.remove::<OnUpgrade>().filter(|_| headers::is_upgrade(&head.headers));
+    let uri = head.uri.query().map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
+    let request = Request::builder().method(head.method).uri(uri).body(body);
+    let mut request =
+        request.map_err(|error| Status::bad_request(format!("the URL for the target is invalid: {error}")))?;
+    *request.headers_mut() = headers::for_target(&head.headers, upgrade.is_some());
+    request.headers_mut().remove(HOST);
+    Ok((request, upgrade))
 }

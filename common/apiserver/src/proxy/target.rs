@@ -100,10 +100,8 @@ impl Target {
         self.host_header.clone()
     }
 
-    pub(super) fn uri(&self, path: &str, query: Option<&str>) -> Result<Uri> {
-        let query = query.map(|query| format!("?{query}")).unwrap_or_default();
-        let uri = format!("{}{path}{query}", self.url.path().trim_end_matches('/'));
-        uri.parse().map_err(|error| Status::bad_request(format!("the URL for the target is invalid: {error}")))
+    pub(super) fn prefix(&self) -> &str {
+        self.url.path().trim_end_matches('/')
     }
 
     /// The TLS settings for one connection. They are never reused, so no caller resumes the session of another.
@@ -156,7 +154,7 @@ mod tests {
         {
             assert_eq!(Target::parse(url).unwrap().address(), address);
         }
-        assert_eq!(Target::parse("https://a/k8s/").unwrap().uri("/api", Some("b=c")).unwrap(), "/k8s/api?b=c");
+        assert_eq!(Target::parse("https://a/k8s/").unwrap().prefix(), "/k8s");
         for url in
             ["a:1", "ftp://a", "http://", "http://u@a", "http://a?b", "http://a:0", "http://a:65536", "http://a:x"]
         {
