@@ -58,6 +58,11 @@ impl Kubelet {
         Ok(Kubelet { tasks: [work, endpoint], folder })
     }
 
+    /// Sets the log of a container that only kwok simulates.
+    pub fn write_log(&self, pod: &str, container: &str, text: &str) -> Result<()> {
+        fs::write(log_file(self.folder.path(), pod, container), text).context("write a container's log")
+    }
+
     /// All that the pods whose names begin so have said, for messages.
     pub fn logs(&self, pod: &str) -> String {
         let Ok(entries) = fs::read_dir(self.folder.path()) else { return String::new() };
