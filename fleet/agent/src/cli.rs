@@ -7,7 +7,7 @@ use clap::{CommandFactory, Parser};
 use common_runtime::Program;
 use common_runtime::help::{Help, Page};
 use common_runtime::logging::LogArgs;
-use etcd_sync_fleet_api::flags::SOURCES;
+use etcd_sync_fleet_api::flags::{SOURCES, log_config};
 
 use crate::run::RunArgs;
 
@@ -49,7 +49,7 @@ pub fn run() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return error.report(),
     };
-    Program::new(PROGRAM, cli.log.into()).run(async || crate::run::run(cli.args).await.map(|()| ExitCode::SUCCESS))
+    Program::new(PROGRAM, log_config(cli.log)).run(async || crate::run::run(cli.args).await.map(|()| ExitCode::SUCCESS))
 }
 
 /// The definition of the command line, for documentation and completions.

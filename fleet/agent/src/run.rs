@@ -30,10 +30,14 @@ const RENEW_DEADLINE: Duration = Duration::from_hours(365 * 24);
 /// The agent's flags.
 #[derive(clap::Args)]
 pub struct RunArgs {
-    /// Kubeconfig of the child. Default: KUBECONFIG, the pod's service account, or ~/.kube/config
+    /// Kubeconfig of the child.
+    ///
+    /// Default: KUBECONFIG, the pod's service account, or ~/.kube/config.
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
-    /// Address for /healthz and /readyz. Off by default
+    /// Address for /healthz and /readyz.
+    ///
+    /// Off by default.
     #[arg(long, value_name = "ADDR:PORT", value_parser = flags::listen)]
     listen: Option<SocketAddr>,
     #[command(flatten)]

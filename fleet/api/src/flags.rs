@@ -5,6 +5,7 @@ use std::time::Duration;
 use common_kube::election::{self, Settings, TimingError};
 use common_runtime::config::Sources;
 use common_runtime::flags;
+use common_runtime::logging::{LogArgs, LogConfig};
 use etcd_sync_fleet_core::names;
 use tracing::warn;
 
@@ -71,6 +72,11 @@ impl ElectionArgs {
         };
         settings.validated()
     }
+}
+
+/// The settings of the log. kube's own lines are hidden, because it repeats them on every retry.
+pub fn log_config(args: LogArgs) -> LogConfig {
+    LogConfig { debug_only: &["kube_client", "kube_runtime"], ..args.into() }
 }
 
 /// Parses the name of a namespace.

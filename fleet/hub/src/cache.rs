@@ -63,6 +63,13 @@ pub fn observe(hub: &Hub, lease: &Lease) {
     }
 }
 
+/// Logs the failure of a watch. An expired resource version is routine, and only causes a new list.
+pub fn log_watch_error(log: &mut StateLog, resource: &str, error: &watcher::Error) {
+    if !matches!(error, watcher::Error::WatchError(status) if status.code == 410) {
+        log.failure(format!("cannot watch {resource}: {error}; run `etcd-sync-hub check`"));
+    }
+}
+
 impl Default for WatchBackoff {
     fn default() -> WatchBackoff {
         WatchBackoff(retry::Backoff::exponential(Duration::from_millis(500), Duration::from_secs(5)))
@@ -97,7 +104,7 @@ where
                 log.success();
                 on_event(event);
             }
-            Err(error) => log.failure(format!("cannot watch {}: {error}; run `etcd-sync-hub check`", K::plural(&()))),
+            Err(error) => log_watch_error(&mut log, &K::plural(&()), &error),
         }
     }
 }

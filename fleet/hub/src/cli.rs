@@ -8,7 +8,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use common_runtime::Program;
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::logging::LogArgs;
-use etcd_sync_fleet_api::flags::SOURCES;
+use etcd_sync_fleet_api::flags::{SOURCES, log_config};
 use etcd_sync_fleet_api::local;
 
 use crate::commands::{approve, check};
@@ -57,7 +57,7 @@ pub fn run() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return error.report(),
     };
-    Program { worker_threads: WORKER_THREADS, ..Program::new(PROGRAM, cli.log.into()) }.run(async || {
+    Program { worker_threads: WORKER_THREADS, ..Program::new(PROGRAM, log_config(cli.log)) }.run(async || {
         let parent = local::connect("parent", cli.kubeconfig.as_deref()).await?;
         match cli.command {
             Command::Run(args) => crate::run::run(*args, parent).await.map(|()| ExitCode::SUCCESS),

@@ -19,13 +19,19 @@ const READ_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Role")]
 pub struct RoleArgs {
-    /// Where to read the cluster's role. Default: configmap if --role-namespace or --peer-cluster-id is set, otherwise none
+    /// Where to read the cluster's role.
+    ///
+    /// Default: configmap if --role-namespace or --peer-cluster-id is set, otherwise none.
     #[arg(long, value_name = "SOURCE")]
     role_from: Option<RoleFrom>,
-    /// Namespace of the catalog, which publishes the ConfigMap etcd-sync-role. Default: clusterpedia-system
+    /// Namespace of the catalog, which publishes the ConfigMap etcd-sync-role.
+    ///
+    /// Default: clusterpedia-system.
     #[arg(long, value_name = "NAMESPACE", value_parser = flags::namespace)]
     role_namespace: Option<String>,
-    /// ID of the other cluster of this pair. It is served under every role, and its objects are not synchronized
+    /// ID of the other cluster of this pair.
+    ///
+    /// It is served under every role, and its objects are not synchronized.
     #[arg(long, value_name = "ID", value_parser = flags::cluster_id)]
     pub peer_cluster_id: Option<String>,
 }

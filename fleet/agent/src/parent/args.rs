@@ -18,25 +18,39 @@ const SECRET: &str = "clusternet-agent-cluster-registration";
 #[derive(clap::Args)]
 #[command(next_help_heading = "Registration")]
 pub struct ParentArgs {
-    /// URL of the parent's API server. Default: parentURL in the Secret clusternet-agent-cluster-registration
+    /// URL of the parent's API server.
+    ///
+    /// Default: parentURL in the Secret clusternet-agent-cluster-registration.
     #[arg(long, value_name = "URL", value_parser = url::https)]
     cluster_reg_parent_url: Option<String>,
-    /// Registration token. Default: regToken in the same Secret
+    /// Registration token.
+    ///
+    /// Default: regToken in the same Secret.
     #[arg(long, value_name = "TOKEN")]
     cluster_reg_token: Option<String>,
-    /// CA certificates of the parent. Without a file or a hash, the CA is pinned on first use
+    /// CA certificates of the parent.
+    ///
+    /// Without a file or a hash, the CA is pinned on first use.
     #[arg(long, value_name = "FILE")]
     cluster_reg_ca_file: Option<PathBuf>,
-    /// Hashes of the parent's CAs. Each is sha256:HEX of the public key, as in kubeadm. Default: caHash in the same Secret
+    /// Hashes of the parent's CAs.
+    ///
+    /// Each is sha256:HEX of the public key, as in kubeadm. Default: caHash in the same Secret.
     #[arg(long, value_name = "HASH,...", value_delimiter = ',', value_parser = ca_hash)]
     cluster_reg_ca_hash: Vec<String>,
-    /// Name of the ManagedCluster. At most 30 characters. Default: generated from the prefix
+    /// Name of the ManagedCluster.
+    ///
+    /// At most 30 characters. Default: generated from the prefix.
     #[arg(long, value_name = "NAME")]
     cluster_reg_name: Option<String>,
-    /// Prefix of a generated name. At most 24 characters
+    /// Prefix of a generated name.
+    ///
+    /// At most 24 characters.
     #[arg(long, value_name = "PREFIX", default_value = names::CLUSTER_NAME_PREFIX)]
     cluster_reg_name_prefix: String,
-    /// Dedicated namespace in the parent. Default: chosen by the hub
+    /// Dedicated namespace in the parent.
+    ///
+    /// Default: chosen by the hub.
     #[arg(long, value_name = "NAMESPACE")]
     cluster_reg_namespace: Option<String>,
     /// Type of the cluster
@@ -45,7 +59,9 @@ pub struct ParentArgs {
     /// Side that deploys applications
     #[arg(long, value_name = "MODE", default_value = "Pull", ignore_case = true)]
     cluster_sync_mode: SyncMode,
-    /// Labels of the ManagedCluster. They are applied only when it is created
+    /// Labels of the ManagedCluster.
+    ///
+    /// They are applied only when it is created.
     #[arg(long, value_name = "KEY=VALUE,...", value_delimiter = ',', value_parser = label)]
     cluster_labels: Vec<(String, String)>,
 }

@@ -113,3 +113,18 @@ fn decode(text: &str) -> Certificates {
     let certificates = pem::certificates(text).unwrap_or_default().into_iter();
     certificates.filter(|der| rustls::RootCertStore::empty().add(der.clone()).is_ok()).map(|der| der.to_vec()).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_ca_is_found_in_cluster_info() {
+        let kubeconfig = "apiVersion: v1\nclusters:\n- cluster:\n    certificate-authority-data: UEVN\n  name: \"\"\n\
+                          contexts: null\ncurrent-context: \"\"\nkind: Config\nusers: null\n";
+        assert_eq!(ca_of_config_map(&json!({"kubeconfig": kubeconfig})).as_deref(), Some("PEM"));
+        assert_eq!(ca_of_config_map(&json!({"kubeconfig": "["})), None);
+    }
+}

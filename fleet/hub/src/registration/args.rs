@@ -9,7 +9,9 @@ use etcd_sync_fleet_core::registration::hub::{CLUSTERS_MAX, PENDING_MAX, Policy}
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Registration")]
 pub struct RegistrationArgs {
-    /// How new clusters are approved. A new key for a known cluster always needs manual approval
+    /// How new clusters are approved.
+    ///
+    /// A new key for a known cluster always needs manual approval.
     #[arg(long, value_name = "MODE", default_value = "auto")]
     approval: Approval,
     /// Deny new clusters when this many are registered
@@ -18,7 +20,9 @@ pub struct RegistrationArgs {
     /// Deny new requests when this many wait for approval
     #[arg(long, value_name = "N", default_value_t = PENDING_MAX as u64, value_parser = flags::number(1, PENDING_MAX as u64))]
     max_pending_requests: u64,
-    /// Lifetime of the children's tokens. They are renewed after two thirds of it
+    /// Lifetime of the children's tokens.
+    ///
+    /// They are renewed after two thirds of it.
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = flags::duration("10m", "24h"))]
     pub token_lifetime: Duration,
     /// Set Ready=Unknown after this time without a heartbeat

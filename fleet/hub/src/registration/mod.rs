@@ -18,7 +18,7 @@ use kube::Api;
 use kube::runtime::{Controller, controller, watcher};
 use reconcile::Reconciler;
 
-use crate::cache::WatchBackoff;
+use crate::cache::{WatchBackoff, log_watch_error};
 use crate::context::Hub;
 
 /// The number of tokens that are renewed at once.
@@ -54,9 +54,7 @@ async fn control(args: &RegistrationArgs, hub: &Hub, parent: &Cluster) {
     let mut log = StateLog::default();
     while let Some(result) = results.next().await {
         match result {
-            Err(controller::Error::QueueError(error)) => {
-                log.failure(format!("cannot watch registration requests: {error}; run `etcd-sync-hub check`"));
-            }
+            Err(controller::Error::QueueError(error)) => log_watch_error(&mut log, "registration requests", &error),
             Err(controller::Error::ObjectNotFound(deleted)) => reconciler.forget(&deleted.name),
             _ => _ = log.success(),
         }
