@@ -1,1 +1,8 @@
 //! The hub, the agent and the import policies against real control planes.
+
+mod failover;
+mod tunnel;
+mod links;
+mod proxy;
+mod registration;
+mod policies;

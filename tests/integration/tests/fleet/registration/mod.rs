@@ -1,0 +1,5 @@
+//! Registration, identity and heartbeats.
+
+mod flags;
+mod planes;
+mod simulation;

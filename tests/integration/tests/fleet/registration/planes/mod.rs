@@ -1,0 +1,70 @@
+//! The hub and the agent against real control planes. In most steps, the parent is also the child.
+
+mod admission;
+mod heartbeats;
+mod identity;
+mod installation;
+mod parent;
+mod replicas;
+mod trust;
+
+use std::time::Duration;
+
+use anyhow::Result;
+use etcd_sync_harness::fleet::{NAMESPACE, Site};
+use etcd_sync_harness::kube::PlaneOptions;
+use parent::{FAST, Parent, TUNNEL};
+
+#[tokio::test]
+async fn the_documented_commands_register_a_child_with_each_kind_of_token() -> Result<()> {
+    let controllers = "--controllers=serviceaccount,serviceaccount-token,root-ca-cert-publisher".to_owned();
+    let site =
+        Site::start("parent", PlaneOptions { controller_args: vec![controllers], ..PlaneOptions::default() }).await?;
+    let parent = installation::check_follows_the_installation(site).await?;
+    let (mut agent, child) = installation::a_bootstrap_token_registers(&parent).await?;
+    let edge = Site::start("child", PlaneOptions { controllers: false, ..PlaneOptions::default() }).await?;
+    let (edge_agent, other) = installation::a_service_account_token_registers(&parent, &edge).await?;
+    heartbeats::a_stopped_api_server_is_not_ready(&parent, &edge, edge_agent, &other).await?;
+    installation::the_childs_token_has_only_its_own_rights(&parent, &child, &other).await?;
+    heartbeats::the_status_follows_the_cluster(&parent, &agent, &child).await?;
+    trust::only_pinned_authorities_are_accepted(&parent, &mut agent).await?;
+    trust::a_new_url_needs_the_registration_token(&parent, &mut agent).await?;
+    agent.stop().await?;
+    parent.hub.stop().await
+}
+
+#[tokio::test]
+async fn only_the_key_identifies_a_cluster() -> Result<()> {
+    let mut parent = Parent::start(&[TUNNEL, "--heartbeat-timeout=3s"]).await?;
+    let mut agent = parent.site.agent(NAMESPACE, &parent.site, &[FAST, TUNNEL]).await?;
+    let child = parent.site.await_ready(&parent.site, &agent).await?;
+    identity::another_key_gets_nothing(&parent, &agent, &child).await?;
+    identity::an_expired_token_is_replaced(&parent, &mut agent).await?;
+    heartbeats::silence_and_recovery(&parent, &agent, &child).await?;
+    heartbeats::deleted_objects_return(&parent, &agent, &child).await?;
+    identity::an_approved_key_replaces_the_old_one(&parent, &mut agent, &child).await?;
+    replicas::a_second_agent_takes_over(&parent, agent, &child).await?;
+    admission::invalid_requests_are_denied(&parent, &child).await?;
+    admission::a_failure_is_reported_and_retried(&parent).await?;
+    replicas::only_the_peer_is_served_without_a_primary_role(&mut parent).await?;
+    admission::the_limits_are_exact(&mut parent, Some((12, 5))).await?;
+    replicas::the_label_follows_the_leader(&parent).await
+}
+
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn the_default_limits_are_exact() -> Result<()> {
+    admission::the_limits_are_exact(&mut Parent::start(&[]).await?, None).await
+}
+
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn heartbeats_and_renewals_are_on_time() -> Result<()> {
+    let parent = Parent::start(&["--token-lifetime=10m"]).await?;
+    let agent = parent.site.agent(NAMESPACE, &parent.site, &[]).await?;
+    let child = parent.site.await_ready(&parent.site, &agent).await?;
+    let (unknown, ready) = heartbeats::silence_and_recovery(&parent, &agent, &child).await?;
+    assert!((20..35).contains(&unknown.as_secs()) && ready < Duration::from_secs(15), "{unknown:?}, {ready:?}");
+    let renewal = identity::a_token_is_renewed_after_two_thirds(&parent, &agent);
+    tokio::try_join!(renewal, admission::a_denied_request_is_deleted_after_ten_minutes(&parent)).map(drop)
+}

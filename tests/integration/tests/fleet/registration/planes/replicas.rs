@@ -1,0 +1,74 @@
+//! Elections, and the role of the parent.
+
+use anyhow::{Context, Result};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::fleet::{NAMESPACE, Program, Registered};
+use etcd_sync_harness::kube::{objects, path};
+use etcd_sync_harness::{ports, tools};
+use k8s_openapi::jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::parent::{Applicant, Parent};
+
+const LEADER: &str = "fleet.etcd-sync.io/leader";
+
+pub async fn a_second_agent_takes_over(parent: &Parent, first: Program, child: &Registered) -> Result<()> {
+    let second = parent.site.start_agent(NAMESPACE, &[]).await?;
+    first.stop().await?;
+    let line = second.process.wait_line("registered with the parent", PATIENCE).await?;
+    assert!(line.contains(&child.namespace), "{line}");
+    second.stop().await
+}
+
+pub async fn only_the_peer_is_served_without_a_primary_role(parent: &mut Parent) -> Result<()> {
+    let (known, new, peer) = (Applicant::new()?, Applicant::new()?, Applicant::new()?);
+    parent.submit(&known.request).await?;
+    parent.restart(&["--role-namespace=default", "--peer-cluster-id", &peer.id]).await?;
+    let (known, new) = (path(&known.request)?, path(&parent.api().create(&new.request).await?)?);
+    let before = parent.api().need(&known).await?;
+    assert_eq!(parent.submit(&peer.request).await?["result"], "Approved");
+    for object in [parent.api().need(&path(&peer.request)?).await?, parent.site.managed_cluster(&peer.id).await?] {
+        assert_eq!(object["metadata"]["labels"]["fleet.etcd-sync.io/cluster-local"], "true");
+    }
+
+    let config_map = path(&parent.api().create(&objects::config_map("default", "etcd-sync-role", &[])).await?)?;
+    let publish = async |role: &str, at: Timestamp| {
+        parent.api().patch(&config_map, &json!({"data": {"role": role, "observedAt": at.to_string()}})).await
+    };
+    for (role, at, line) in [("standby", Timestamp::now(), "standby"), ("primary", Timestamp::UNIX_EPOCH, "is stale")] {
+        publish(role, at).await?;
+        assert!(parent.hub.process.wait_line(line, PATIENCE).await?.contains("only cluster-local objects"));
+    }
+    assert!(parent.api().need(&known).await? == before && parent.api().need(&new).await?["status"].is_null());
+    publish("primary", Timestamp::now()).await?;
+    parent.await_status(&new, |status| status["result"] == "Approved").await?;
+    parent.await_status(&known, |status| status["token"] != before["status"]["token"]).await.map(drop)
+}
+
+/// Both pods begin with the label, as after two crashes. Only the first has a process.
+pub async fn the_label_follows_the_leader(parent: &Parent) -> Result<()> {
+    let pods = ["running", "crashed"].map(|name| {
+        let metadata = json!({"namespace": NAMESPACE, "name": name, "labels": {LEADER: "true"}});
+        let spec = json!({"serviceAccountName": "etcd-sync-hub", "containers": [{"name": "hub", "image": "hub"}]});
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    });
+    parent.api().create_all(&pods).await?;
+    let kubeconfig = parent.site.kubeconfig(&parent.api().token(NAMESPACE, "etcd-sync-hub").await?)?;
+    let args = [
+        format!("--kubeconfig={}", kubeconfig.display()),
+        format!("--secure-port={}", ports::free(1)?[0]),
+        "--bind-address=127.0.0.1".to_owned(),
+    ];
+    let second = Daemon::start_program(&tools::etcd_sync_hub()?, &args, &[("POD_NAME", "running")])?;
+    let await_label = async |pod: &Value, expected: Value| {
+        let has_label =
+            || async { Ok(parent.api().need(&path(pod)?).await?["metadata"]["labels"][LEADER] == expected) };
+        let result = etcd_sync_harness::compare::await_true("a pod has the expected label", PATIENCE, has_label).await;
+        result.with_context(|| second.tail())
+    };
+    await_label(&pods[0], Value::Null).await?;
+    parent.hub.stop().await?;
+    await_label(&pods[0], "true".into()).await?;
+    await_label(&pods[1], Value::Null).await
+}

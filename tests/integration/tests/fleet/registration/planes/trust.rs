@@ -1,0 +1,67 @@
+//! The verification of the parent, and changes of the registration Secret.
+
+use anyhow::Result;
+use etcd_sync_harness::certs::{Authority, openssl};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::fleet::{BOOTSTRAP_TOKEN, NAMESPACE, Program};
+use serde_json::json;
+
+use super::parent::{CREDENTIALS, Parent, restart_until};
+
+const REGISTERED: &str = "registered with the parent";
+
+pub async fn only_pinned_authorities_are_accepted(parent: &Parent, agent: &mut Program) -> Result<()> {
+    let temporary = tempfile::tempdir()?;
+    let (folder, other) = (temporary.path(), temporary.path().join("other.crt"));
+    std::fs::copy(parent.site.plane.authority_file(), folder.join("ca.crt"))?;
+    openssl(folder, "x509 -in ca.crt -pubkey -noout -out key.pem").await?;
+    openssl(folder, "pkey -pubin -in key.pem -outform der -out key.der").await?;
+    openssl(folder, "dgst -sha256 -r -out hash key.der").await?;
+    let hash = format!("sha256:{}", &std::fs::read_to_string(folder.join("hash"))?[..64]);
+    assert!(agent.process.wait_line("on first use", PATIENCE).await?.contains(&hash), "{}", agent.tail());
+
+    // A CA that was pinned on first use is not replaced.
+    agent.stop().await?;
+    Authority::create(&other)?;
+    parent.api().patch(CREDENTIALS, &json!({"stringData": {"ca.crt": std::fs::read_to_string(&other)?}})).await?;
+    let wrong_hash = format!("sha256:{}", "0".repeat(64));
+    for args in [&[][..], &["--cluster-reg-ca-file", &other.to_string_lossy()], &["--cluster-reg-ca-hash", &wrong_hash]]
+    {
+        restart_until(agent, args, "TLS error").await?;
+        assert_eq!(count(agent, REGISTERED), 0, "{}", agent.tail());
+    }
+    let secret = "/api/v1/namespaces/clusternet-system/secrets/clusternet-agent-cluster-registration";
+    parent.api().patch(secret, &json!({"stringData": {"caHash": format!("{wrong_hash}, {hash}\n")}})).await?;
+    restart_until(agent, &[], REGISTERED).await?;
+    assert_eq!(count(agent, "on first use"), 0, "{}", agent.tail());
+    Ok(())
+}
+
+pub async fn a_new_url_needs_the_registration_token(parent: &Parent, agent: &mut Program) -> Result<()> {
+    let (site, invalid) = (&parent.site, "abcdef.0123456789abcdef");
+    site.install_agent(NAMESPACE, &site.url(), invalid).await?;
+    restart_until(agent, &[], REGISTERED).await?;
+
+    let new_url = site.url().replace("127.0.0.1", "localhost");
+    let changes = [
+        (&new_url.replace("https", "http"), invalid, "expected an HTTPS URL"),
+        (&new_url, invalid, "check the registration token"),
+        (&new_url, BOOTSTRAP_TOKEN, REGISTERED),
+    ];
+    for (url, token, line) in changes {
+        let mark = agent.process.mark();
+        site.install_agent(NAMESPACE, url, token).await?;
+        agent.process.wait_line_from(mark, line, PATIENCE).await?;
+    }
+    assert_eq!(parent.secret(CREDENTIALS, "apiserver-advertise-url").await?, new_url);
+    assert_eq!(count(agent, "check the registration token"), 1, "{}", agent.tail());
+
+    let logs = [agent.lines(), parent.hub.lines()].concat().concat();
+    let tokens = [invalid, BOOTSTRAP_TOKEN, &parent.secret(CREDENTIALS, "token").await?];
+    assert!(!tokens.iter().any(|token| logs.contains(token)), "a log contains a token");
+    Ok(())
+}
+
+fn count(agent: &Program, text: &str) -> usize {
+    agent.process.lines().iter().filter(|line| line.contains(text)).count()
+}
