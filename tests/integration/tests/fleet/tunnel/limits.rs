@@ -1,0 +1,88 @@
+//! The limits on streams and on unread data.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use etcd_sync_fleet_tunnel::{Buffers, Stream};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::exact::PATIENCE;
+use futures_util::FutureExt;
+use futures_util::future::try_join_all;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::ends::{Ends, MIB, soon};
+
+#[tokio::test]
+async fn a_tunnel_has_256_streams() -> Result<()> {
+    let ends = Ends::start().await?;
+    let other = Ends::start_with(&ends.buffers, &[]).await?;
+    let mut open = try_join_all((0..256).map(|_| ends.open())).await?;
+    let error = ends.refusal(&ends.target).await?;
+    ensure!(error.status() == 503 && error.to_string().contains("256 streams"), "{error}");
+    other.round_trip().await?;
+    open.pop();
+    ends.round_trip().await
+}
+
+#[tokio::test]
+async fn cancelled_requests_keep_the_tunnel_open() -> Result<()> {
+    let ends = Ends::start().await?;
+    let (mut stream, mut server) = ends.open().await?;
+    for _ in 0..400 {
+        ensure!(ends.client.connect(&ends.target).now_or_never().is_none());
+    }
+    ends.client.connect(&ends.target).await?;
+    server.write_u8(1).await?;
+    ensure!(soon(stream.read_u8()).await?? == 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_full_window_costs_one_stream_after_5_seconds() -> Result<()> {
+    let (ends, began) = (Ends::start().await?, Instant::now());
+    let stalled = try_join_all((0..4).map(|_| ends.download())).await?;
+    await_unread(&ends.buffers, 16 * MIB).await?;
+    ends.round_trip().await?;
+    ensure!(began.elapsed() >= Duration::from_secs(5));
+    one_was_reset(stalled, "16 MiB for 5s").await
+}
+
+#[tokio::test]
+async fn a_hub_buffers_40_mib() -> Result<()> {
+    let buffers = Buffers::start();
+    let tunnels = try_join_all((0..5).map(|_| Ends::start_with(&buffers, &[]))).await?;
+    let stalled = try_join_all(tunnels.iter().chain(&tunnels).map(Ends::download)).await?;
+    await_unread(&buffers, 40 * MIB).await?;
+    tunnels[0].round_trip().await?;
+    one_was_reset(stalled, "40 MiB").await?;
+    await_unread(&buffers, 0).await
+}
+
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn unread_data_is_kept_for_60_seconds() -> Result<()> {
+    let (ends, began) = (Ends::start().await?, Instant::now());
+    let ((mut idle, mut server), stalled) = (ends.open().await?, ends.download().await?);
+    await_unread(&ends.buffers, 4 * MIB).await?;
+    await_unread(&ends.buffers, 0).await?;
+    ensure!(began.elapsed() >= Duration::from_secs(60));
+    server.write_u8(1).await?;
+    ensure!(soon(idle.read_u8()).await?? == 1);
+    one_was_reset(vec![stalled], "60s").await
+}
+
+async fn await_unread(buffers: &Buffers, bytes: usize) -> Result<()> {
+    await_until(&format!("{bytes} bytes are unread"), PATIENCE, || async {
+        Ok((buffers.unread_bytes() != bytes).then(|| buffers.unread_bytes().to_string()))
+    })
+    .await
+}
+
+async fn one_was_reset(streams: Vec<Stream>, limit: &str) -> Result<()> {
+    let mut errors = Vec::new();
+    for mut stream in streams {
+        errors.extend(soon(stream.read_u8()).await?.err());
+    }
+    ensure!(errors.len() == 1 && errors[0].to_string().contains(limit), "{errors:?}");
+    Ok(())
+}

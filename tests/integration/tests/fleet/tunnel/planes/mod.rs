@@ -1,0 +1,127 @@
+//! Replication from a primary that accepts no inbound connections.
+
+mod faults;
+mod listener;
+mod pair;
+
+use std::fs::read_to_string;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::catalog::{Catalog, Database, PRIMARY, STANDBY};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::objects::{config_map, namespace, secret};
+use etcd_sync_harness::link::await_ready;
+use serde_json::json;
+use tokio::time::sleep;
+
+use self::pair::{Pair, request_timeout};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pair_replicates_through_the_tunnel_and_fails_over_without_it() -> Result<()> {
+    let mut pair = Pair::start().await?;
+    let outcome = steps(&mut pair).await;
+    outcome.with_context(|| pair.hub.tail() + &pair.agent.tail())
+}
+
+async fn steps(pair: &mut Pair) -> Result<()> {
+    pair.primary.api().create(&namespace("shop")).await?;
+    faults::write(pair, "first").await?;
+    pair.await_tunnel().await?;
+    bootstrap_fetches_its_credentials(pair).await.context("bootstrap")?;
+    listener::only_the_certificate_of_the_cluster_is_accepted(pair).await.context("certificates")?;
+    listener::requests_are_limited(pair).await.context("limits")?;
+    an_idle_tunnel_stays_open(pair).await.context("idle")?;
+    faults::a_second_websocket_replaces_only_a_silent_one(pair).await.context("second WebSocket")?;
+    faults::the_cluster_is_deleted(pair).await.context("deleted cluster")?;
+
+    let daemon = Daemon::start_program(&pair.program, &pair.flags(), &[])?;
+    daemon.wait_line("Start Sync update", PATIENCE).await?;
+    let replicating = async {
+        preflight_needs_the_proxy(pair).await.context("preflight")?;
+        faults::the_path_is_cut(pair).await?;
+        faults::the_programs_are_killed(pair).await?;
+        faults::the_hub_loses_its_lease(pair).await.context("lost Lease")?;
+        let readers = the_monitor_and_the_catalog_read_the_primary(pair).await.context("monitor and catalog")?;
+        the_tunnel_outlives_the_api_server_of_the_primary(pair).await.context("stopped API server")?;
+        pair.hub.kill()?;
+        for reader in [&daemon, &readers.0, &readers.1.process] {
+            reader.wait_line(&format!("the proxy https://{} is unreachable", pair.listener.address), PATIENCE).await?;
+        }
+        a_failover_needs_confirmation_but_no_hub(pair).await.context("failover")
+    };
+    replicating.await.with_context(|| daemon.tail())
+}
+
+/// As in the chart, the Job has only a token. It gets the CAs from the API server, and then checks etcd.
+async fn bootstrap_fetches_its_credentials(pair: &Pair) -> Result<()> {
+    let certs = pair.kube.link.primary.certs().context("no TLS")?;
+    let mut root_ca = config_map("kube-system", "kube-root-ca.crt", &[]);
+    root_ca["data"] = json!({"ca.crt": read_to_string(pair.kube.primary.authority_file())?});
+    let mut etcd_ca = secret("shop", "site-etcd", &[]);
+    etcd_ca["metadata"]["labels"] = json!({"cluster.x-k8s.io/cluster-name": "site"});
+    etcd_ca["stringData"] = json!({"tls.crt": read_to_string(&certs.ca)?, "tls.key": read_to_string(&certs.ca_key)?});
+    pair.primary.api().create_all(&[root_ca, etcd_ca]).await?;
+    let (mut flags, fetched) =
+        (pair.flags(), ["--primary-cacert", "--primary-cert", "--primary-key", "--active-cluster-cacert"]);
+    flags.retain(|flag| !fetched.iter().any(|name| flag.starts_with(name)));
+    let output =
+        pair.command(&["bootstrap", "--primary-ca-secret=ca", "--primary-client-secret=client"], flags).await?;
+    ensure!(output.code == Some(0) && output.says("Found the CA of the primary's etcd"), "{output:?}");
+    Ok(())
+}
+
+async fn preflight_needs_the_proxy(pair: &Pair) -> Result<()> {
+    let direct = pair.command(&["preflight"], [&pair.etcd_flags[..], &pair.api_flags].concat()).await?;
+    ensure!(direct.code != Some(0) && direct.says("Connection refused"), "{direct:?}");
+    let output = pair.succeeds(&["preflight", "--reviewed=revisions"]).await?;
+    ensure!(output.says(":2379: open") && output.says("the clocks of 4 servers"), "{output:?}");
+    Ok(())
+}
+
+async fn an_idle_tunnel_stays_open(pair: &Pair) -> Result<()> {
+    let mark = pair.agent.process.mark();
+    sleep(2 * request_timeout() + Duration::from_secs(1)).await;
+    pair.proxy()?.connect(&pair.vip.address().to_string(), 2379).await?;
+    ensure!(!pair.agent.process.lines()[mark..].iter().any(|line| line.contains("tunnel")));
+    Ok(())
+}
+
+async fn the_monitor_and_the_catalog_read_the_primary(pair: &Pair) -> Result<(Daemon, Catalog)> {
+    let mut flags = [&pair.etcd_flags[..], &pair.proxy_flags].concat();
+    let monitor = Daemon::start_monitor("127.0.0.1", &flags, &[])?;
+    flags.extend([format!("--primary-name={PRIMARY}"), format!("--standby-name={STANDBY}")]);
+    let catalog = Catalog::start(Database::sqlite()?, "run", &flags, &[])?;
+    await_ready(&monitor, 200, "answering", PATIENCE).await?;
+    let (status, report) = monitor.http("/check").await?;
+    ensure!(status == 200, "{report}");
+    catalog.await_current(PRIMARY, &pair.kube.link.primary).await?;
+    Ok((monitor, catalog))
+}
+
+/// A switchover stops the primary's API servers, and then reads the last changes from its etcd.
+async fn the_tunnel_outlives_the_api_server_of_the_primary(pair: &Pair) -> Result<()> {
+    let beyond_the_lease = Duration::from_secs(12);
+    pair.kube.primary.kill_apiserver()?;
+    sleep(beyond_the_lease).await;
+    pair.kube.link.primary.delete("/registry/configmaps/shop/first").await?;
+    pair.succeeds(&["check"]).await?;
+    pair.kube.caught_up().await
+}
+
+async fn a_failover_needs_confirmation_but_no_hub(pair: &Pair) -> Result<()> {
+    let link = &pair.kube.link;
+    let role = async || anyhow::Ok(link.standby.get(&link.keys.role).await?.context("no role")?.value);
+    let mut failover = vec!["failover", "--yes", "--accept-unchecked"];
+    let refused = pair.command(&failover, pair.flags()).await?;
+    ensure!(refused.code == Some(1) && refused.says("its tunnel may have failed"), "{refused:?}");
+    ensure!(role().await? == "standby");
+
+    link.primary.kill_all()?;
+    std::fs::remove_file(pair.listener.ca_file())?;
+    failover.push("--despite-live-primary=it serves nothing");
+    let confirmed = pair.command(&failover, pair.flags()).await?;
+    ensure!(confirmed.is_complete() && role().await? == "primary", "{}{}", confirmed.stdout, confirmed.stderr);
+    Ok(())
+}
