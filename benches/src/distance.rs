@@ -19,11 +19,11 @@ use crate::report::Target::{AtLeast, AtMost};
 use crate::{Args, WAIT, objects, peers, real, steady};
 
 /// 100 Mbit/s.
-const BYTES_PER_SECOND: u64 = 12_500_000;
-const ROUND_TRIP: Duration = Duration::from_millis(100);
+pub const BYTES_PER_SECOND: u64 = 12_500_000;
+pub const ROUND_TRIP: Duration = Duration::from_millis(100);
 
-const KEYS: usize = 100_000;
-const PLAIN: &str = "--primary-compression=none";
+pub const KEYS: usize = 100_000;
+pub const PLAIN: &str = "--primary-compression=none";
 
 /// Changes that are sent to measure one, and how many a day has: ten a second.
 const CHANGES: usize = 3_000;

@@ -1,0 +1,59 @@
+//! A first sync through the tunnel, beside a direct one over the same link.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use anyhow::Result;
+use etcd_sync_benches::measure::usage;
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::fleet::{BOOTSTRAP_TOKEN, ConnectListener, NAMESPACE, Site};
+use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
+
+use super::{CLUSTERS, TUNNEL_GATE};
+use crate::distance::{BYTES_PER_SECOND, KEYS, PLAIN, ROUND_TRIP, url, way_to};
+use crate::first_sync::{Run, etcd_sync};
+use crate::report::Section;
+use crate::report::Target::AtLeast;
+use crate::{Args, WAIT, objects, peers, real};
+
+/// The slow link lies between the agent and the parent's API server.
+pub async fn measure(args: &Args) -> Result<Section> {
+    let mut section = Section::new("First sync through the tunnel, at 100 ms and 100 Mbit/s", "fleet");
+    // A trial run with fewer clusters also has fewer keys.
+    let keys = KEYS * usize::from(args.clusters.min(CLUSTERS)) / usize::from(CLUSTERS);
+    let primary = Cluster::start(real()).await?;
+    peers::fill(&primary, &objects::real(keys).await?).await?;
+    let (direct_path, endpoint) = (way_to(&primary).await?, primary.endpoint(0));
+
+    let (site, listener) = (Site::parent().await?, ConnectListener::new(Ipv4Addr::LOCALHOST.into())?);
+    let hub = site.hub(&borrowed(&listener.hub_flags())).await?;
+    let network = NetworkProfile { round_trip: ROUND_TRIP, bytes_per_second: BYTES_PER_SECOND };
+    let path = Toxiproxy::start(site.plane.address().parse::<SocketAddr>()?.port(), network).await?;
+    // The agent is the client on this path, so the data flows towards the server.
+    path.narrow(BYTES_PER_SECOND).await?;
+    site.install_agent(NAMESPACE, &format!("https://127.0.0.1:{}", path.port()), BOOTSTRAP_TOKEN).await?;
+    let allowed = format!("--etcd-endpoints={endpoint}");
+    let agent = site.start_agent(NAMESPACE, &[TUNNEL_GATE, &allowed]).await?;
+    agent.process.wait_line("tunnel opened", WAIT).await?;
+    let proxy = listener.client_flags(&site.cluster_id(&agent).await?)?;
+    let tunnel_cpu = || anyhow::Ok(usage(hub.process.id())?.cpu + usage(agent.process.id())?.cpu);
+
+    for (flags, how) in [(&[][..], ""), (&[PLAIN], ", without gzip")] {
+        let (mut direct, mut tunneled, cpu_before) = (Vec::new(), Vec::new(), tunnel_cpu()?);
+        for _ in 0..args.rounds {
+            direct.push(etcd_sync(args, &primary, &url(&direct_path), flags).await?);
+            tunneled.push(etcd_sync(args, &primary, &endpoint, &[flags, &borrowed(&proxy)].concat()).await?);
+        }
+        let (direct, tunneled) = (Run::median(direct), Run::median(tunneled));
+        let cpu = (tunnel_cpu()? - cpu_before).as_secs_f64() / f64::from(args.rounds);
+        let bound = format!("{}; hub and agent {cpu:.1} s of CPU", tunneled.profile());
+        section
+            .add(format!("first sync of {keys} real objects{how}"), keys as f64 / tunneled.wall, "keys/s", bound)
+            .beside("direct", keys as f64 / direct.wall)
+            .target(AtLeast(0.8));
+    }
+    Ok(section)
+}
+
+fn borrowed(flags: &[String]) -> Vec<&str> {
+    flags.iter().map(String::as_str).collect()
+}
