@@ -67,16 +67,6 @@ impl<T> Registry<T> {
             self.tunnels.remove(cluster);
         }
     }
-
-    /// Closes the tunnels for which `keep` is false.
-    pub fn retain(&mut self, mut keep: impl FnMut(&str, &T) -> bool) {
-        self.tunnels.retain(|cluster, (_, tunnel)| keep(cluster, tunnel));
-    }
-
-    /// All tunnels.
-    pub fn tunnels(&self) -> impl Iterator<Item = &T> {
-        self.tunnels.values().map(|(_, tunnel)| tunnel)
-    }
 }
 
 #[cfg(test)]
@@ -102,6 +92,6 @@ mod tests {
         let first = registry.insert("a", None, 1).unwrap();
         registry.set_leading(false);
         assert_eq!(registry.insert("a", Some(first), 2), Err(Refusal::NotLeader));
-        assert_eq!(registry.tunnels().count(), 0);
+        assert_eq!(registry.get("a"), None);
     }
 }
