@@ -26,13 +26,14 @@ build: require-rust ## Build the release programs into target/release
 
 # The catalog runs the component that its link is named after.
 BIN := bin
-.PHONY: apiserver clustersynchro-manager
+.PHONY: apiserver clustersynchro-manager controller-manager
 apiserver: $(BIN)/apiserver ## Build the catalog, and link bin/apiserver to it
 clustersynchro-manager: $(BIN)/clustersynchro-manager ## Build the catalog, and link bin/clustersynchro-manager to it
+controller-manager: $(BIN)/controller-manager ## Build the catalog, and link bin/controller-manager to it
 
 # With CATALOG=FILE, the links point to that program, and nothing is built.
-.PHONY: $(BIN)/apiserver $(BIN)/clustersynchro-manager
-$(BIN)/apiserver $(BIN)/clustersynchro-manager: $(if $(CATALOG),,build-catalog)
+.PHONY: $(BIN)/apiserver $(BIN)/clustersynchro-manager $(BIN)/controller-manager
+$(BIN)/apiserver $(BIN)/clustersynchro-manager $(BIN)/controller-manager: $(if $(CATALOG),,build-catalog)
 	mkdir -p $(BIN)
 	program="$$(realpath -e "$(or $(CATALOG),$${CARGO_TARGET_DIR:-target}/release/etcd-sync-catalog)")"; ln -sfn "$$program" $@
 
@@ -148,7 +149,7 @@ require-dist:
 
 .PHONY: net
 net: ## BIND and HAProxy, whose servers the tests run, and network tools
-	@scripts/require named nslookup nsupdate haproxy ip curl jq openssl
+	@scripts/require named nslookup nsupdate haproxy ip curl jq openssl envsubst
 
 .PHONY: web
 web: tests/e2e-web/node_modules/.package-lock.json ## Chromium and its driver, for the tests of the web pages

@@ -16,7 +16,7 @@ use crate::help::HELP;
 const PROGRAM: &str = "etcd-sync-catalog";
 
 /// The commands that also run through a link with their name.
-const COMPONENTS: [&str; 2] = ["apiserver", "clustersynchro-manager"];
+const COMPONENTS: [&str; 3] = ["apiserver", "clustersynchro-manager", "controller-manager"];
 
 /// One thread can answer queries while the other decodes objects.
 const WORKER_THREADS: usize = 2;
@@ -81,6 +81,7 @@ mod tests {
         let command = |args: &[&str]| parse(args, &Environment::new()).unwrap().command;
         assert!(matches!(command(&["bin/apiserver"]), Command::Apiserver(_)));
         assert!(matches!(command(&["./clustersynchro-manager"]), Command::ClustersynchroManager(_)));
+        assert!(matches!(command(&["controller-manager"]), Command::ControllerManager(_)));
         assert!(matches!(command(&["/apiserver/etcd-sync-catalog", "status"]), Command::Status(_)));
     }
 

@@ -8,7 +8,7 @@ pub const HELP: Help = Help {
         ("Search", &["search", "history", "diff"]),
         ("After a failure", &["unreplicated", "impact"]),
         ("Operation", &["run", "status", "check", "forget", "kubeconfig"]),
-        ("Clusterpedia's components", &["apiserver", "clustersynchro-manager"]),
+        ("Clusterpedia's components", &["apiserver", "clustersynchro-manager", "controller-manager"]),
     ],
     shared_headings: &["Stored data", "API server", "Kubernetes", "PediaClusters", "Leader election", "Role"],
     pages: &[
@@ -158,6 +158,15 @@ pub const HELP: Help = Help {
                     "etcd-sync-catalog clustersynchro-manager --storage-config storage.yaml",
                 ),
                 ("Run outside the cluster", "etcd-sync-catalog clustersynchro-manager --kubeconfig admin.conf"),
+            ],
+            exit_codes: SERVER_CODES,
+        },
+        Page {
+            command: "etcd-sync-catalog controller-manager",
+            own_headings: &["Kubernetes"],
+            examples: [
+                ("Import the clusters of Karmada", "etcd-sync-catalog controller-manager --kubeconfig karmada.conf"),
+                ("Run in a cluster of a pair", "etcd-sync-catalog controller-manager --role-from configmap"),
             ],
             exit_codes: SERVER_CODES,
         },

@@ -8,13 +8,21 @@ use common_runtime::flags::{self, Switch};
 /// The flags of the controller, the election and the role ConfigMap.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ControllerArgs {
+    /// The limits of the feeds.
+    #[command(flatten)]
+    pub limits: LimitArgs,
+    /// The election and the role.
+    #[command(flatten)]
+    pub replica: ReplicaArgs,
+}
+
+/// The flags that decide whether this replica runs controllers.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ReplicaArgs {
     /// Namespace of the role ConfigMap, the Lease and the Secrets of PediaClusters. Default: the pod's namespace, or
     /// clusterpedia-system outside a pod
     #[arg(long, value_name = "NAMESPACE", help_heading = "PediaClusters")]
     pub system_namespace: Option<String>,
-    /// The limits of the feeds.
-    #[command(flatten)]
-    pub limits: LimitArgs,
     /// The election.
     #[command(flatten)]
     pub election: ElectionArgs,
@@ -45,7 +53,7 @@ pub struct LimitArgs {
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Leader election")]
 pub struct ElectionArgs {
-    /// Elect one replica with a Lease. It runs the PediaCluster controller, and with PostgreSQL all feeds
+    /// Elect one replica with a Lease. It runs the controllers, and with PostgreSQL all feeds
     #[arg(long, switch = true)]
     pub leader_elect: bool,
     /// How long the other replicas wait before they take a Lease that is not renewed
@@ -60,7 +68,7 @@ pub struct ElectionArgs {
     /// Kind of the lock
     #[arg(long, value_name = "KIND", default_value = "leases", value_parser = ["leases"])]
     pub leader_elect_resource_lock: String,
-    /// Name of the Lease
+    /// Name of the Lease. controller-manager appends -policies
     #[arg(long, value_name = "NAME", default_value = "etcd-sync-catalog")]
     pub leader_elect_resource_name: String,
     /// Namespace of the Lease. Default: --system-namespace
@@ -103,6 +111,8 @@ pub struct RoleArgs {
 pub enum RoleFrom {
     /// Read the role from etcd, and publish it in the ConfigMap etcd-sync-role
     Etcd,
+    /// Read the ConfigMap etcd-sync-role, which another process publishes
+    Configmap,
     /// The cluster is not part of a pair
     None,
 }
@@ -120,7 +130,7 @@ pub struct Gates {
     pub cluster_authentication_from_secret: bool,
 }
 
-impl ControllerArgs {
+impl ReplicaArgs {
     /// The program's namespace.
     pub fn namespace(&self) -> String {
         system_namespace(self.system_namespace.clone())

@@ -17,6 +17,6 @@ mod remote;
 mod replica;
 mod role;
 
-pub use args::{ControllerArgs, ElectionArgs, Gates, LimitArgs, RoleArgs, RoleFrom, system_namespace};
-pub use cluster::PediaClusters;
-pub use replica::{Context, Error, check_namespace, run};
+pub use args::{ControllerArgs, ElectionArgs, Gates, LimitArgs, ReplicaArgs, RoleArgs, RoleFrom, system_namespace};
+pub use cluster::{Address, PediaClusters};
+pub use replica::{Context, Error, check_namespace, run, run_policies};

@@ -1,24 +1,18 @@
 //! Decides what runs in this process. The Lease selects one replica, and the role decides whether the controller may write.
 
 use std::future::pending;
-use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
-use common_kube::election::{Election, Settings};
-use common_runtime::{Shutdown, clock};
+use common_kube::election::{Election, Settings, identity, lead};
+use common_runtime::Shutdown;
 use etcd_sync_catalog_core::decode::{self, Decoder};
 use etcd_sync_catalog_store::Store;
-use futures_util::future::try_join;
-use tokio::time::timeout;
+use futures_util::future::{OptionFuture, join, try_join};
 use tracing::{info, warn};
 
-use crate::args::{ControllerArgs, Gates};
+use crate::args::{ControllerArgs, Gates, ReplicaArgs};
 use crate::role::{self, Permission};
 use crate::{cluster, feed, manager};
-
-/// The time for the leader's work to end after the Lease was lost.
-const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A failure that ends the controller.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +33,8 @@ pub struct Context {
     pub decoder: decode::Options,
     /// The feature gates.
     pub gates: Gates,
+    /// Whether the policy controllers run too.
+    pub imports_clusters: bool,
 }
 
 /// Publishes the role and runs the controller until the shutdown. `as_leader` runs while this replica may write to the
@@ -49,9 +45,10 @@ pub async fn run<E: std::error::Error + Send + Sync + 'static>(
     shutdown: Shutdown,
     as_leader: impl AsyncFn(Shutdown) -> Result<(), E>,
 ) -> Result<(), Error> {
-    let Context { local, standby, pair_names, store, decoder, gates } = context;
+    let Context { local, standby, pair_names, store, decoder, gates, imports_clusters } = context;
+    let ControllerArgs { limits, replica: args } = args;
     let as_leader = async |stop| as_leader(stop).await.map_err(|error| Error(common_text::causes(&error)));
-    let etcd = role::source(&args.role, standby).map_err(Error)?;
+    let source = role::source(&args.role, standby).map_err(Error)?;
     let settings = election_settings(args)?;
     let is_shared = store.is_shared();
     let Some(local) = local else {
@@ -63,16 +60,18 @@ pub async fn run<E: std::error::Error + Send + Sync + 'static>(
     };
     let decoder = Decoder::new(&decoder).map_err(|error| Error(error.to_string()))?;
     let (namespace, election) = (args.namespace(), settings.map(|settings| Election::new(local.clone(), settings)));
-    let (permission, follow_role) = role::follow(etcd, local.clone(), namespace.clone());
-    let feeds = feed::Shared { store, decoder, limits: args.limits };
+    let (permission, follow_role) = role::follow(source, local.clone(), namespace.clone());
+    let feeds = feed::Shared { local: local.clone(), store, decoder, limits: *limits };
     let shared = Arc::new(cluster::Shared { local, namespace, pair_names, gates, feeds });
 
     let control = async |term| {
+        let feeds = control("the PediaCluster controller", &permission, &shutdown, |stop| manager::run(&shared, stop));
+        let imports = OptionFuture::from(imports_clusters.then(|| import(&shared.local, &permission, &shutdown)));
         // A replica that lost the Lease must not write a last status, which could replace that of the new leader.
         tokio::select! {
             biased;
             () = deposed(term, shutdown.clone()) => {}
-            () = control(&shared, permission.clone(), shutdown.clone()) => {}
+            _ = join(feeds, imports) => {}
         }
         Ok(())
     };
@@ -91,8 +90,25 @@ pub async fn run<E: std::error::Error + Send + Sync + 'static>(
     }
 }
 
+/// Runs only the policy controllers until the shutdown. They have their own Lease, so that the feeds can run in another process.
+pub async fn run_policies(mut args: ReplicaArgs, local: kube::Client, shutdown: Shutdown) -> Result<(), Error> {
+    args.election.leader_elect_resource_name += "-policies";
+    let source = role::source(&args.role, None).map_err(Error)?;
+    check_namespace(&args, &local).await?;
+    let election = election_settings(&args)?.map(|settings| Election::new(local.clone(), settings));
+    let (permission, follow_role) = role::follow(source, local.clone(), args.namespace());
+    let work = async |term| {
+        import(&local, &permission, &term).await;
+        Ok(())
+    };
+    tokio::select! {
+        result = lead(election.as_ref(), shutdown, work) => result,
+        never = follow_role => match never {},
+    }
+}
+
 /// Fails if the API server reports that the Lease's namespace is missing. Other failures are left to the election's retries.
-pub async fn check_namespace(args: &ControllerArgs, local: &kube::Client) -> Result<(), Error> {
+pub async fn check_namespace(args: &ReplicaArgs, local: &kube::Client) -> Result<(), Error> {
     let Some(settings) = election_settings(args)? else { return Ok(()) };
     let namespace = settings.namespace.clone();
     if Election::new(local.clone(), settings).lacks_namespace().await {
@@ -105,33 +121,6 @@ pub async fn check_namespace(args: &ControllerArgs, local: &kube::Client) -> Res
     Ok(())
 }
 
-/// Runs `work` whenever this replica holds the Lease, or at once without an election.
-async fn lead(
-    election: Option<&Election>,
-    mut shutdown: Shutdown,
-    work: impl AsyncFn(Shutdown) -> Result<(), Error>,
-) -> Result<(), Error> {
-    let Some(election) = election else { return work(shutdown).await };
-    loop {
-        let mut leadership = tokio::select! {
-            biased;
-            () = shutdown.requested() => return Ok(()),
-            leadership = election.acquire() => leadership,
-        };
-        let (guard, stop) = shutdown.child();
-        let mut work = pin!(work(stop));
-        tokio::select! {
-            result = &mut work => {
-                leadership.release().await;
-                return result;
-            }
-            () = leadership.lost() => warn!("lost the Lease; stopping the leader's work until this replica is elected again"),
-        }
-        drop(guard);
-        timeout(STOP_TIMEOUT, work).await.unwrap_or(Ok(()))?;
-    }
-}
-
 /// Returns if a term ends for another reason than the shutdown of the process.
 async fn deposed(mut term: Shutdown, mut shutdown: Shutdown) {
     tokio::select! {
@@ -141,43 +130,50 @@ async fn deposed(mut term: Shutdown, mut shutdown: Shutdown) {
     }
 }
 
-/// Runs the controller whenever the role allows it. A role change cancels it at once, without a last status update.
-async fn control(shared: &Arc<cluster::Shared>, mut permission: Permission, mut stop: Shutdown) {
+async fn import(local: &kube::Client, permission: &Permission, stop: &Shutdown) {
+    let run = |mut stop: Shutdown| async move {
+        tokio::select! {
+            () = stop.requested() => {}
+            never = etcd_sync_catalog_policy::run(local.clone()) => match never {},
+        }
+    };
+    control("the policy controllers", permission, stop, run).await;
+}
+
+/// Runs a controller whenever the role allows it. A role change cancels it at once, without a last status update.
+async fn control<F: Future<Output = ()>>(
+    name: &str,
+    permission: &Permission,
+    stop: &Shutdown,
+    run: impl Fn(Shutdown) -> F,
+) {
+    let (mut permission, mut stop) = (permission.clone(), stop.clone());
     loop {
         tokio::select! {
             biased;
             () = stop.requested() => return,
-            () = permission.granted() => info!("starting the PediaCluster controller"),
+            () = permission.granted() => info!("starting {name}"),
         }
         tokio::select! {
             biased;
-            () = permission.revoked() => info!("stopped the PediaCluster controller because of the cluster's role"),
-            () = manager::run(shared, stop.clone()) => return,
+            () = permission.revoked() => info!("stopped {name} because of the cluster's role"),
+            () = run(stop.clone()) => return,
         }
     }
 }
 
-fn election_settings(args: &ControllerArgs) -> Result<Option<Settings>, Error> {
+fn election_settings(args: &ReplicaArgs) -> Result<Option<Settings>, Error> {
     let flags = &args.election;
     if !flags.leader_elect {
         return Ok(None);
     }
-    let (lease_duration, renew_deadline, retry_period) =
-        (flags.leader_elect_lease_duration, flags.leader_elect_renew_deadline, flags.leader_elect_retry_period);
-    if !(retry_period < renew_deadline && renew_deadline < lease_duration) {
-        return Err(Error(format!(
-            "--leader-elect-retry-period ({retry_period:?}) must be shorter than --leader-elect-renew-deadline \
-             ({renew_deadline:?}), and that must be shorter than --leader-elect-lease-duration ({lease_duration:?})"
-        )));
-    }
-    let host = ["POD_NAME", "HOSTNAME"].into_iter().find_map(|name| std::env::var(name).ok());
-    let random = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), clock::now_ms());
-    Ok(Some(Settings {
+    let settings = Settings {
         namespace: flags.leader_elect_resource_namespace.clone().unwrap_or_else(|| args.namespace()),
         name: flags.leader_elect_resource_name.clone(),
-        identity: format!("{}_{random:016x}", host.as_deref().unwrap_or("etcd-sync-catalog")),
-        lease_duration,
-        renew_deadline,
-        retry_period,
-    }))
+        identity: identity("etcd-sync-catalog"),
+        lease_duration: flags.leader_elect_lease_duration,
+        renew_deadline: flags.leader_elect_renew_deadline,
+        retry_period: flags.leader_elect_retry_period,
+    };
+    settings.validated().map(Some).map_err(|error| Error(error.to_string()))
 }

@@ -32,8 +32,14 @@ const LABELS: Labels =
 #[derive(Clone)]
 pub struct Permission(Option<watch::Receiver<Option<Observation>>>);
 
-/// The etcd that the flags select; `None` for a cluster without a pair.
-pub fn source(args: &RoleArgs, standby: Option<Etcd>) -> Result<Option<Etcd>, String> {
+/// The origin of the role.
+pub enum Source {
+    Etcd(Etcd),
+    ConfigMap,
+}
+
+/// The origin that the flags select; `None` for a cluster without a pair.
+pub fn source(args: &RoleArgs, standby: Option<Etcd>) -> Result<Option<Source>, String> {
     let tls = TlsFiles { ca: args.role_cacert.clone(), cert: args.role_cert.clone(), key: args.role_key.clone() };
     let has_tls = tls.ca.is_some() || tls.cert.is_some() || tls.key.is_some();
     let auth = match (args.role_user.clone(), args.role_password_file.clone()) {
@@ -43,6 +49,7 @@ pub fn source(args: &RoleArgs, standby: Option<Etcd>) -> Result<Option<Etcd>, St
     };
     match (args.role_from, args.role_endpoints.is_empty()) {
         (Some(RoleFrom::None), _) => Ok(None),
+        (Some(RoleFrom::Configmap), _) => Ok(Some(Source::ConfigMap)),
         (_, false) => {
             let options = Options {
                 tls: has_tls.then_some(tls),
@@ -51,28 +58,33 @@ pub fn source(args: &RoleArgs, standby: Option<Etcd>) -> Result<Option<Etcd>, St
                 probe_key: Bytes::from_static(ROLE),
                 ..Options::new(&LABELS, args.role_endpoints.clone())
             };
-            Etcd::new(options).map(Some).map_err(|error| causes(&error))
+            Etcd::new(options).map(|etcd| Some(Source::Etcd(etcd))).map_err(|error| causes(&error))
         }
         _ if has_tls || auth.is_some() => Err("the --role-* credentials need --role-endpoints".to_owned()),
         (Some(RoleFrom::Etcd), true) if standby.is_none() => {
             Err("--role-from=etcd needs the local cluster's etcd: set --role-endpoints".to_owned())
         }
-        _ => Ok(standby),
+        _ => Ok(standby.map(Source::Etcd)),
     }
 }
 
-/// Returns the permission, and the future that updates it and the ConfigMap. Without an etcd, writes are always allowed and
+/// Returns the permission, and the future that updates it and the ConfigMap. Without a source, writes are always allowed and
 /// nothing is published.
 pub fn follow(
-    etcd: Option<Etcd>,
+    source: Option<Source>,
     local: kube::Client,
     namespace: String,
 ) -> (Permission, impl Future<Output = Infallible>) {
     let (sender, receiver) = watch::channel(None);
-    let permission = Permission(etcd.is_some().then(|| receiver.clone()));
+    let permission = Permission(source.is_some().then(|| receiver.clone()));
     (permission, async move {
-        let Some(etcd) = etcd else { return pending().await };
-        join(read(&etcd, &sender), publish(local, &namespace, receiver)).await.0
+        match source {
+            Some(Source::Etcd(etcd)) => {
+                join(read(|| from_etcd(&etcd), &sender), publish(local, &namespace, receiver)).await.0
+            }
+            Some(Source::ConfigMap) => read(|| from_config_map(&local, &namespace), &sender).await,
+            None => pending().await,
+        }
     })
 }
 
@@ -100,17 +112,32 @@ impl Permission {
     }
 }
 
-async fn read(etcd: &Etcd, latest: &watch::Sender<Option<Observation>>) -> Infallible {
+async fn from_etcd(etcd: &Etcd) -> Result<Observation, String> {
+    let observed_at = Timestamp::now();
+    let (found, _) = etcd.get(ROLE).await.map_err(|error| causes(&error))?;
+    Ok(Observation { role: name(Role::of_key(found.as_ref())), observed_at })
+}
+
+/// A missing or outdated ConfigMap gives the role `unknown`.
+async fn from_config_map(local: &kube::Client, namespace: &str) -> Result<Observation, String> {
+    let (found, now) = (role::read(local.clone(), namespace).await.map_err(|error| causes(&error))?, Timestamp::now());
+    let recent = found.filter(|seen| now.duration_since(seen.observed_at).unsigned_abs() <= role::AGE_MAX);
+    Ok(recent.unwrap_or_else(|| Observation { role: "unknown".to_owned(), observed_at: now }))
+}
+
+async fn read<F: Future<Output = Result<Observation, String>>>(
+    observe: impl Fn() -> F,
+    latest: &watch::Sender<Option<Observation>>,
+) -> Infallible {
     let mut is_failing = false;
     loop {
         let deadline = Instant::now() + UNKNOWN_AFTER;
         let mut problem = "no answer".to_owned();
         let attempts = async {
             loop {
-                let observed_at = Timestamp::now();
-                match etcd.get(ROLE).await {
-                    Ok((found, _)) => return Observation { role: name(Role::of_key(found.as_ref())), observed_at },
-                    Err(error) => problem = causes(&error),
+                match observe().await {
+                    Ok(seen) => return seen,
+                    Err(error) => problem = error,
                 }
                 sleep(READ_INTERVAL).await;
             }
@@ -121,7 +148,7 @@ async fn read(etcd: &Etcd, latest: &watch::Sender<Option<Observation>>) -> Infal
                 info!(role = ?seen.role, "read the local cluster's role");
             }
             None if !is_failing => {
-                warn!("cannot read the local cluster's role, so the PediaCluster controller does not run: {problem}");
+                warn!("cannot read the local cluster's role, so the controllers do not run: {problem}");
             }
             _ => {}
         }

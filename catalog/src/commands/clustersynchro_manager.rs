@@ -28,7 +28,7 @@ pub struct Args {
 pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let gates = args.component.gates();
     let local = args.component.local().await?.context("there is no local cluster outside a pod: set --kubeconfig")?;
-    controller::check_namespace(&args.controller, &local).await?;
+    controller::check_namespace(&args.controller.replica, &local).await?;
     let shutdown = Shutdown::on_signals()?;
     let store = Store::open(&common.storage, Access::Write(&args.write)).await?;
     let context = Context {
@@ -38,6 +38,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         store: store.clone(),
         decoder: decode::Options { keep_managed_fields: !gates.prune_managed_fields, ..args.write.decoder_options() },
         gates: gates.controller,
+        imports_clusters: false,
     };
     let maintain = async |stop| {
         store.maintain(stop).await;

@@ -4,6 +4,7 @@ mod apiserver;
 mod check;
 mod clustersynchro_manager;
 mod component;
+mod controller_manager;
 mod diff;
 mod forget;
 mod history;
@@ -48,6 +49,7 @@ pub enum Command {
     Kubeconfig(Box<kubeconfig::Args>),
     Apiserver(Box<apiserver::Args>),
     ClustersynchroManager(Box<clustersynchro_manager::Args>),
+    ControllerManager(Box<controller_manager::Args>),
 }
 
 impl Command {
@@ -57,6 +59,7 @@ impl Command {
             Command::Run(args) => args.component.log_level(),
             Command::Apiserver(args) => args.component.log_level(),
             Command::ClustersynchroManager(args) => args.component.log_level(),
+            Command::ControllerManager(args) => args.component.log_level(),
             _ => None,
         }
     }
@@ -76,6 +79,7 @@ impl Command {
             Command::Kubeconfig(args) => kubeconfig::run(*args, common).await,
             Command::Apiserver(args) => apiserver::run(*args, common).await,
             Command::ClustersynchroManager(args) => clustersynchro_manager::run(*args, common).await,
+            Command::ControllerManager(args) => controller_manager::run(*args).await,
         }
     }
 }

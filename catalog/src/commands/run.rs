@@ -41,7 +41,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let decoder = Options { keep_managed_fields: !gates.prune_managed_fields, ..write.decoder_options() };
     let pair = Pair::new(pair)?;
     pair.validate(&decoder)?;
-    let mut clusters = component.live_clusters(controller.namespace(), gates.controller).await?;
+    let mut clusters = component.live_clusters(controller.replica.namespace(), gates.controller).await?;
     clusters.peer_proxy = pair.primary_proxy().cloned();
     let store = Store::open(&common.storage, Access::Write(&write)).await?;
 
@@ -52,6 +52,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         store: store.clone(),
         decoder: decoder.clone(),
         gates: gates.controller,
+        imports_clusters: true,
     };
     let as_leader = async |term: Shutdown| {
         let maintenance = store.maintain(term.clone()).map(Ok);

@@ -99,6 +99,9 @@ pub async fn endpoint(secrets: &Secrets<'_>, gates: Gates, spec: &Spec) -> Resul
     if !credentials.has_user() {
         return Err(invalid("spec.apiserver needs tokenData, or certData and keyData, or authenticationFrom"));
     }
+    if url.starts_with('/') {
+        return Endpoint::through_hub(url, credentials).map_err(invalid);
+    }
     // Clusterpedia does not verify the server without a CA. The condition `Validated` warns about it.
     credentials.insecure = credentials.ca.is_none();
     Endpoint::new(url, credentials).map_err(invalid)

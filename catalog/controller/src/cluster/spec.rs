@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+pub use etcd_sync_catalog_policy::pedia_clusters;
 use k8s_openapi::ByteString;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
+use kube::api::{ApiResource, DynamicObject};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -58,14 +59,9 @@ pub struct SecretKey {
     pub key: String,
 }
 
-/// The resource `pediaclusters`.
-pub fn pedia_clusters() -> ApiResource {
-    resource("PediaCluster", "pediaclusters")
-}
-
 /// The resource `clustersyncresources`.
 pub fn cluster_sync_resources() -> ApiResource {
-    resource("ClusterSyncResources", "clustersyncresources")
+    ApiResource { kind: "ClusterSyncResources".into(), plural: "clustersyncresources".into(), ..pedia_clusters() }
 }
 
 impl Desired {
@@ -136,8 +132,4 @@ impl PartialEq for Desired {
 
 fn list_name(cluster: &DynamicObject) -> Option<&str> {
     cluster.data["spec"]["syncResourcesRefName"].as_str().filter(|name| !name.is_empty())
-}
-
-fn resource(kind: &str, plural: &str) -> ApiResource {
-    ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk("cluster.clusterpedia.io", "v1alpha2", kind), plural)
 }

@@ -46,7 +46,7 @@ pub async fn run(
     selection: &Selection,
     state: &watch::Sender<State>,
 ) -> Infallible {
-    match Remote::new(endpoint) {
+    match Remote::new(endpoint, &shared.local) {
         Ok(remote) => {
             join(health::monitor(&remote, name, state), retry(shared, name, &remote, selection, state)).await.0
         }

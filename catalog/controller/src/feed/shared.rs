@@ -8,6 +8,8 @@ use crate::args::LimitArgs;
 
 /// The database, the decoder and the limits.
 pub struct Shared {
+    /// The local API server, for clusters behind the hub.
+    pub local: kube::Client,
     pub store: Store,
     pub decoder: Decoder,
     pub limits: LimitArgs,

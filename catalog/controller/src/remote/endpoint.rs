@@ -11,6 +11,8 @@ use common_text::causes;
 use http::Uri;
 use kube::config::AuthInfo;
 
+use super::socket::Socket;
+
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const URL_BYTES_MAX: usize = 2_048;
 
@@ -19,6 +21,8 @@ const URL_BYTES_MAX: usize = 2_048;
 pub struct Endpoint {
     url: String,
     pub(super) credentials: Credentials,
+    /// The route through the hub, which replaces the credentials.
+    pub(super) socket: Option<Socket>,
 }
 
 /// Inline credentials and TLS settings. Certificates and keys are PEM.
@@ -68,14 +72,29 @@ impl Endpoint {
                 );
             }
         }
-        let endpoint = Endpoint { url: url.trim_end_matches('/').to_owned(), credentials };
+        let endpoint = Endpoint { url: url.trim_end_matches('/').to_owned(), credentials, socket: None };
         endpoint.config()?;
         Ok(endpoint)
     }
 
-    /// The URL, which contains no credentials.
+    /// A child cluster behind the hub's proxy. The hub verifies its certificate.
+    pub fn through_hub(path: &str, credentials: Credentials) -> Result<Endpoint, String> {
+        let token = credentials.token.ok_or("a cluster behind the hub needs a token, not a client certificate")?;
+        Ok(Endpoint {
+            url: path.to_owned(),
+            credentials: Credentials::default(),
+            socket: Some(Socket::new(path, &token)?),
+        })
+    }
+
+    /// The URL, or the path of a cluster behind the hub. It contains no credentials.
     pub fn url(&self) -> &str {
         &self.url
+    }
+
+    /// Whether the cluster is reached through the hub's proxy.
+    pub fn is_behind_hub(&self) -> bool {
+        self.socket.is_some()
     }
 
     /// Whether the server's certificate is verified.

@@ -6,6 +6,7 @@ mod kubeconfig;
 mod objects;
 mod quota;
 mod response;
+mod socket;
 mod split;
 
 use std::time::Duration;
@@ -22,6 +23,7 @@ pub use self::kubeconfig::parse as parse_kubeconfig;
 pub use self::objects::{Event, List};
 use self::quota::Quota;
 use self::response::Response;
+use self::socket::Socket;
 
 /// The longest wait for a response's header, and for the next bytes of a list.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -33,13 +35,15 @@ const REQUEST_COST: usize = 64 << 10;
 /// A client of one PediaCluster.
 pub struct Remote {
     client: kube::Client,
+    socket: Option<Socket>,
     quota: Quota,
 }
 
 impl Remote {
-    /// Builds the client. Nothing is sent yet.
-    pub fn new(endpoint: &Endpoint) -> Result<Remote, String> {
-        Ok(Remote { client: endpoint.client()?, quota: Quota::default() })
+    /// Builds the client. Nothing is sent yet. `local` is used only for a cluster behind the hub.
+    pub fn new(endpoint: &Endpoint, local: &kube::Client) -> Result<Remote, String> {
+        let client = if endpoint.socket.is_some() { local.clone() } else { endpoint.client()? };
+        Ok(Remote { client, socket: endpoint.socket.clone(), quota: Quota::default() })
     }
 
     /// Reads a small document for a health check. The rate limit does not apply, so that a busy feed does not make its cluster
@@ -63,7 +67,11 @@ impl Remote {
     }
 
     async fn send(&self, target: &str) -> Result<Body, Error> {
-        let request = Request::get(target).header(ACCEPT, "application/json").header(USER_AGENT, "etcd-sync-catalog");
+        let request = match &self.socket {
+            Some(socket) => socket.get(target).ok_or_else(Error::malformed)?,
+            None => Request::get(target),
+        };
+        let request = request.header(ACCEPT, "application/json").header(USER_AGENT, "etcd-sync-catalog");
         let request = request.body(Body::empty()).map_err(|_| Error::malformed())?;
         let response = self.client.send(request).await.map_err(|error| Error::transport(&error))?;
         match response.status().as_u16() {

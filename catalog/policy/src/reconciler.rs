@@ -1,0 +1,107 @@
+//! Reconciles all sources of a policy. Results are kept, so that a pass renders only for objects that have changed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::api::Key;
+use crate::lifecycle::{self, Outcome, Policy};
+use crate::object::Object;
+use crate::output;
+use crate::plan::{Wanted, plan};
+use crate::status::Problem;
+
+/// The name of a source; `None` if it is not selected.
+type Name = Result<Option<String>, Problem>;
+
+/// The results of the last pass.
+#[derive(Default)]
+pub struct Reconciler {
+    /// The version and name of each source.
+    names: BTreeMap<Key, (String, Name)>,
+    /// The version and source of each of the policy's lifecycles.
+    lifecycles: BTreeMap<String, (String, Key)>,
+    outcomes: BTreeMap<String, (Wanted, Outcome)>,
+}
+
+impl Reconciler {
+    /// Runs one pass, and returns the problems that belong in the policy's condition.
+    pub async fn run(&mut self, policy: &Policy<'_>) -> Vec<Problem> {
+        let existing = match self.existing(policy).await {
+            Ok(existing) => existing,
+            Err(problem) => return vec![problem],
+        };
+        let mut plan = plan(&self.select(policy).await, &existing);
+        for name in &plan.obsolete {
+            let found = policy.resources.lifecycles.get(&Key::named(name));
+            if let Some(found) = found.filter(|found| found.is_owned_by(policy.object) && !found.is_terminating) {
+                plan.problems.extend(lifecycle::delete(policy.resources, &found).await.err());
+            }
+        }
+        let mut previous = std::mem::take(&mut self.outcomes);
+        for (name, wanted) in plan.wanted {
+            let outcome = match previous.remove(&name) {
+                Some((before, outcome)) if before == wanted && outcome.inputs.are_current() => outcome,
+                _ => lifecycle::reconcile(policy, &name, &wanted).await,
+            };
+            if let Some(problem) = outcome.problem.clone() {
+                plan.problems.push(Problem { message: format!("{}: {}", wanted.source, problem.message), ..problem });
+            }
+            self.outcomes.insert(name, (wanted, outcome));
+        }
+        plan.problems
+    }
+
+    /// Whether a lifecycle has a transient problem.
+    pub fn needs_retry(&self) -> bool {
+        self.outcomes.values().any(|(_, outcome)| outcome.needs_retry)
+    }
+
+    /// Makes the next pass repeat the steps with a transient problem.
+    pub fn retry(&mut self) {
+        self.names.retain(|_, (_, name)| !name.as_ref().is_err_and(|problem| problem.is_transient));
+        self.outcomes.retain(|_, (_, outcome)| !outcome.needs_retry);
+    }
+
+    async fn select(&mut self, policy: &Policy<'_>) -> BTreeMap<Key, Result<String, Problem>> {
+        let (mut previous, mut selected) = (std::mem::take(&mut self.names), BTreeMap::new());
+        for source in policy.resources.sources.list() {
+            let key = source.key();
+            let (version, name) = match previous.remove(&key) {
+                Some(known) if known.0 == source.version() => known,
+                _ => (source.version().to_owned(), render_name(policy, &source).await),
+            };
+            selected.extend(name.clone().transpose().map(|name| (key.clone(), name)));
+            self.names.insert(key, (version, name));
+        }
+        selected
+    }
+
+    async fn existing(&mut self, policy: &Policy<'_>) -> Result<BTreeMap<String, Key>, Problem> {
+        let (watch, mut current) = (&policy.resources.lifecycles, BTreeMap::new());
+        for lifecycle in watch.list() {
+            let name = lifecycle.key().name;
+            let source = match self.lifecycles.get(&name) {
+                _ if !lifecycle.is_owned_by(policy.object) => continue,
+                Some((version, source)) if version == lifecycle.version() => source.clone(),
+                _ => Key::deserialize(&watch.client.load(&lifecycle).await?["spec"]["source"]).unwrap_or_default(),
+            };
+            current.insert(name, (lifecycle.version().to_owned(), source));
+        }
+        self.lifecycles = current;
+        Ok(self.lifecycles.iter().map(|(name, (_, source))| (name.clone(), source.clone())).collect())
+    }
+}
+
+async fn render_name(policy: &Policy<'_>, source: &Object) -> Name {
+    let content = policy.resources.sources.client.load(source).await?;
+    let data = Arc::new(json!({"source": content}));
+    if let Some(selector) = &policy.templates.selector
+        && !selector.is_true(&data).await?
+    {
+        return Ok(None);
+    }
+    policy.templates.name.render(&data, output::name).await.map(Some)
+}

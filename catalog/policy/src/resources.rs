@@ -1,0 +1,85 @@
+//! Finds the served versions of a policy's resources, and joins their watches.
+
+use std::sync::Arc;
+
+use kube::api::ApiResource;
+use kube::discovery::{Scope, verbs};
+
+use crate::api::{self, PolicySpec, ResourceSpec};
+use crate::status::Problem;
+use crate::watches::{Watch, Watches};
+
+/// The watches that one policy needs.
+pub struct Resources {
+    pub sources: Arc<Watch>,
+    /// In the order of the spec.
+    pub references: Vec<Arc<Watch>>,
+    pub lifecycles: Arc<Watch>,
+    pub clusters: Arc<Watch>,
+}
+
+impl Resources {
+    /// Reads the discovery data. Watches start only if all resources are served.
+    pub async fn open(watches: &Watches, spec: &PolicySpec) -> Result<Resources, Problem> {
+        let refuse = |message| Problem::transient("FailedNegotiateSourceResource", format!("spec.source: {message}"));
+        let (source, _) = discover(&watches.local, &spec.source.resource).await.map_err(refuse)?;
+        let mut references = Vec::new();
+        for (index, reference) in spec.references.iter().enumerate() {
+            let refuse = |message: String| {
+                Problem::transient("FailedNegotiateReferenceResource", format!("spec.references[{index}]: {message}"))
+            };
+            let (resource, scope) = discover(&watches.local, &reference.resource).await.map_err(refuse)?;
+            match (scope, reference.namespace_template.is_empty()) {
+                (Scope::Namespaced, true) => return Err(refuse("this resource needs a namespaceTemplate".into())),
+                (Scope::Cluster, false) => return Err(refuse("this resource takes no namespaceTemplate".into())),
+                _ => references.push(resource),
+            }
+        }
+        Ok(Resources {
+            sources: watches.watch(source),
+            references: references.into_iter().map(|resource| watches.watch(resource)).collect(),
+            lifecycles: watches.watch(api::lifecycles()),
+            clusters: watches.watch(api::pedia_clusters()),
+        })
+    }
+
+    /// All watches.
+    pub fn all(&self) -> impl Iterator<Item = &Arc<Watch>> {
+        [&self.sources, &self.lifecycles, &self.clusters].into_iter().chain(&self.references)
+    }
+
+    /// Whether every watch has a complete list. Before that, an absent object may exist.
+    pub fn are_listed(&self) -> bool {
+        self.all().all(|watch| watch.state.borrow().is_listed)
+    }
+
+    /// The failure of any watch.
+    pub fn failure(&self) -> Option<Problem> {
+        let failure = self.all().find_map(|watch| watch.state.borrow().failure.clone());
+        failure.map(|failure| Problem::transient("WaitResourceSynced", failure))
+    }
+}
+
+/// Returns the acceptable version that the API server prefers.
+async fn discover(local: &kube::Client, wanted: &ResourceSpec) -> Result<(ApiResource, Scope), String> {
+    let ResourceSpec { group, resource, versions } = wanted;
+    let found = match common_kube::request("local cluster", "read the API groups", kube::discovery::group(local, group))
+        .await
+    {
+        Ok(found) => found,
+        Err(common_kube::Error::Unreachable { source: kube::Error::Discovery(_), .. }) => {
+            return Err(format!("the API group {group:?} is not served. Install its CRDs, or correct the name"));
+        }
+        Err(error) => return Err(error.to_string()),
+    };
+    let acceptable = |version: &&str| versions.is_empty() || versions.iter().any(|listed| listed == version);
+    let served = found.preferred_version().into_iter().chain(found.versions()).filter(acceptable);
+    let mut served = served.flat_map(|version| found.versioned_resources(version));
+    match served.find(|(served, _)| served.plural == *resource || served.kind.eq_ignore_ascii_case(resource)) {
+        Some((served, capabilities)) if capabilities.supports_operation(verbs::WATCH) => {
+            Ok((served, capabilities.scope))
+        }
+        Some(_) => Err(format!("{resource:?} cannot be watched. Choose another resource")),
+        None => Err(format!("the group {group:?} has no {resource:?} in these versions. See kubectl api-resources")),
+    }
+}
