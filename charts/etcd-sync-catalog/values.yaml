@@ -41,7 +41,8 @@ apiService:
   caBundle: ""
 
 crds:
-  # Install PediaCluster and ClusterSyncResources, unless the cluster already has the catalog's own. They remain after uninstalling.
+  # Install the CRDs of PediaClusters and import policies, unless the cluster already has the catalog's own. They remain after
+  # uninstalling.
   install: true
 
 catalog:
@@ -54,8 +55,11 @@ catalog:
   # Separate etcd credentials for the catalog, which only reads. Empty: the synchronizer's credentials.
   primary: {clientSecret: "", user: "", passwordSecret: ""}
   standby: {secret: "", user: "", passwordSecret: ""}
-  # Secrets in this namespace that a PediaCluster may name in authenticationFrom. The catalog can read no others through the API.
+  # Secrets in this namespace that a PediaCluster may name in authenticationFrom. The catalog can read no others through the API,
+  # unless an import policy's ClusterRole allows it.
   clusterSecrets: []
+  # Secret whose ca.crt verifies the other cluster's API server, for requests that --peer-apiserver forwards to it.
+  peerCASecret: ""
   # Any further flag, without the dashes: {history: 72h, exclude-data: [configmaps]}. See etcd-sync-catalog run --help.
   config: {}
   resources:

@@ -64,7 +64,7 @@ spec:
                   type: string
                   format: byte
                 apiserver:
-                  description: URL of the API server.
+                  description: URL of the API server, or the path of a child cluster in the hub's proxy.
                   type: string
                 caData:
                   description: CA certificates of the API server (PEM). Without them, the server's certificate is not verified.

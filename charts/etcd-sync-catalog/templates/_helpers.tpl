@@ -69,6 +69,9 @@ labels:
 {{- with include "catalog.encryptionSecret" . }}
 - {flag: encryption-config, secret: {{ quote . }}, key: encryption-provider.conf}
 {{- end }}
+{{- with $values.catalog.peerCASecret }}
+- {flag: peer-apiserver-ca-file, secret: {{ quote . }}, key: ca.crt}
+{{- end }}
 - {flag: tls-cert-file, secret: {{ include "catalog.tlsSecret" . | quote }}, key: tls.crt}
 - {flag: tls-private-key-file, secret: {{ include "catalog.tlsSecret" . | quote }}, key: tls.key}
 {{- end }}

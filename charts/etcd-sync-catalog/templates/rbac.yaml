@@ -62,6 +62,11 @@ rules:
   - {apiGroups: [authorization.k8s.io], resources: [subjectaccessreviews], verbs: [create]}
   - {apiGroups: [cluster.clusterpedia.io], resources: [pediaclusters, clustersyncresources], verbs: [list, watch]}
   - {apiGroups: [cluster.clusterpedia.io], resources: [pediaclusters/status], verbs: [patch]}
+  # Import policies.
+  - {apiGroups: [cluster.clusterpedia.io], resources: [pediaclusters], verbs: [get, create, patch, delete]}
+  - {apiGroups: [policy.clusterpedia.io], resources: [clusterimportpolicies], verbs: [get, list, watch]}
+  - {apiGroups: [policy.clusterpedia.io], resources: [pediaclusterlifecycles], verbs: [get, list, watch, create, patch, delete]}
+  - {apiGroups: [policy.clusterpedia.io], resources: [clusterimportpolicies/status, pediaclusterlifecycles/status], verbs: [patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -70,6 +75,26 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}}
+subjects: {{ $subjects }}
+---
+# Access to the sources and references of import policies. It is empty until a policy's own ClusterRole is applied.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-import
+  labels:
+    {{- $labels | nindent 4 }}
+aggregationRule:
+  clusterRoleSelectors:
+    - matchLabels: {catalog.etcd-sync.io/aggregate-to-import: "true"}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}-import
+  labels:
+    {{- $labels | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}-import}
 subjects: {{ $subjects }}
 ---
 # Access to the catalog's paths for the two clusters. The catalog then checks the user's permissions for the objects themselves.
