@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.6.11
-  kubernetes-1.36 kubernetes-1.34 kwok-0.8 informer-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315
+  kubernetes-1.36 kubernetes-1.34 kwok-0.8 informer-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
   kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
 
 cache="${ETCD_SYNC_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/etcd-sync/tools}"
@@ -98,6 +98,14 @@ build_helm() {
   dir="$cache/helm-$version"
   build_program helm "$module/cmd/helm" "$dir/helm" -ldflags "-s -w -X $module/internal/version.version=$version"
   echo "helm-$line $dir"
+}
+
+# Our own program. Helm's module pins and compiles its libraries.
+build_go_template() {
+  local dir
+  dir="$cache/go-template-$(cat go-template/main.go helm/go.sum | sha256sum | cut -c1-12)"
+  build_program helm ../go-template/main.go "$dir/go-template" -ldflags "-s -w"
+  echo "go-template-1 $dir"
 }
 
 build_kubeconform() {

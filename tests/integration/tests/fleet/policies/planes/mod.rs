@@ -1,0 +1,5 @@
+//! Import policies in real control planes.
+
+mod custom;
+mod fixture;
+mod shipped;
