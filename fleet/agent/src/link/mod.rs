@@ -1,0 +1,80 @@
+//! Maintains this cluster's Link in the parent.
+
+mod args;
+mod monitor;
+
+use anyhow::Result;
+pub use args::Args;
+use common_text::causes;
+use etcd_sync_fleet_api::link::{LINK_NAME, LinkSpec, LinkStatus, UntrustedLink};
+use etcd_sync_fleet_core::names::FIELD_MANAGER;
+use k8s_openapi::Resource;
+use kube::Api;
+use kube::api::{Patch, PatchParams};
+use serde_json::{Value, json};
+use tokio::time::{MissedTickBehavior, interval};
+use tracing::{info, warn};
+
+use crate::context::Session;
+
+/// Copies the monitor's state to the Link until it is cancelled. A failure is retried at the next interval.
+pub async fn run(args: Args, session: Session) -> Result<()> {
+    let Some(monitor) = args.monitor() else { return std::future::pending().await };
+    let mut spec =
+        LinkSpec { link: None, primary: Some(args.primary_name.clone()), standby: Some(args.standby_name.clone()) };
+    let (mut read_failure, mut write_failure) = (None, None);
+    // The labels may differ from those of the previous session.
+    let mut is_labelled = false;
+    let mut ticks = interval(args.monitor_interval);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let read = monitor.read().await.map_err(|error| causes(error.as_ref()));
+        log_change("read the monitor", &mut read_failure, read.as_ref().err().cloned());
+        let status = match read {
+            Ok((link, status)) => {
+                spec.link = Some(link);
+                status
+            }
+            Err(reason) => LinkStatus::cannot_tell(&reason),
+        };
+        let failure =
+            common_kube::request("parent", "write the Link", write(&session, &spec, &status, is_labelled)).await.err();
+        is_labelled |= failure.is_none();
+        if failure.as_ref().is_some_and(|error| matches!(error.status(), Some(401 | 403))) {
+            session.report_refusal();
+        }
+        log_change("write the Link", &mut write_failure, failure.map(|error| error.to_string()));
+    }
+}
+
+/// Normally sends one request. Server-side apply removes the fields that are no longer known.
+async fn write(session: &Session, spec: &LinkSpec, status: &LinkStatus, is_labelled: bool) -> kube::Result<()> {
+    let api = Api::<UntrustedLink>::namespaced(session.parent(), &session.namespace);
+    let params = PatchParams::apply(FIELD_MANAGER).force();
+    let status = apply(json!({"status": status}));
+    match api.patch_status(LINK_NAME, &params, &status).await {
+        Ok(link) if is_labelled && link.report().spec == *spec => return Ok(()),
+        Ok(_) => {}
+        Err(kube::Error::Api(error)) if error.code == 404 => {}
+        Err(error) => return Err(error),
+    }
+    api.patch(LINK_NAME, &params, &apply(json!({"metadata": {"labels": session.labels()}, "spec": spec}))).await?;
+    api.patch_status(LINK_NAME, &params, &status).await.map(drop)
+}
+
+fn apply(mut fields: Value) -> Patch<Value> {
+    fields["apiVersion"] = UntrustedLink::API_VERSION.into();
+    fields["kind"] = UntrustedLink::KIND.into();
+    fields["metadata"]["name"] = LINK_NAME.into();
+    Patch::Apply(fields)
+}
+
+fn log_change(action: &str, last: &mut Option<String>, failure: Option<String>) {
+    match &failure {
+        _ if failure == *last => {}
+        Some(error) => warn!(error, "cannot {action}"),
+        None => info!("can {action} again"),
+    }
+    *last = failure;
+}
