@@ -1,0 +1,122 @@
+//! Watches the Links of all namespaces. Unlike a reflector, it keeps a bounded amount of data for each cluster.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use common_runtime::clock::now_ms;
+use common_runtime::retry::Backoff;
+use common_text::causes;
+use etcd_sync_fleet_api::link::UntrustedLink;
+use etcd_sync_fleet_core::link::{Index, LINKS_PER_CLUSTER_MAX, Overview};
+use futures_util::StreamExt;
+use kube::api::ListParams;
+use kube::runtime::watcher::{self, Event};
+use kube::{Api, Client, ResourceExt};
+use tokio::time::{Instant as Deadline, sleep, sleep_until};
+use tracing::warn;
+
+use super::source::{self, PAGE_SIZE};
+use crate::context::Hub;
+
+/// The index is still served for this time after the watch fails, so that a routine relist does not reset alerts.
+const OUTAGE_GRACE: Duration = Duration::from_secs(10);
+
+/// The pause between lists of namespaces that were over the limit.
+const REFILL_PAUSE: Duration = Duration::from_secs(1);
+
+const RETRY_FIRST: Duration = Duration::from_millis(500);
+const RETRY_MAX: Duration = Duration::from_secs(5);
+
+/// The current Links.
+#[derive(Default)]
+pub struct Cache(Mutex<Contents>);
+
+#[derive(Default)]
+struct Contents {
+    index: Index,
+    is_listed: bool,
+    failed_at: Option<Instant>,
+}
+
+impl Cache {
+    /// The ranked links, or `None` if they are not known.
+    pub fn overview(&self, hub: &Hub) -> Option<Overview> {
+        let clusters = hub.is_synced().then(|| hub.clusters())?;
+        let clusters = clusters.iter().map(|cluster| source::cluster(cluster, hub.last_heartbeat(cluster))).collect();
+        let contents = self.lock();
+        let is_current = contents.is_listed && contents.failed_at.is_none_or(|at| at.elapsed() < OUTAGE_GRACE);
+        is_current.then(|| Overview::new(&contents.index, clusters, now_ms()))
+    }
+
+    /// Keeps the cache current. Every failure leads to a new list, because a resumed watch gives no sign that it works.
+    pub async fn run(&self, client: &Client) -> Infallible {
+        let mut backoff = Backoff::exponential(RETRY_FIRST, RETRY_MAX);
+        let mut failures = 0_u64;
+        loop {
+            let Err(error) = self.watch(client).await;
+            self.lock().failed_at.get_or_insert_with(|| {
+                failures = 0;
+                backoff.reset();
+                Instant::now()
+            });
+            failures += 1;
+            // A single failure is routine, as when a resource version expires.
+            if failures == 2 {
+                warn!(error = causes(error.as_ref()), "cannot watch Links; retrying");
+            }
+            sleep(backoff.next_pause()).await;
+        }
+    }
+
+    async fn watch(&self, client: &Client) -> Result<Infallible> {
+        let config = watcher::Config::default().page_size(PAGE_SIZE);
+        let mut events = pin!(watcher::watcher(Api::<UntrustedLink>::all(client.clone()), config));
+        let (mut listed, mut refill_at) = (Index::default(), Deadline::now());
+        loop {
+            let event = tokio::select! {
+                event = events.next() => event.context("the watch ended")??,
+                () = sleep_until(refill_at) => {
+                    self.refill(client).await?;
+                    refill_at = Deadline::now() + REFILL_PAUSE;
+                    continue;
+                }
+            };
+            match event {
+                Event::Init => listed = Index::default(),
+                Event::InitApply(link) => {
+                    source::insert(&mut listed, &link);
+                    // A child with many Links makes the list slow. The old index is served while the list progresses.
+                    if let Some(at) = self.lock().failed_at.as_mut().filter(|at| at.elapsed() < OUTAGE_GRACE) {
+                        *at = Instant::now();
+                    }
+                }
+                Event::InitDone => {
+                    *self.lock() = Contents { index: std::mem::take(&mut listed), is_listed: true, failed_at: None }
+                }
+                Event::Apply(link) => source::insert(&mut self.lock().index, &link),
+                Event::Delete(link) => {
+                    self.lock().index.remove(&link.namespace().unwrap_or_default(), &link.name_any())
+                }
+            }
+        }
+    }
+
+    /// Lists one namespace again, if Links that were over the limit may fit now.
+    async fn refill(&self, client: &Client) -> Result<()> {
+        let Some(namespace) = self.lock().index.next_incomplete() else { return Ok(()) };
+        let api = Api::<UntrustedLink>::namespaced(client.clone(), &namespace);
+        let params = ListParams::default().limit(LINKS_PER_CLUSTER_MAX as u32 + 1);
+        let links = common_kube::request("parent", "list Links", api.list(&params)).await?;
+        let index = &mut self.lock().index;
+        index.clear(&namespace);
+        links.iter().for_each(|link| source::insert(index, link));
+        Ok(())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Contents> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

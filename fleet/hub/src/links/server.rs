@@ -1,0 +1,123 @@
+//! The listener for the page, the metrics and the probes.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use common_http::assets::{asset, file};
+use common_http::auth::{Authentication, Realm, TokenAuth};
+use common_http::host::{UnknownHost, check_host};
+use common_http::response::{json, security_headers, text};
+use common_runtime::Shutdown;
+use common_runtime::flags::{listen, some_text};
+use common_runtime::metrics::CONTENT_TYPE;
+use rust_embed::RustEmbed;
+use tracing::info;
+
+use super::cache::Cache;
+use super::metrics;
+use crate::context::Hub;
+
+const REALM: Realm = Realm { title: "etcd-sync fleet", name: "hub", cookie: "etcd-sync-hub" };
+
+/// The flags of the page.
+#[derive(Clone, Debug, clap::Args)]
+#[group(skip)]
+#[command(next_help_heading = "Page and metrics")]
+pub struct Args {
+    /// Address of the page, /metrics, /healthz and /readyz
+    #[arg(long, value_name = "ADDR:PORT", default_value = "[::]:8080", value_parser = listen)]
+    listen: SocketAddr,
+
+    /// File with the token that the page and /metrics require
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+
+    /// Public host names of the page, if it has no token
+    ///
+    /// IP addresses and names inside the cluster always work.
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = some_text)]
+    allowed_host: Vec<String>,
+}
+
+/// Serves until the shutdown, on every replica.
+pub async fn serve(args: Args, hub: Hub, mut shutdown: Shutdown) -> Result<()> {
+    let auth = Arc::new(TokenAuth::new(REALM, args.token_file).context("--token-file")?);
+    let listener = common_http::bind(args.listen)
+        .await
+        .with_context(|| format!("cannot listen on {}: pass a free address with --listen ADDR:PORT", args.listen))?;
+    info!(address = %listener.local_addr()?, "serving /, /metrics, /healthz and /readyz");
+    let server = Arc::new(Server { hub, auth, allowed_hosts: args.allowed_host, cache: Cache::default() });
+    let serving = common_http::serve(listener, router(&server), None, async move { shutdown.requested().await });
+    tokio::select! {
+        served = serving => served.context("the HTTP server failed"),
+        never = server.cache.run(&server.hub.client) => match never {},
+    }
+}
+
+#[derive(RustEmbed)]
+#[folder = "assets/"]
+struct Assets;
+
+struct Server {
+    hub: Hub,
+    auth: Arc<TokenAuth>,
+    allowed_hosts: Vec<String>,
+    cache: Cache,
+}
+
+fn router(server: &Arc<Server>) -> Router {
+    Router::new()
+        .route("/", get(async || file::<Assets>("index.html")))
+        .route("/api/links", get(links))
+        .route("/metrics", get(scrape))
+        .route_layer(from_fn_with_state(Arc::clone(server), authorize))
+        .route("/healthz", get(async || "ok\n"))
+        .route("/readyz", get(ready))
+        .route("/assets/{name}", get(asset::<Assets>))
+        .merge(server.auth.login_route())
+        .layer(from_fn(security_headers))
+        .with_state(Arc::clone(server))
+}
+
+/// Requires the token if there is one. Otherwise it requires a known host name, which prevents DNS rebinding.
+async fn authorize(State(server): State<Arc<Server>>, request: Request, next: Next) -> Response {
+    match server.auth.authenticate(&request) {
+        Err(error) => return server.auth.unavailable(&error),
+        Ok(Authentication::Anonymous) => return server.auth.challenge(request.headers()),
+        Ok(Authentication::Disabled) if let Err(UnknownHost(name)) = check_host(&request, &server.allowed_hosts) => {
+            let advice = format!("unknown host name: start the hub with --token-file or --allowed-host={name}\n");
+            return text(StatusCode::FORBIDDEN, advice);
+        }
+        Ok(_) => {}
+    }
+    next.run(request).await
+}
+
+async fn links(State(server): State<Arc<Server>>) -> Response {
+    match server.cache.overview(&server.hub).map(|overview| serde_json::to_vec(&overview)) {
+        Some(Ok(document)) => json(StatusCode::OK, document),
+        Some(Err(error)) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
+        None => text(StatusCode::SERVICE_UNAVAILABLE, "cannot read the Links from the API server; see the hub's log\n"),
+    }
+}
+
+async fn scrape(State(server): State<Arc<Server>>) -> Response {
+    let links = metrics::render(server.cache.overview(&server.hub).as_ref());
+    ([("content-type", CONTENT_TYPE)], links + &server.hub.render_metrics()).into_response()
+}
+
+/// Readiness does not wait for the Links, because a child could delay their list.
+async fn ready(State(server): State<Arc<Server>>) -> Response {
+    match server.hub.is_synced() {
+        true => text(StatusCode::OK, "ok\n"),
+        false => text(StatusCode::SERVICE_UNAVAILABLE, "the ManagedClusters have not been listed yet\n"),
+    }
+}
