@@ -7,6 +7,7 @@ mod dependents;
 mod distance;
 mod fenced;
 mod first_sync;
+mod fleet;
 mod objects;
 mod peers;
 mod profile;
@@ -38,12 +39,15 @@ pub struct Args {
     /// Rounds of each figure and its peer, in turns; the median counts
     #[arg(long, env = "BENCH_ROUNDS", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
     rounds: u8,
-    /// Only these parts, comma separated; of the documents, only the catalog's results are written then
+    /// Only these parts, comma separated; of the documents, only the catalog's and the fleet's results are written then
     #[arg(long, env = "BENCH_ONLY", value_delimiter = ',')]
     only: Vec<Part>,
     /// More flags for `etcd-sync run`, separated by spaces
     #[arg(long, env = "BENCH_RUN_FLAGS", default_value = "", allow_hyphen_values = true)]
     run_flags: String,
+    /// Clusters in the fleet; its results are written only with the default
+    #[arg(long, env = "BENCH_CLUSTERS", default_value_t = fleet::CLUSTERS, value_parser = clap::value_parser!(u16).range(1..=200))]
+    clusters: u16,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
@@ -57,6 +61,7 @@ enum Part {
     Links,
     Profile,
     Catalog,
+    Fleet,
 }
 
 #[tokio::main]
@@ -75,7 +80,7 @@ async fn main() -> Result<()> {
             Part::Check => check::measure(&args).await,
             Part::Links => distance::measure(&args).await,
             Part::Profile => profile::measure(&args).await,
-            Part::Catalog => continue,
+            Part::Catalog | Part::Fleet => continue,
         }?;
         print!("{}", section.text());
         sections.push(section);
@@ -87,13 +92,17 @@ async fn main() -> Result<()> {
             Report { about, sections }.write(&docs)?;
         }
     }
-    if parts.contains(&Part::Catalog) {
+    for part in parts {
         let began = Instant::now();
-        let sections = catalog::measure(&args).await?;
-        let about = args.about("BENCH_ONLY=catalog ", began, &machine)?;
+        let (name, sections, is_standard) = match part {
+            Part::Catalog => ("catalog", catalog::measure(&args).await?, true),
+            Part::Fleet => ("fleet", fleet::measure(&args).await?, args.clusters == fleet::CLUSTERS),
+            _ => continue,
+        };
+        let about = args.about(&format!("BENCH_ONLY={name} "), began, &machine)?;
         println!("{about}");
-        if args.run_flags.is_empty() {
-            Report { about, sections }.write_catalog(&docs)?;
+        if is_standard && args.run_flags.is_empty() {
+            Report { about, sections }.write_part(&docs, name)?;
         }
     }
     Ok(())

@@ -1,0 +1,27 @@
+//! The hub's memory, the reconnection of agents, and the tunnel.
+
+mod child;
+mod memory;
+mod reconnection;
+mod tunnel;
+
+use anyhow::Result;
+
+use crate::Args;
+use crate::report::Section;
+
+/// The number of clusters for which the targets are set.
+pub const CLUSTERS: u16 = 50;
+
+const TUNNEL_GATE: &str = "--feature-gates=SocketConnection=true";
+
+/// Each section is printed when it is complete.
+pub async fn measure(args: &Args) -> Result<Vec<Section>> {
+    let mut hub = Section::new("The hub", "fleet");
+    memory::measure(&mut hub, args.clusters.into()).await?;
+    reconnection::measure(&mut hub, args.clusters.into()).await?;
+    print!("{}", hub.text());
+    let tunnel = tunnel::measure(args).await?;
+    print!("{}", tunnel.text());
+    Ok(vec![hub, tunnel])
+}

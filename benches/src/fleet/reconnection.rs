@@ -1,0 +1,80 @@
+//! The time that real agents need to follow the parent's address to its other site.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use etcd_sync_benches::measure::percentile;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::fleet::{BOOTSTRAP_TOKEN, Program, Registered, SOCKETS, Site, plane_options};
+use etcd_sync_harness::kube::{KubePair, PairOptions, PlaneOptions};
+use etcd_sync_harness::virtual_ip::VirtualIp;
+use futures_util::future::try_join_all;
+use tempfile::NamedTempFile;
+
+use super::TUNNEL_GATE;
+use crate::report::Section;
+use crate::report::Target::AtMost;
+
+const SECONDS_MAX: f64 = 60.0;
+const PORT: u16 = 6443;
+const POLL_PAUSE: Duration = Duration::from_millis(500);
+
+/// The sites sign tokens with different keys, so each agent needs a new token.
+pub async fn measure(section: &mut Section, clusters: usize) -> Result<()> {
+    let mut address = VirtualIp::new();
+    let options = PlaneOptions { controllers: false, addresses: vec![address.address()], ..PlaneOptions::default() };
+    let parent = plane_options(options.clone());
+    let pair = KubePair::start(PairOptions { primary: parent.clone(), standby: parent, ..PairOptions::default() });
+    let (pair, child) = tokio::try_join!(pair, Site::start("child", options))?;
+    let (old, new) = (Site::over(&pair.primary)?, Site::over(&pair.standby)?);
+    tokio::try_join!(old.install_hub(), new.install_hub())?;
+    let (synchronizer, old_hub) = (pair.sync(&[]).await?, old.hub(&[TUNNEL_GATE]).await?);
+    address.open(PORT, old.plane.address().parse()?).await?;
+
+    let bundle = NamedTempFile::new()?;
+    fs::write(&bundle, [fs::read(old.plane.authority_file())?, fs::read(new.plane.authority_file())?].concat())?;
+    let url = format!("https://{}:{PORT}", address.address());
+    let pin = format!("--cluster-reg-ca-file={}", bundle.path().display());
+    let (mut programs, mut agents) = (Vec::new(), Vec::new());
+    for number in 0..clusters {
+        let namespace = format!("clusternet-system-{number}");
+        child.install_agent(&namespace, &url, BOOTSTRAP_TOKEN).await?;
+        programs.push(child.start_agent(&namespace, &[TUNNEL_GATE, &pin]).await?);
+    }
+    for agent in &programs {
+        agents.push((agent, old.await_ready(&child, agent).await?));
+    }
+    await_connected(&old, &agents, Instant::now()).await?;
+    pair.caught_up().await?;
+    synchronizer.terminate(PATIENCE).await?;
+
+    old.plane.kill_apiserver()?;
+    old_hub.kill()?;
+    address.close(PORT).await;
+    address.open(PORT, new.plane.address().parse()?).await?;
+    let moved = Instant::now();
+    let _hub = new.hub(&[TUNNEL_GATE]).await?;
+    let mut seconds = await_connected(&new, &agents, moved).await?;
+    let note = format!("the last agent; half of them within {:.1}s", percentile(&mut seconds, 50.0));
+    let what = format!("Reconnection of {clusters} agents after the domain moves");
+    section.add(what, percentile(&mut seconds, 100.0), "s", note).value_target(AtMost(SECONDS_MAX));
+    Ok(())
+}
+
+/// The seconds until each agent has sent a heartbeat to this parent and carried a request through its tunnel.
+async fn await_connected(parent: &Site, agents: &[(&Program, Registered)], since: Instant) -> Result<Vec<f64>> {
+    let waits = agents.iter().map(async |(agent, Registered { id, namespace, .. })| {
+        let connected = || async {
+            // Leases are not synchronized, so the agent has written this one here.
+            let lease = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/clusternet-agent");
+            while parent.api().get(&lease).await?.is_none() && since.elapsed() < PATIENCE {
+                tokio::time::sleep(POLL_PAUSE).await;
+            }
+            parent.api().need(&lease).await?;
+            parent.api().need(&format!("{SOCKETS}/{id}/proxy/direct/version")).await.map(|_| None)
+        };
+        agent.await_until("the agent is connected", connected).await.map(|()| since.elapsed().as_secs_f64())
+    });
+    try_join_all(waits).await
+}
