@@ -13,6 +13,8 @@ fn main() -> std::io::Result<()> {
         ("etcd-sync", etcd_sync::command_line()),
         ("etcd-sync-monitor", etcd_sync_monitor::command_line()),
         ("etcd-sync-catalog", etcd_sync_catalog::command_line()),
+        ("etcd-sync-hub", etcd_sync_hub::command_line()),
+        ("etcd-sync-agent", etcd_sync_agent::command_line()),
     ];
     for (name, command) in programs {
         for shell in [Shell::Bash, Shell::Fish, Shell::Zsh] {

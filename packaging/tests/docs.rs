@@ -118,7 +118,7 @@ fn rust_sources(paths: &[&str]) -> Result<Vec<String>> {
 }
 
 /// Directories with the programs and their tests.
-const CODE: [&str; 7] = ["catalog", "common", "etcd-sync", "monitor", "packaging", "tests", "benches"];
+const CODE: [&str; 8] = ["catalog", "common", "etcd-sync", "fleet", "monitor", "packaging", "tests", "benches"];
 
 /// Pages and headings named by the messages, chart and systemd units of releases 14450b8 and c497b89. Never remove one.
 const RELEASED_LINKS: [&str; 12] = [
@@ -227,12 +227,17 @@ fn flags(command: &Command, name: &str, all: &mut BTreeMap<String, BTreeSet<Stri
 #[test]
 fn every_command_that_is_shown_has_its_flags() -> Result<()> {
     let mut all = BTreeMap::new();
-    for mut program in [etcd_sync::command_line(), etcd_sync_monitor::command_line(), etcd_sync_catalog::command_line()]
-    {
+    for mut program in [
+        etcd_sync::command_line(),
+        etcd_sync_monitor::command_line(),
+        etcd_sync_catalog::command_line(),
+        etcd_sync_hub::command_line(),
+        etcd_sync_agent::command_line(),
+    ] {
         program.build();
         flags(&program, program.get_name(), &mut all);
     }
-    for component in ["apiserver", "clustersynchro-manager"] {
+    for component in ["apiserver", "clustersynchro-manager", "controller-manager"] {
         all.insert(format!("./bin/{component}"), all[&format!("etcd-sync-catalog {component}")].clone());
     }
     let (mut wrong, mut seen) = (Vec::new(), 0);

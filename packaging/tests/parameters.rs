@@ -1,4 +1,4 @@
-//! Generates docs/parameters.md and docs/catalog-parameters.md from the command lines. `UPDATE_DOCS=1` updates the pages.
+//! Generates docs/*parameters.md from the command lines. `UPDATE_DOCS=1` updates the pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -15,8 +15,8 @@ const SHARED: [&str; 5] = ["Plan and confirmation", "Switchover and failover", "
 const HEAD: &str = "\
 # Parameters
 
-This page lists every command and flag of the synchronizer and the monitor. The catalog has
-[its own page](catalog-parameters.md). Both are generated from the code; to update them, run
+This page lists every command and flag of the synchronizer and the monitor. The [catalog](catalog-parameters.md) and the
+[fleet](fleet-parameters.md) have their own pages. All are generated from the code; to update them, run
 `UPDATE_DOCS=1 scripts/suite -E 'package(etcd-sync-packaging)'`. On the command line, `-h` shows a summary and `--help`
 shows everything.
 
@@ -29,7 +29,7 @@ A setting comes from the first of these that has it:
    variable counts as not set. A list that cannot be written with commas takes one entry per line. An unknown
    `ETCD_SYNC_…` variable causes a warning.
 3. The YAML file of `--config`. Each key is a flag without the leading dashes:
-   `primary-endpoints: [https://10.0.0.1:2379]`. One file serves all commands and all programs. Keys of other commands
+   `primary-endpoints: [https://10.0.0.1:2379]`. One file serves the synchronizer, the monitor and the catalog. Keys of other commands
    are ignored, a key without a value is not set, and an unknown key is an error.
 4. The default.
 
@@ -57,9 +57,19 @@ This generated page lists every command and flag of `etcd-sync-catalog`. Flags c
 share with the synchronizer. The `--help` of each command has examples and its exit codes.
 ";
 
+const FLEET_HEAD: &str = "\
+# Fleet parameters
+
+This generated page lists every command and flag of `etcd-sync-hub` and `etcd-sync-agent`. Flags can also come from
+[variables and a configuration file](parameters.md#flags-variables-and-the-configuration-file). Each program needs its own
+file, and `--key` works only on the command line. The `--help` of each command has examples and its exit codes.
+";
+
 #[test]
 fn the_pages_of_parameters_are_current() {
-    for (name, page) in [("parameters.md", page()), ("catalog-parameters.md", catalog_page())] {
+    for (name, page) in
+        [("parameters.md", page()), ("catalog-parameters.md", catalog_page()), ("fleet-parameters.md", fleet_page())]
+    {
         let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs").join(name);
         if std::env::var_os("UPDATE_DOCS").is_some() {
             std::fs::write(&path, &page).unwrap();
@@ -153,6 +163,18 @@ fn catalog_page() -> String {
         page += &format!("\n### {heading}\n{}", table(&rows));
     }
     page
+}
+
+fn fleet_page() -> String {
+    let (hub, agent) = (etcd_sync_hub::command_line(), etcd_sync_agent::command_line());
+    let rows =
+        |command: &Command| groups(command.get_arguments()).into_iter().map(|(_, rows)| rows).collect::<String>();
+    let mut page =
+        format!("{FLEET_HEAD}\n## Hub\n\nEvery command of the hub accepts these flags.\n{}", table(&rows(&hub)));
+    for command in hub.get_subcommands() {
+        page += &command_text(&format!("etcd-sync-hub {}", command.get_name()), command, &rows(command), &[]);
+    }
+    page + "\n## Agent\n" + &command_text("etcd-sync-agent", &agent, &rows(&agent), &[])
 }
 
 /// The section of a command, or those of its subcommands. The rows of shared groups go to `shared`.

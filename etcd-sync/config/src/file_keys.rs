@@ -122,8 +122,6 @@ pub const FILE_KEYS: &[&str] = &[
     "members-check-interval",
     "min-headroom",
     "monitor",
-    "monitor-ca-file",
-    "monitor-interval",
     "monitor-token-file",
     "name-prefix",
     "namespace",
