@@ -1,0 +1,1 @@
+../../etcd-sync-fleet/templates/_crds.tpl
