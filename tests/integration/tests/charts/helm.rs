@@ -23,6 +23,7 @@ pub fn succeeded(output: Output) -> Result<Output> {
 pub struct Helm {
     version: HelmVersion,
     chart: &'static str,
+    namespace: &'static str,
     home: TempDir,
 }
 
@@ -34,12 +35,22 @@ impl Helm {
 
     /// The one of this version.
     pub fn of(version: HelmVersion) -> Result<Helm> {
-        Ok(Helm { version, chart: CHART, home: tempfile::Builder::new().prefix("etcd-sync-helm-").tempdir()? })
+        Ok(Helm {
+            version,
+            chart: CHART,
+            namespace: NAMESPACE,
+            home: tempfile::Builder::new().prefix("etcd-sync-helm-").tempdir()?,
+        })
     }
 
     /// The same for another chart than the synchronizer's.
     pub fn for_chart(self, chart: &'static str) -> Helm {
         Helm { chart, ..self }
+    }
+
+    /// The same for a release in another namespace.
+    pub fn in_namespace(self, namespace: &'static str) -> Helm {
+        Helm { namespace, ..self }
     }
 
     /// The chart's folder.
@@ -67,7 +78,7 @@ impl Helm {
     /// As [`Helm::command`], in the release's namespace of this cluster.
     pub fn at(&self, plane: &ControlPlane, args: &[&str]) -> Result<Command> {
         let config = plane.kubeconfig_file();
-        self.command(&[args, &["--namespace", NAMESPACE, "--kubeconfig", &config.to_string_lossy()]].concat())
+        self.command(&[args, &["--namespace", self.namespace, "--kubeconfig", &config.to_string_lossy()]].concat())
     }
 
     /// Renders the chart with what `args` say, as for an installation into `namespace`.
@@ -87,7 +98,7 @@ impl Helm {
     /// What it says when it refuses these values.
     pub fn refusal(&self, args: &[&str]) -> Result<String> {
         let chart = self.chart();
-        let fixed = ["template", self.release(), &chart.to_string_lossy(), "--namespace", NAMESPACE];
+        let fixed = ["template", self.release(), &chart.to_string_lossy(), "--namespace", self.namespace];
         let output = self.run(&[&fixed, args].concat())?;
         ensure!(!output.status.success(), "it took {args:?}");
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())

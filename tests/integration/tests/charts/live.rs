@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::bind::Bind;
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::kube::pod::Node;
 use etcd_sync_harness::kube::{ControlPlane, Kubelet, Kwok};
 use etcd_sync_harness::process::GO_SAVE_CPU;
 use etcd_sync_harness::sites::Site;
@@ -33,16 +34,17 @@ pub struct Live {
 
 impl Live {
     pub async fn start(plane: &Arc<ControlPlane>, site: &Site, bind: &Bind) -> Result<Live> {
-        Live::on(plane, site, Kwok::management(plane, bind).await?).await
+        Live::on(plane, &site.node, Kwok::management(plane, bind).await?).await
     }
 
     /// With nothing but a node.
     pub async fn bare(plane: &Arc<ControlPlane>, site: &Site) -> Result<Live> {
-        Live::on(plane, site, Kwok::start(plane).await?).await
+        Live::on(plane, &site.node, Kwok::start(plane).await?).await
     }
 
-    async fn on(plane: &Arc<ControlPlane>, site: &Site, kwok: Kwok) -> Result<Live> {
-        let kubelet = Kubelet::start(plane, &kwok, site.node.clone()).await?;
+    /// With this node.
+    pub async fn on(plane: &Arc<ControlPlane>, node: &Node, kwok: Kwok) -> Result<Live> {
+        let kubelet = Kubelet::start(plane, &kwok, node.clone()).await?;
         Ok(Live { plane: Arc::clone(plane), kwok, kubelet })
     }
 
@@ -56,7 +58,8 @@ impl Live {
         self.helm(helm, "upgrade", values, &[]).await
     }
 
-    async fn helm(&self, helm: &Helm, command: &str, values: &Value, more: &[&str]) -> Result<()> {
+    /// `helm install` or `helm upgrade`, with these flags too.
+    pub async fn helm(&self, helm: &Helm, command: &str, values: &Value, more: &[&str]) -> Result<()> {
         let (values, chart) = (helm.values("live.json", &values.to_string())?, helm.chart());
         let args = [command, helm.release(), &chart.to_string_lossy(), "--values", &values.to_string_lossy()];
         let command = helm.at(&self.plane, &[&args[..], &["--timeout=4m"], validation_flags(), more].concat())?;

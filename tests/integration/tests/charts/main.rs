@@ -7,6 +7,7 @@ mod console;
 mod contract;
 mod encryption;
 mod fixture;
+mod fleet;
 mod form;
 mod helm;
 mod install;

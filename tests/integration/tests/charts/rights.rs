@@ -9,7 +9,7 @@ use etcd_sync_harness::sites::NAMESPACE;
 use serde_json::Value;
 
 use crate::helm::Helm;
-use crate::{catalog, documents, file};
+use crate::{catalog, documents, file, fleet};
 
 #[test]
 fn every_right_is_on_the_list() -> Result<()> {
@@ -18,7 +18,10 @@ fn every_right_is_on_the_list() -> Result<()> {
     let primary = rights(&documents(&fs::read_to_string(file("charts/primary-account.yaml"))?)?)?;
     let everything = file(catalog::CHART).join("ci/postgres-values.yaml");
     let catalog = rights(&catalog::helm()?.render(NAMESPACE, &["--values", &everything.to_string_lossy()])?)?;
-    let found = format!("On the standby\n{standby}\nOn the primary\n{primary}\nThe catalog, on the standby\n{catalog}");
+    let fleet = rights(&fleet::everything()?)?;
+    let found = format!(
+        "On the standby\n{standby}\nOn the primary\n{primary}\nThe catalog, on the standby\n{catalog}\nThe hub and the agent\n{fleet}"
+    );
     let list = file("tests/integration/tests/charts/rights.txt");
     if std::env::var_os("UPDATE_DOCS").is_some() {
         fs::write(&list, &found)?;
@@ -44,6 +47,10 @@ fn rights(objects: &[Value]) -> Result<String> {
             role["kind"] == bound["kind"] && role["metadata"]["name"] == bound["name"] && is_there
         };
         let role = objects.iter().find(is_bound).with_context(|| format!("{bound} is not one of ours"))?;
+        if let Some(selectors) = role.pointer("/aggregationRule/clusterRoleSelectors") {
+            lines.insert(format!("{} in the cluster: roles that match {selectors}\n", words(&binding["subjects"])));
+            continue;
+        }
         for rule in role["rules"].as_array().context("a role has rules")? {
             let parts =
                 ["verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs"].map(|part| words(&rule[part]));
