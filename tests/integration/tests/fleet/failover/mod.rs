@@ -1,0 +1,6 @@
+//! A parent that is a pair of a primary and a standby.
+
+mod address;
+mod children;
+mod parent;
+mod planes;

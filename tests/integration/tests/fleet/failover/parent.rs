@@ -1,0 +1,147 @@
+//! One cluster of the parent's pair, with its hub and the catalog that publishes its role.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_harness::catalog::{Catalog, Database};
+use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::daemon::{Daemon, Output, run_command};
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::fleet::{BOOTSTRAP_TOKEN, HUB_USER, NAMESPACE, Program, Site, manifests};
+use etcd_sync_harness::kube::{AuditEvent, PlaneOptions, objects, path};
+use etcd_sync_store::Side;
+use rcgen::KeyPair;
+use serde_json::{Value, json};
+
+pub const ROLE: &str = "/api/v1/namespaces/cpaas-system/configmaps/etcd-sync-role";
+pub const TUNNEL: &str = "--feature-gates=SocketConnection=true";
+
+pub struct Parent {
+    pub hub: Program,
+    pub catalog: Catalog,
+    pub site: Site,
+    hub_flags: Vec<String>,
+    installed: BTreeMap<String, Value>,
+}
+
+/// Starts a control plane with the manifests of both programs.
+pub async fn install(name: &str) -> Result<Site> {
+    let options = PlaneOptions { controllers: false, ..PlaneOptions::default() };
+    let site = Site::start(name, options).await?;
+    site.api().create(&objects::namespace("cpaas-system")).await?;
+    site.install_hub().await?;
+    site.install_agent(NAMESPACE, &site.url(), BOOTSTRAP_TOKEN).await?;
+    Ok(site)
+}
+
+/// Starts a synchronizer, and waits for the end of its first sync.
+pub async fn synchronize(primary: &Site, standby: &Site) -> Result<Daemon> {
+    let daemon = Daemon::start(&link_flags(primary, standby), &[])?;
+    daemon.wait_line("Start Sync update", PATIENCE).await?;
+    Ok(daemon)
+}
+
+/// Runs a command of `etcd-sync`, which must complete.
+pub async fn command(primary: &Parent, standby: &Parent, args: &[&str]) -> Result<Output> {
+    let args = args.iter().map(|&arg| arg.to_owned()).chain(link_flags(&primary.site, &standby.site));
+    let output = run_command(&args.collect::<Vec<_>>()).await?;
+    ensure!(output.is_complete(), "{}{}", output.stdout, output.stderr);
+    Ok(output)
+}
+
+/// The UID and resource version of each installed object.
+pub async fn installation(site: &Site) -> Result<BTreeMap<String, Value>> {
+    let mut found = BTreeMap::new();
+    for file in [
+        "deploy/hub",
+        "deploy/agent",
+        "deploy/templates/clusternet_agent_secret.yaml",
+        "manifests/samples/cluster_bootstrap_token.yaml",
+    ] {
+        for object in manifests(file, &[])? {
+            if object["kind"] != "Deployment" && object["kind"] != "CustomResourceDefinition" {
+                let metadata = &site.api().need(&path(&object)?).await?["metadata"];
+                // The API server updates the status of an APIService.
+                let version = (object["kind"] != "APIService").then(|| &metadata["resourceVersion"]);
+                found.insert(path(&object)?, json!([metadata["uid"], version]));
+            }
+        }
+    }
+    Ok(found)
+}
+
+impl Parent {
+    /// Starts the catalog and the hub. `installed` is the [`installation`] before any synchronization.
+    pub async fn start(site: Site, installed: BTreeMap<String, Value>, more: &[&str]) -> Result<Parent> {
+        let flags = [
+            format!("--kubeconfig={}", site.plane.kubeconfig_file().display()),
+            format!("--role-endpoints={}", etcd(&site).endpoint(0)),
+            "--system-namespace=cpaas-system".to_owned(),
+        ];
+        let catalog = Catalog::start(Database::sqlite()?, "run", &flags, &[])?;
+        let flags =
+            [&[TUNNEL, "--role-from=configmap", "--role-namespace=cpaas-system", "--heartbeat-timeout=5s"], more]
+                .concat();
+        let hub = site.hub(&flags).await?;
+        Ok(Parent { hub, catalog, site, hub_flags: flags.into_iter().map(Into::into).collect(), installed })
+    }
+
+    pub fn etcd(&self) -> &Cluster {
+        etcd(&self.site)
+    }
+
+    /// Kills everything but etcd.
+    pub fn kill(&self) -> Result<()> {
+        self.site.plane.kill_apiserver()?;
+        self.catalog.kill()?;
+        self.hub.kill()
+    }
+
+    /// Starts the programs after a `rejoin`. The API server signs and verifies tokens with `key` only.
+    pub async fn restart_as_standby(&mut self, key: &KeyPair) -> Result<()> {
+        let (_, file) = self.site.plane.certificate("tokens");
+        fs::write(&file, key.serialize_pem())?;
+        fs::write(file.with_extension("pub"), key.public_key_pem())?;
+        self.site.plane.start_apiserver().await?;
+        self.catalog.restart().await?;
+        let published = await_until("the catalog publishes the role", PATIENCE, || async {
+            let role = &self.site.api().need(ROLE).await?["data"]["role"];
+            Ok((role != "standby").then(|| role.to_string()))
+        });
+        published.await.with_context(|| self.catalog.process.tail())?;
+        self.hub = self.site.hub(&self.hub_flags.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+        Ok(())
+    }
+
+    pub fn signing_key(&self) -> Result<KeyPair> {
+        Ok(KeyPair::from_pem(&fs::read_to_string(self.site.plane.certificate("tokens").1)?)?)
+    }
+
+    pub async fn accepts(&self, token: &str) -> Result<bool> {
+        let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "metadata": {}, "spec": {"token": token}});
+        Ok(self.site.api().create(&review).await?["status"]["authenticated"] == true)
+    }
+
+    /// The hub's attempts to write, except those to Leases and Events, which are never synchronized.
+    pub fn hub_writes(&self) -> Result<Vec<AuditEvent>> {
+        let is_write = |event: &AuditEvent| event.user == HUB_USER && !event.resource.ends_with("reviews");
+        Ok(self.site.plane.audit()?.into_iter().filter(is_write).collect())
+    }
+
+    pub async fn ensure_installation_is_unchanged(&self) -> Result<()> {
+        for (path, found) in installation(&self.site).await? {
+            ensure!(self.installed[&path] == found, "{path} has changed");
+        }
+        Ok(())
+    }
+}
+
+fn etcd(site: &Site) -> &Cluster {
+    site.etcd.as_ref().expect("the site has started its own etcd")
+}
+
+fn link_flags(primary: &Site, standby: &Site) -> Vec<String> {
+    [etcd(primary).flags(Side::Primary), etcd(standby).flags(Side::Standby)].concat()
+}
