@@ -10,7 +10,15 @@ pub const HELP: Help = Help {
         ("Operation", &["run", "status", "check", "forget", "kubeconfig"]),
         ("Clusterpedia's components", &["apiserver", "clustersynchro-manager", "controller-manager"]),
     ],
-    shared_headings: &["Stored data", "API server", "Kubernetes", "PediaClusters", "Leader election", "Role"],
+    shared_headings: &[
+        "Stored data",
+        "API server",
+        "Forwarding",
+        "Kubernetes",
+        "PediaClusters",
+        "Leader election",
+        "Role",
+    ],
     pages: &[
         Page {
             command: "etcd-sync-catalog",
