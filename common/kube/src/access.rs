@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use common_runtime::config::Environment;
 use common_net::Proxy;
+use common_runtime::config::Environment;
 use kube::Config;
 
 /// How an API server is reached.
