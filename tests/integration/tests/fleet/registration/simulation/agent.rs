@@ -75,8 +75,8 @@ impl Agent {
         self.tunnel = Rc::downgrade(&tunnel);
         match replica.tunnels.insert(&self.id, silent, tunnel) {
             Ok(id) => {
-                assert_eq!(replica.working_tunnels(), before + 1, "a working tunnel was replaced");
                 replica.accepted.push((self.id.clone(), id, self.tunnel.clone()));
+                assert_eq!(replica.working_tunnels(), before + 1, "a working tunnel was replaced");
                 parent.covered.extend(silent.map(|_| "replaced tunnel"));
             }
             Err(refusal) => parent.covered.extend((refusal == Refusal::Occupied).then_some("refused tunnel")),

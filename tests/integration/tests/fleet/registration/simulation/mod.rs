@@ -63,7 +63,7 @@ impl World {
         for _ in 0..STEPS {
             self.step();
             self.parent.check();
-            assert_eq!(self.replicas[1].tunnels.tunnels().count(), 0, "a follower has a tunnel");
+            assert_eq!(self.replicas[1].working_tunnels(), 0, "a follower has a tunnel");
         }
         for _ in 0..4 {
             self.parent.requests.retain(|_, stored| stored.request.phase != Phase::Denied);

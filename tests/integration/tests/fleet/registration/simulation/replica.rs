@@ -39,7 +39,11 @@ enum Write {
 impl Replica {
     pub fn relist(&mut self, parent: &Parent) {
         self.cache = parent.requests.clone();
-        self.tunnels.retain(|id, tunnel| parent.clusters.get(id) == Some(&tunnel.key));
+        for (cluster, id, tunnel) in &self.accepted {
+            if tunnel.upgrade().is_some_and(|tunnel| parent.clusters.get(cluster) != Some(&tunnel.key)) {
+                self.tunnels.remove(cluster, *id);
+            }
+        }
     }
 
     pub fn resign(&mut self, parent: &mut Parent) {
@@ -77,7 +81,7 @@ impl Replica {
     }
 
     pub fn working_tunnels(&self) -> usize {
-        self.tunnels.tunnels().filter(|tunnel| tunnel.answers.get()).count()
+        self.accepted.iter().filter_map(|(_, _, tunnel)| tunnel.upgrade()).filter(|tunnel| tunnel.answers.get()).count()
     }
 
     fn plan(&mut self, parent: &Parent, stored: Rc<Stored>) {
