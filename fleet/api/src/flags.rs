@@ -15,7 +15,9 @@ pub const SOURCES: Sources = Sources { confirmations: &["key"], ..Sources::new("
 /// The feature gates as given.
 #[derive(Clone, Debug, clap::Args)]
 pub struct GateArgs {
-    /// Feature gates. SocketConnection=true enables the tunnel
+    /// Feature gates, all off by default.
+    ///
+    /// Both programs: SocketConnection (the tunnel) and MultiClusterService. Hub: Deployer and ShadowAPI. Agent: AppPusher.
     #[arg(long, value_name = "NAME=BOOL", value_delimiter = ',', value_parser = flags::feature_gate)]
     feature_gates: Vec<(String, bool)>,
 }
@@ -25,6 +27,14 @@ pub struct GateArgs {
 pub struct Gates {
     /// `SocketConnection` enables the tunnel.
     pub socket_connection: bool,
+    /// `Deployer` makes the hub distribute Subscriptions.
+    pub deployer: bool,
+    /// `ShadowAPI` makes the hub serve the shadow API.
+    pub shadow_api: bool,
+    /// `AppPusher` makes the agent let the hub deploy.
+    pub app_pusher: bool,
+    /// `MultiClusterService` enables service discovery.
+    pub multi_cluster_service: bool,
 }
 
 /// The flags of the leader election.
@@ -52,6 +62,10 @@ impl GateArgs {
         for (name, enabled) in &self.feature_gates {
             match name.as_str() {
                 "SocketConnection" => gates.socket_connection = *enabled,
+                "Deployer" => gates.deployer = *enabled,
+                "ShadowAPI" => gates.shadow_api = *enabled,
+                "AppPusher" => gates.app_pusher = *enabled,
+                "MultiClusterService" => gates.multi_cluster_service = *enabled,
                 _ => warn!(gate = ?name, "ignoring an unknown feature gate"),
             }
         }

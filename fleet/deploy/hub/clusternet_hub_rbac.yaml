@@ -41,6 +41,14 @@ rules:
   - {apiGroups: ["", events.k8s.io], resources: [events], verbs: [get, list, watch, create, update, patch, delete]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [child-cluster-deployer], verbs: [get, create, update, patch, delete]}
   - {apiGroups: [proxies.clusternet.io], resources: [sockets], verbs: [get]}
+  - {apiGroups: [apps.clusternet.io], resources: [descriptions, helmreleases], verbs: [get, list, watch]}
+  - {apiGroups: [apps.clusternet.io], resources: [descriptions/status, helmreleases/status], verbs: [get, update, patch]}
+  # Distribution. The Secrets are the logins of chart repositories, and their copies for children.
+  - {apiGroups: [apps.clusternet.io], resources: [subscriptions, bases, manifests, helmcharts, localizations, globalizations], verbs: [get, list, watch]}
+  - {apiGroups: [apps.clusternet.io], resources: [subscriptions, subscriptions/status, bases/status, helmcharts/status], verbs: [patch]}
+  - {apiGroups: [apps.clusternet.io], resources: [bases, descriptions, helmreleases], verbs: [create, update, patch, delete]}
+  - {apiGroups: [""], resources: [namespaces], verbs: [list]}
+  - {apiGroups: [""], resources: [secrets], verbs: [get, list, create, update, delete]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

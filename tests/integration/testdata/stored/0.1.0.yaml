@@ -123,3 +123,109 @@ status:
     - {type: Created, status: "True", reason: PediaClusterCreated, message: "", observedGeneration: 1, lastTransitionTime: "2026-12-01T10:00:00Z"}
   references:
     - {group: "", version: v1, resource: secrets, namespace: sites, name: north}
+---
+apiVersion: apps.clusternet.io/v1alpha1
+kind: Subscription
+metadata: {namespace: default, name: shop}
+spec:
+  schedulingStrategy: Replication
+  subscribers:
+    - clusterAffinity: {matchLabels: {tier: edge}, matchExpressions: [{key: region, operator: In, values: [north]}]}
+  feeds: [{apiVersion: v1, kind: ConfigMap, namespace: shop, name: settings}]
+status: {bindingClusters: [clusternet-5l82l/site-b], desiredReleases: 1, completedReleases: 0, reason: a feed is missing, observedGeneration: 1}
+---
+apiVersion: apps.clusternet.io/v1alpha1
+kind: Base
+metadata: {namespace: clusternet-5l82l, name: shop}
+spec:
+  feeds: [{apiVersion: v1, kind: ConfigMap, namespace: shop, name: settings}]
+status: {reason: a feed is missing}
+---
+apiVersion: apps.clusternet.io/v1alpha1
+kind: Description
+metadata: {namespace: clusternet-5l82l, name: shop-helm}
+spec: {deployer: Helm, charts: [{namespace: default, name: web}], raw: [e30=], chartRaw: [e30=], uninstall: true}
+status:
+  phase: Failure
+  reason: access was denied
+  observedGeneration: 1
+  manifestStatuses: [{apiVersion: v1, kind: ConfigMap, namespace: shop, name: settings}]
+---
+apiVersion: apps.clusternet.io/v1alpha1
+kind: HelmChart
+metadata: {namespace: default, name: web}
+spec:
+  repo: oci://registry.example.com/charts
+  chart: web
+  version: 1.0.0
+  targetNamespace: shop
+  chartPullSecret: {namespace: default, name: login}
+  timeoutSeconds: 600
+  createNamespace: false
+  plainHTTP: true
+  wait: true
+  waitForJob: true
+  replace: true
+  atomic: true
+  upgradeAtomic: true
+  skipCRDs: true
+  replaceCRDs: true
+  disableHooks: true
+  force: true
+status: {phase: NotFound, reason: access was denied, observedGeneration: 1}
+---
+apiVersion: apps.clusternet.io/v1alpha1
+kind: HelmRelease
+metadata: {namespace: clusternet-5l82l, name: shop-helm-default-web}
+spec:
+  repo: oci://registry.example.com/charts
+  chart: web
+  version: 1.0.0
+  targetNamespace: shop
+  chartPullSecret: {namespace: default, name: login}
+  timeoutSeconds: 600
+  createNamespace: false
+  plainHTTP: true
+  wait: true
+  waitForJob: true
+  replace: true
+  atomic: true
+  upgradeAtomic: true
+  skipCRDs: true
+  replaceCRDs: true
+  disableHooks: true
+  force: true
+  releaseName: web
+  overrides: e30=
+  uninstall: true
+status:
+  phase: failed
+  description: access was denied
+  version: 2
+  firstDeployed: "2026-01-02T03:04:05Z"
+  lastDeployed: "2026-01-03T03:04:05Z"
+  observedGeneration: 1
+---
+apiVersion: apps.clusternet.io/v1alpha1
+kind: Localization
+metadata: {namespace: clusternet-5l82l, name: port}
+spec:
+  feed: {apiVersion: v1, kind: ConfigMap, namespace: shop, name: settings}
+  priority: 100
+  overridePolicy: ApplyNow
+  overrides: [{name: port, type: FieldMergePatch, value: "port: 80", fieldPath: /data/config.yaml, fieldFormat: YAML}]
+---
+apiVersion: apps.clusternet.io/v1alpha1
+kind: Globalization
+metadata: {name: canary}
+spec:
+  feed: {apiVersion: apps.clusternet.io/v1alpha1, kind: HelmChart, namespace: default, name: web}
+  clusterAffinity: {matchLabels: {stage: canary}}
+  priority: 600
+  overridePolicy: ApplyLater
+  overrides: [{type: Helm, value: "spec: {version: 2.0.0}", overrideChart: true}]
+---
+apiVersion: apps.clusternet.io/v1alpha1
+kind: Manifest
+metadata: {namespace: clusternet-reserved, name: configmaps.shop.settings}
+template: {apiVersion: v1, kind: ConfigMap, metadata: {namespace: shop, name: settings}, data: {config.yaml: "port: 8080"}}

@@ -6,7 +6,7 @@ use std::fs;
 use anyhow::{Context, Result, bail, ensure};
 use etcd_sync_catalog_policy::PolicySpec;
 use etcd_sync_fleet_api::link::UntrustedLink;
-use etcd_sync_fleet_api::{ClusterRegistrationRequest, ManagedCluster};
+use etcd_sync_fleet_api::{ClusterRegistrationRequest, ManagedCluster, apps};
 use etcd_sync_harness::fleet::Site;
 use etcd_sync_harness::kube::objects::namespace;
 use etcd_sync_harness::kube::path;
@@ -33,7 +33,17 @@ pub fn load(example: &Value) -> Result<()> {
         "ClusterRegistrationRequest" => json!(ClusterRegistrationRequest::deserialize(example)?),
         "ManagedCluster" => json!(ManagedCluster::deserialize(example)?),
         "Link" => json!(UntrustedLink::deserialize(example)?.report()),
-        "ClusterImportPolicy" => return Ok(PolicySpec::deserialize(&example["spec"]).map(drop)?),
+        "Subscription" => json!(apps::Subscription::deserialize(example)?),
+        "Base" => json!(apps::Base::deserialize(example)?),
+        "Description" => json!(apps::Description::deserialize(example)?),
+        "HelmChart" => json!(apps::HelmChart::deserialize(example)?),
+        "HelmRelease" => json!(apps::HelmRelease::deserialize(example)?),
+        "Localization" => json!(apps::Localization::deserialize(example)?),
+        "Globalization" => json!(apps::Globalization::deserialize(example)?),
+        "Manifest" => json!(apps::Manifest::deserialize(example)?),
+        "ClusterImportPolicy" => {
+            json!({"spec": PolicySpec::deserialize(&example["spec"])?, "status": example["status"]})
+        }
         // The controller has no type for it, so only the CRD can reject it.
         "PediaClusterLifecycle" => return Ok(()),
         other => bail!("add the type of {other} to this test"),
@@ -47,7 +57,10 @@ pub async fn ensure_the_crds_keep_every_field(site: &Site) -> Result<()> {
     for example in examples()? {
         site.create_missing(example["metadata"]["namespace"].as_str().map(namespace).as_slice()).await?;
         let path = path(&site.api().create(&example).await?)?;
-        let stored = site.api().patch(&format!("{path}/status"), &json!({"status": example["status"]})).await?;
+        let stored = match example.get("status") {
+            Some(status) => site.api().patch(&format!("{path}/status"), &json!({"status": status})).await?,
+            None => site.api().need(&path).await?,
+        };
         ensure_kept(&example, &stored)?;
         site.api().delete(&path).await?;
     }
@@ -55,7 +68,7 @@ pub async fn ensure_the_crds_keep_every_field(site: &Site) -> Result<()> {
 }
 
 fn ensure_kept(example: &Value, found: &Value) -> Result<()> {
-    for part in ["spec", "status"] {
+    for part in ["spec", "status", "template"] {
         ensure!(contains(&found[part], &example[part]), "{} became {}", example[part], found[part]);
     }
     Ok(())

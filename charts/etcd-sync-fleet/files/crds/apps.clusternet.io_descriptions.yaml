@@ -1,0 +1,82 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: descriptions.apps.clusternet.io
+  annotations:
+    # Distinguishes this definition from that of another installation.
+    fleet.etcd-sync.io/crd: "true"
+    # Deleting a CRD deletes all its objects.
+    helm.sh/resource-policy: keep
+spec:
+  group: apps.clusternet.io
+  scope: Namespaced
+  names:
+    kind: Description
+    listKind: DescriptionList
+    plural: descriptions
+    singular: description
+    shortNames: [desc]
+    categories: [clusternet]
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - {name: Deployer, type: string, jsonPath: .spec.deployer}
+        - {name: Status, type: string, jsonPath: .status.phase}
+        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        - {name: Reason, type: string, jsonPath: .status.reason, priority: 1}
+      schema:
+        openAPIV3Schema:
+          description: The rendered feeds of one Base for one deployer. The hub maintains it.
+          type: object
+          required: [spec]
+          properties:
+            apiVersion: {type: string}
+            kind: {type: string}
+            metadata: {type: object}
+            spec:
+              type: object
+              required: [deployer]
+              properties:
+                deployer: {type: string, enum: [Helm, Generic]}
+                charts:
+                  description: The HelmCharts.
+                  type: array
+                  items:
+                    type: object
+                    required: [namespace, name]
+                    properties:
+                      namespace: {type: string}
+                      name: {type: string}
+                raw:
+                  description: The objects, or the values of each chart, in JSON.
+                  type: array
+                  items: {type: string, format: byte}
+                chartRaw:
+                  description: Each HelmChart after its overrides, in JSON.
+                  type: array
+                  items: {type: string, format: byte}
+                uninstall:
+                  type: boolean
+                  description: Set by the hub to remove the contents from the child. Deleting this object removes nothing.
+            status:
+              type: object
+              properties:
+                phase: {type: string, enum: [Pending, Success, Failure, Installing, Upgrading, Uninstalling, Uninstalled, Superseded, Unknown]}
+                reason: {type: string, maxLength: 4096, description: The cause of a failure.}
+                observedGeneration: {type: integer, format: int64, description: The generation that this status describes.}
+                manifestStatuses:
+                  description: The objects that may exist in the child.
+                  type: array
+                  maxItems: 5000
+                  items:
+                    type: object
+                    properties:
+                      apiVersion: {type: string, maxLength: 317}
+                      kind: {type: string, maxLength: 63}
+                      namespace: {type: string, maxLength: 63}
+                      name: {type: string, maxLength: 253}
+                      observedStatus: {type: object, description: Not used.}

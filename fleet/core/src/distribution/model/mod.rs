@@ -1,0 +1,18 @@
+//! The specs and statuses of the kinds in `apps.clusternet.io`. Fields that no program uses are only in the CRDs.
+//!
+//! Deleting a Description or a HelmRelease uninstalls nothing, and neither has an owner reference. The hub sets `spec.uninstall`,
+//! waits until the deployer confirms it in the status, and then deletes the object. A deployer writes only the status.
+
+mod description;
+mod feed;
+mod helm;
+mod overrides;
+mod raw;
+mod subscription;
+
+pub use description::{Deployer, DescriptionPhase, DescriptionSpec, DescriptionStatus};
+pub use feed::{Feed, Reference};
+pub use helm::{ChartPhase, HelmChartSpec, HelmChartStatus, HelmReleaseSpec, HelmReleaseStatus};
+pub use overrides::{FieldFormat, Override, OverridePolicy, OverrideSpec, OverrideType};
+pub use raw::Raw;
+pub use subscription::{BaseSpec, BaseStatus, SchedulingStrategy, Subscriber, SubscriptionSpec, SubscriptionStatus};

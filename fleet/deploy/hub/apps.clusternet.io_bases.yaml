@@ -1,0 +1,55 @@
+# Generated from charts/etcd-sync-fleet by scripts/fleet-manifests. Do not edit.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: bases.apps.clusternet.io
+  annotations:
+    # Distinguishes this definition from that of another installation.
+    fleet.etcd-sync.io/crd: "true"
+    # Deleting a CRD deletes all its objects.
+    helm.sh/resource-policy: keep
+spec:
+  group: apps.clusternet.io
+  scope: Namespaced
+  names:
+    kind: Base
+    listKind: BaseList
+    plural: bases
+    singular: base
+    categories: [clusternet]
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      additionalPrinterColumns:
+        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        - {name: Reason, type: string, jsonPath: .status.reason, priority: 1}
+      schema:
+        openAPIV3Schema:
+          description: A Subscription's feeds in one cluster. The hub maintains it.
+          type: object
+          required: [spec]
+          properties:
+            apiVersion: {type: string}
+            kind: {type: string}
+            metadata: {type: object}
+            spec:
+              type: object
+              required: [feeds]
+              properties:
+                feeds:
+                  type: array
+                  items:
+                    type: object
+                    required: [apiVersion, kind, name]
+                    properties:
+                      apiVersion: {type: string, maxLength: 317}
+                      kind: {type: string, maxLength: 63}
+                      namespace: {type: string, maxLength: 63}
+                      name: {type: string, maxLength: 253}
+            status:
+              type: object
+              properties:
+                reason: {type: string, maxLength: 4096, description: The problem in this cluster.}
