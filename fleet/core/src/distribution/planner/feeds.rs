@@ -1,0 +1,98 @@
+//! Resolves a Subscription's feeds to objects, once for all clusters.
+
+use serde_json::Value;
+
+use super::input::{Input, Metadata, Source, Stored};
+use super::problem::Problem;
+use crate::distribution::model::{Deployer, Feed, OverrideSpec, Raw};
+use crate::distribution::names::{self, MAX_MANIFEST_BYTES};
+
+/// The metadata that is valid only in the parent. An owner reference would make the child's garbage collector delete the object.
+const PARENT_METADATA: [&str; 9] = [
+    "creationTimestamp",
+    "deletionGracePeriodSeconds",
+    "deletionTimestamp",
+    "generation",
+    "managedFields",
+    "ownerReferences",
+    "resourceVersion",
+    "selfLink",
+    "uid",
+];
+
+/// One object or chart before its overrides.
+pub struct Item<'a> {
+    pub id: Feed,
+    pub deployer: Deployer,
+    /// Whether all of its feeds name the right API group.
+    pub is_exact: bool,
+    pub raw: Raw,
+    /// The hash of the object and the Subscription's generation.
+    pub hash: String,
+    /// The overrides for all clusters, in the order of application.
+    pub overrides: Vec<&'a Stored<OverrideSpec>>,
+}
+
+/// Finds the objects of all feeds, or fails. A partial result would uninstall the others.
+pub fn resolve<'a>(input: &'a Input, subscription: &Metadata, feeds: &[Feed]) -> Result<Vec<Item<'a>>, Problem> {
+    let mut items: Vec<Item> = Vec::new();
+    for feed in feeds {
+        let source = find(&input.sources, feed)?;
+        let is_exact = source.feed.is_same_object(feed);
+        for object in &source.objects {
+            let (id, raw) = (Feed::of(object), clean(object.clone()));
+            if raw.0.len() > MAX_MANIFEST_BYTES {
+                return Err(Problem::ManifestTooLarge(id));
+            }
+            if let Some(listed) = items.iter_mut().find(|item| item.id.is_same_object(&id)) {
+                listed.is_exact &= is_exact;
+                continue;
+            }
+            let is_chart = id.kind == "HelmChart" && id.group() == names::GROUP;
+            items.push(Item {
+                deployer: if is_chart { Deployer::Helm } else { Deployer::Generic },
+                is_exact,
+                hash: names::hash(format!("{} {} {}", subscription.uid, subscription.generation, names::hash(&raw.0))),
+                overrides: overrides(input, &id),
+                id,
+                raw,
+            });
+        }
+    }
+    Ok(items)
+}
+
+/// Encodes an object without its status and the parent's metadata.
+pub fn clean(mut object: Value) -> Raw {
+    let mut remove = |parent: &str, keys: &[&str]| {
+        if let Some(Value::Object(fields)) = object.pointer_mut(parent) {
+            fields.retain(|key, _| !keys.contains(&key.as_str()));
+        }
+    };
+    remove("", &["status"]);
+    remove("/metadata", &PARENT_METADATA);
+    // This copy would reveal the values that an override replaces.
+    remove("/metadata/annotations", &["kubectl.kubernetes.io/last-applied-configuration"]);
+    Raw::of(&object)
+}
+
+fn find<'a>(sources: &'a [Source], feed: &Feed) -> Result<&'a Source, Problem> {
+    let candidates: Vec<&Source> = sources.iter().filter(|source| source.feed.matches(feed)).collect();
+    match (candidates.iter().find(|source| source.feed.is_same_object(feed)), candidates.as_slice()) {
+        (Some(source), _) | (None, [source]) => Ok(source),
+        (None, []) => Err(Problem::MissingFeed(feed.clone())),
+        (None, _) => Err(Problem::AmbiguousFeed(feed.clone())),
+    }
+}
+
+/// The overrides that name an object, and the malformed ones, which might.
+fn overrides<'a>(input: &'a Input, id: &Feed) -> Vec<&'a Stored<OverrideSpec>> {
+    let exists = |feed: &Feed| input.sources.iter().any(|source| source.feed.is_same_object(feed));
+    let applies = |spec: &OverrideSpec| spec.feed.is_same_object(id) || (spec.feed.matches(id) && !exists(&spec.feed));
+    let mut found: Vec<_> = input.overrides.iter().filter(|stored| stored.spec.as_ref().is_none_or(applies)).collect();
+    found.sort_by_key(|&Stored { metadata, spec, .. }| {
+        let is_localization = !metadata.namespace.is_empty();
+        (is_localization, spec.as_ref().map(|spec| spec.priority), &metadata.creation_timestamp, &metadata.name)
+    });
+    found
+}

@@ -1,0 +1,151 @@
+//! The state of the parent that concerns one Subscription.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+
+use crate::distribution::model::{
+    BaseSpec, BaseStatus, DescriptionSpec, DescriptionStatus, Feed, HelmReleaseSpec, HelmReleaseStatus, OverrideSpec,
+    Reference, SubscriptionSpec, SubscriptionStatus,
+};
+use crate::distribution::names::ORIGIN_ANNOTATION;
+
+/// The input of the planner. It must come from the API server, because a stale cache could undo a user's change.
+#[derive(Clone, Debug, Default)]
+pub struct Input {
+    /// The Subscription, unless it is missing.
+    pub subscription: Option<Subscription>,
+    /// The registered clusters, by dedicated namespace.
+    pub clusters: BTreeMap<String, Cluster>,
+    /// The objects that were produced for a Subscription of this name, by dedicated namespace.
+    pub installed: BTreeMap<String, Installed>,
+    /// The dedicated namespaces that have a Base with the Subscription's name.
+    pub name_taken: BTreeSet<String>,
+    /// The candidates for the feeds.
+    pub sources: Vec<Source>,
+    /// The Globalizations, which have no namespace, and the Localizations.
+    pub overrides: Vec<Stored<OverrideSpec>>,
+    /// The `data` of the pull Secrets that were read, or `None` for a missing one.
+    pub secrets: BTreeMap<Reference, Option<Value>>,
+}
+
+/// A stored Subscription.
+pub type Subscription = Stored<SubscriptionSpec, SubscriptionStatus>;
+/// A stored Description.
+pub type Description = Stored<DescriptionSpec, DescriptionStatus>;
+/// A stored HelmRelease.
+pub type Release = Stored<HelmReleaseSpec, HelmReleaseStatus>;
+
+/// An object in the parent.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(bound = "S: DeserializeOwned, T: DeserializeOwned + Default")]
+pub struct Stored<S, T = ()> {
+    /// The metadata.
+    pub metadata: Metadata,
+    /// The spec, a Secret's data or a Manifest's template. It is `None` if it is malformed, so that it is never taken for empty.
+    #[serde(default, alias = "data", alias = "template", deserialize_with = "or_default")]
+    pub spec: Option<S>,
+    /// The status, or its default if it is malformed.
+    #[serde(default, deserialize_with = "or_default")]
+    pub status: T,
+}
+
+/// The fields of Kubernetes' `ObjectMeta` that the planner uses.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+#[expect(missing_docs, reason = "Kubernetes documents these fields")]
+pub struct Metadata {
+    pub namespace: String,
+    pub name: String,
+    pub uid: String,
+    pub resource_version: String,
+    pub generation: i64,
+    pub creation_timestamp: Option<String>,
+    pub deletion_timestamp: Option<String>,
+    pub labels: BTreeMap<String, String>,
+    pub annotations: BTreeMap<String, String>,
+    pub finalizers: Vec<String>,
+    pub owner_references: Vec<Value>,
+}
+
+/// A ManagedCluster.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Cluster {
+    /// The name.
+    pub name: String,
+    /// The UID, which changes when the cluster registers again.
+    pub uid: String,
+    /// The labels.
+    pub labels: BTreeMap<String, String>,
+    /// Whether the agent deploys, and therefore needs copies of pull Secrets.
+    pub pulls: bool,
+}
+
+/// The objects of one Subscription in one dedicated namespace.
+#[derive(Clone, Debug, Default)]
+pub struct Installed {
+    /// The Base.
+    pub base: Option<Stored<BaseSpec, BaseStatus>>,
+    /// The Descriptions.
+    pub descriptions: Vec<Description>,
+    /// The HelmReleases.
+    pub releases: Vec<Release>,
+    /// The copies of pull Secrets.
+    pub secrets: Vec<Stored<Value>>,
+}
+
+/// A Manifest, a HelmChart or a ServiceImport.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// The reference that feeds use.
+    pub feed: Feed,
+    /// The objects to deploy.
+    pub objects: Vec<Value>,
+}
+
+/// The Subscription and the ManagedCluster for which an object was produced. Only changes to these two can uninstall it.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Origin {
+    /// The Subscription.
+    pub subscription: Reference,
+    /// The Subscription's UID.
+    pub uid: String,
+    /// The Subscription's generation.
+    pub generation: i64,
+    /// The ManagedCluster's UID.
+    pub cluster_uid: String,
+    /// The name of the Base.
+    pub base: String,
+}
+
+impl Metadata {
+    /// The namespace and the name.
+    pub fn reference(&self) -> Reference {
+        Reference { namespace: self.namespace.clone(), name: self.name.clone() }
+    }
+}
+
+impl Origin {
+    /// Reads the origin from an object's annotations.
+    pub fn of(annotations: &BTreeMap<String, String>) -> Option<Origin> {
+        serde_json::from_str(annotations.get(ORIGIN_ANNOTATION)?).ok()
+    }
+}
+
+impl Installed {
+    /// The origin of the Base, or of another object if the Base was deleted.
+    pub(super) fn origin(&self) -> Option<Origin> {
+        (self.base.iter().map(|base| &base.metadata))
+            .chain(self.descriptions.iter().map(|description| &description.metadata))
+            .chain(self.releases.iter().map(|release| &release.metadata))
+            .chain(self.secrets.iter().map(|secret| &secret.metadata))
+            .find_map(|metadata| Origin::of(&metadata.annotations))
+    }
+}
+
+fn or_default<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(input: D) -> Result<T, D::Error> {
+    Ok(serde_json::from_value(Value::deserialize(input)?).unwrap_or_default())
+}

@@ -1,0 +1,119 @@
+//! Brings a selected cluster's objects in line with the Subscription.
+
+use serde_json::json;
+
+use super::action::{Action, Change, Content, Kind};
+use super::feeds::Item;
+use super::input::{Cluster, Input, Installed, Metadata, Origin, Stored};
+use super::problem::Problem;
+use super::releases::Releases;
+use super::render::{Rendered, Renderer};
+use super::uninstall;
+use crate::distribution::model::{BaseSpec, Deployer, Feed, Reference};
+use crate::distribution::names::{self, INPUTS_ANNOTATION, ORIGIN_ANNOTATION};
+use crate::names::{CLUSTER_ID_LABEL, CLUSTER_LOCAL_LABEL, generated};
+
+/// One Subscription in one selected cluster.
+pub struct Installer<'a> {
+    input: &'a Input,
+    namespace: &'a str,
+    cluster: &'a Cluster,
+    installed: &'a Installed,
+    origin: Origin,
+}
+
+impl<'a> Installer<'a> {
+    pub fn new(
+        input: &'a Input,
+        subscription: &Metadata,
+        namespace: &'a str,
+        installed: &'a Installed,
+    ) -> Installer<'a> {
+        let (cluster, name) = (&input.clusters[namespace], &subscription.name);
+        let base = match (&installed.base, installed.origin()) {
+            (Some(base), _) => base.metadata.name.clone(),
+            (None, Some(origin)) => origin.base,
+            _ if input.name_taken.contains(namespace) => names::joined(&[&generated(name, &subscription.namespace)]),
+            _ => name.clone(),
+        };
+        let origin = Origin {
+            subscription: subscription.reference(),
+            uid: subscription.uid.clone(),
+            generation: subscription.generation,
+            cluster_uid: cluster.uid.clone(),
+            base,
+        };
+        Installer { input, namespace, cluster, installed, origin }
+    }
+
+    /// The write of the Base, if it differs.
+    pub fn base(&self, feeds: &[Feed]) -> Option<Action> {
+        let spec = BaseSpec { feeds: feeds.to_vec() };
+        self.put(self.installed.base.as_slice(), &self.origin.base, spec, Content::Base, None)
+    }
+
+    /// The writes of everything below the Base. One problem prevents all of them.
+    pub fn contents(&self, items: &[Item]) -> Result<Vec<Action>, Problem> {
+        let installed = self.installed;
+        let renderer = Renderer::new(self.namespace, self.cluster, &installed.descriptions);
+        let (generic, helm) = (renderer.render(Deployer::Generic, items)?, renderer.render(Deployer::Helm, items)?);
+        let [generic_name, helm_name] = ["generic", "helm"].map(|suffix| names::joined(&[&self.origin.base, suffix]));
+        let description = Reference { namespace: self.namespace.to_owned(), name: helm_name.clone() };
+        let wanted = Releases::of(&description, &helm.spec, self.cluster, &installed.releases, self.input)?;
+
+        let mut actions = Vec::from_iter(self.description(&generic_name, generic));
+        actions.extend(self.description(&helm_name, helm));
+        for (name, data) in &wanted.secrets {
+            actions.extend(self.put(&installed.secrets, name, data.clone(), Content::Secret, None));
+        }
+        for (name, spec) in &wanted.specs {
+            actions.extend(self.put(&installed.releases, name, spec.clone(), Content::HelmRelease, None));
+        }
+        for old in installed.releases.iter().filter(|old| !wanted.specs.contains_key(&old.metadata.name)) {
+            match old.spec.as_ref().is_some_and(|spec| wanted.contains(spec)) {
+                // The HelmChart has moved to another namespace of the parent, and its release stays.
+                true => actions.push(Action::new(Kind::HelmRelease, &old.metadata, Change::Delete)),
+                false => actions.extend(uninstall::release(old)),
+            }
+        }
+        let unused = installed.secrets.iter().filter(|old| !wanted.secrets.contains_key(&old.metadata.name));
+        actions.extend(unused.map(|old| Action::new(Kind::Secret, &old.metadata, Change::Delete)));
+        Ok(actions)
+    }
+
+    fn description(&self, name: &str, Rendered { spec, inputs, events }: Rendered) -> Option<Action> {
+        let existing = &self.installed.descriptions;
+        if spec.raw.is_empty() {
+            return uninstall::description(existing.iter().find(|old| old.metadata.name == name)?, self.installed);
+        }
+        Some(Action { events, ..self.put(existing, name, spec, Content::Description, Some(inputs))? })
+    }
+
+    /// Creates or replaces an object unless it is current. It gets no owner, so a garbage collector never deletes it.
+    fn put<S: PartialEq, T>(
+        &self,
+        existing: &[Stored<S, T>],
+        name: &str,
+        spec: S,
+        content: fn(S) -> Content,
+        inputs: Option<String>,
+    ) -> Option<Action> {
+        let old = existing.iter().find(|old| old.metadata.name == name);
+        let new = || Metadata { namespace: self.namespace.to_owned(), name: name.to_owned(), ..Metadata::default() };
+        let mut metadata = old.map_or_else(new, |old| old.metadata.clone());
+        metadata.labels.extend(names::subscription_labels(&self.origin.subscription));
+        for key in [CLUSTER_ID_LABEL, CLUSTER_LOCAL_LABEL] {
+            match self.cluster.labels.get(key) {
+                Some(value) => metadata.labels.insert(key.to_owned(), value.clone()),
+                None => metadata.labels.remove(key),
+            };
+        }
+        metadata.annotations.insert(ORIGIN_ANNOTATION.to_owned(), json!(self.origin).to_string());
+        metadata.annotations.extend(inputs.map(|inputs| (INPUTS_ANNOTATION.to_owned(), inputs)));
+        if old.is_some_and(|old| old.metadata == metadata && old.spec.as_ref() == Some(&spec)) {
+            return None;
+        }
+        let content = content(spec);
+        Some(Action::new(content.kind(), &metadata, Change::Put(Box::new(content))))
+    }
+}

@@ -1,0 +1,110 @@
+//! Decides whether the user wants a Subscription installed in a cluster, or removed from it.
+//!
+//! The absence of an object is never a request to uninstall. Only an edit or the deletion of the Subscription that installed the
+//! objects is, or an edit of the ManagedCluster that it selected.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::input::{Input, Installed, Metadata, Subscription};
+use super::problem::Problem;
+use crate::distribution::model::{Feed, SchedulingStrategy};
+use crate::distribution::names::{MAX_CLUSTERS, MAX_FEEDS, UNINSTALL_ANNOTATION};
+
+/// The contents of a valid Subscription.
+pub struct Selection<'a> {
+    pub subscription: &'a Metadata,
+    pub feeds: &'a [Feed],
+    /// The dedicated namespaces of the matching clusters.
+    pub namespaces: BTreeSet<&'a str>,
+}
+
+/// The state of a Subscription.
+pub enum Request<'a> {
+    Deploy(Selection<'a>),
+    Delete { uid: &'a str },
+    Unusable(Problem),
+}
+
+/// The decision for one cluster.
+pub enum Intent<'a> {
+    Install(&'a Selection<'a>),
+    Uninstall,
+    Keep(Problem),
+}
+
+impl<'a> Request<'a> {
+    pub fn of(input: &'a Input) -> Request<'a> {
+        match &input.subscription {
+            None => Request::Unusable(Problem::MissingSubscription),
+            Some(Subscription { metadata, .. }) if metadata.deletion_timestamp.is_some() => {
+                // A standby's garbage collector deletes a Subscription whose owner was not synchronized.
+                let is_confirmed = metadata.annotations.get(UNINSTALL_ANNOTATION).is_some_and(|value| value == "true");
+                match metadata.owner_references.is_empty() || is_confirmed || input.installed.is_empty() {
+                    true => Request::Delete { uid: &metadata.uid },
+                    false => Request::Unusable(Problem::MaybeCollected),
+                }
+            }
+            Some(subscription) => select(input, subscription).map_or_else(Request::Unusable, Request::Deploy),
+        }
+    }
+
+    pub fn intent(&self, input: &Input, namespace: &str, installed: &Installed) -> Intent<'_> {
+        let origin = installed.origin();
+        let selection = match self {
+            Request::Unusable(problem) => return Intent::Keep(problem.clone()),
+            Request::Delete { uid } if origin.as_ref().is_some_and(|origin| origin.uid == *uid) => {
+                return Intent::Uninstall;
+            }
+            Request::Delete { .. } => return Intent::Keep(Problem::OtherSubscription),
+            Request::Deploy(selection) => selection,
+        };
+        let Some(cluster) = input.clusters.get(namespace) else { return Intent::Keep(Problem::MissingCluster) };
+        // After a failover, a namespace that is not synchronized can have another or an older Subscription of the same name.
+        let Metadata { uid, generation, .. } = selection.subscription;
+        let own = origin.filter(|origin| origin.uid == *uid && origin.generation <= *generation);
+        match (selection.namespaces.contains(namespace), own) {
+            (true, Some(_)) => Intent::Install(selection),
+            (true, None) => selection.adopt(installed),
+            (false, Some(origin)) if origin.cluster_uid == cluster.uid => Intent::Uninstall,
+            (false, Some(_)) => Intent::Keep(Problem::OtherCluster),
+            (false, None) => Intent::Keep(Problem::OtherSubscription),
+        }
+    }
+}
+
+impl Selection<'_> {
+    /// Takes over existing objects only if that removes none of them.
+    fn adopt(&self, installed: &Installed) -> Intent<'_> {
+        let is_listed = |old: &Feed| self.feeds.iter().any(|feed| feed.is_same_object(old));
+        match installed.base.as_ref().and_then(|base| base.spec.as_ref()) {
+            Some(base) if base.feeds.iter().all(is_listed) => Intent::Install(self),
+            Some(_) => Intent::Keep(Problem::OtherSubscription),
+            None if installed.descriptions.is_empty() && installed.releases.is_empty() => Intent::Install(self),
+            None => Intent::Keep(Problem::MissingBase),
+        }
+    }
+}
+
+fn select<'a>(input: &'a Input, subscription: &'a Subscription) -> Result<Selection<'a>, Problem> {
+    let spec = subscription.spec.as_ref().ok_or_else(|| Problem::Malformed("the Subscription".to_owned()))?;
+    if spec.scheduling_strategy == SchedulingStrategy::Dividing {
+        return Err(Problem::Dividing);
+    }
+    if spec.feeds.len() > MAX_FEEDS {
+        return Err(Problem::TooManyFeeds(spec.feeds.len()));
+    }
+    let mut namespaces = BTreeSet::new();
+    for subscriber in &spec.subscribers {
+        // This reports an invalid selector even if no cluster is registered.
+        subscriber.cluster_affinity.matches(&BTreeMap::new())?;
+        for (namespace, cluster) in &input.clusters {
+            if subscriber.cluster_affinity.matches(&cluster.labels)? {
+                namespaces.insert(namespace.as_str());
+            }
+        }
+    }
+    if namespaces.len() > MAX_CLUSTERS {
+        return Err(Problem::TooManyClusters(namespaces.len()));
+    }
+    Ok(Selection { subscription: &subscription.metadata, feeds: &spec.feeds, namespaces })
+}

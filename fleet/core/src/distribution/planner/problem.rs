@@ -1,0 +1,74 @@
+//! The reasons to leave a cluster unchanged.
+
+use crate::distribution::model::{Feed, Reference};
+use crate::distribution::names::{MAX_CLUSTERS, MAX_FEEDS, MAX_OVERRIDES, UNINSTALL_ANNOTATION};
+use crate::distribution::overrides::OverrideError;
+use crate::distribution::selector::InvalidSelector;
+
+/// A problem that is reported in a status.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Problem {
+    #[error("the Subscription is missing, so its objects stay installed; create it again to update or uninstall them")]
+    MissingSubscription,
+    #[error(
+        "the Subscription has an owner, so the garbage collector may have deleted it; \
+         annotate it with {UNINSTALL_ANNOTATION}=true to uninstall, or remove its finalizer to keep its objects"
+    )]
+    MaybeCollected,
+    #[error(
+        "this Base is from another copy of the Subscription, so its objects stay installed; \
+         select this cluster and list all feeds of the Base to take them over"
+    )]
+    OtherSubscription,
+    #[error(
+        "the Descriptions are from another copy of the Subscription and have no Base; \
+         delete them and their HelmReleases, which uninstalls nothing"
+    )]
+    MissingBase,
+    #[error("the ManagedCluster is missing; if the cluster is gone for good, delete its dedicated namespace")]
+    MissingCluster,
+    #[error("the cluster registered again and no longer matches, so its objects stay installed; restore its labels")]
+    OtherCluster,
+    #[error("the spec of {0} is malformed; correct it")]
+    Malformed(String),
+    #[error("schedulingStrategy Dividing is not supported; use Replication, and set replicas with Localizations")]
+    Dividing,
+    #[error(transparent)]
+    Selector(#[from] InvalidSelector),
+    #[error("{0}: {1}")]
+    OverrideSelector(String, InvalidSelector),
+    #[error("{0} feeds exceed the limit of {MAX_FEEDS}; split the Subscription")]
+    TooManyFeeds(usize),
+    #[error("{0} matching clusters exceed the limit of {MAX_CLUSTERS}; split the Subscription")]
+    TooManyClusters(usize),
+    #[error(
+        "the feed {0} was not found; create it with `kubectl clusternet apply`, or remove it from the Subscription"
+    )]
+    MissingFeed(Feed),
+    #[error("the feed {0} exists in several API groups; correct its apiVersion")]
+    AmbiguousFeed(Feed),
+    #[error("the Manifest of {0} exceeds the limit of 1 MiB")]
+    ManifestTooLarge(Feed),
+    #[error("the rendered Description exceeds the limit of 1 MiB; split the Subscription")]
+    DescriptionTooLarge,
+    #[error("the overrides of {0} exceed the limit of {MAX_OVERRIDES}; combine them")]
+    TooManyOverrides(Feed),
+    #[error("a value in {0} exceeds the limit of 256 KiB")]
+    OverrideTooLarge(String),
+    #[error("{0}: {1}")]
+    Override(String, OverrideError),
+    #[error("{0}: overrideChart applies only to a HelmChart")]
+    NotAChart(String),
+    #[error("{0}: {1} cannot be overridden")]
+    Protected(String, &'static str),
+    #[error("the HelmChart {0} would share a release or a HelmRelease with another feed; rename one of them")]
+    SameRelease(Reference),
+    #[error(
+        "the targetNamespace of the installed HelmChart {0} has changed; restore it, or remove the feed and add it again"
+    )]
+    MovedRelease(Reference),
+    #[error("the chartPullSecret of the HelmChart {0} must be in the HelmChart's namespace")]
+    ForeignSecret(Reference),
+    #[error("the chartPullSecret {0} was not found; create it with the keys username and password")]
+    MissingSecret(Reference),
+}

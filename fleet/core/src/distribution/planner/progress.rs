@@ -1,0 +1,72 @@
+//! Combines the statuses that the deployers report.
+
+use serde_json::json;
+
+use super::action::{Action, Event, Kind, shorten};
+use super::input::{Description, Installed, Release};
+use crate::distribution::model::{Deployer, DescriptionPhase, HelmReleaseStatus};
+
+/// The state of a deployment, from best to worst.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Progress {
+    Deployed,
+    Installing,
+    Uninstalling,
+    Failed(String),
+}
+
+/// The worst state in a cluster.
+pub fn of(installed: &Installed) -> Progress {
+    let generic = installed.descriptions.iter().filter(|description| !is_helm(description)).map(of_generic);
+    generic.chain(installed.releases.iter().map(of_release)).max().unwrap_or(Progress::Deployed)
+}
+
+/// The write of the Helm Description's status, if it differs from that of its HelmReleases.
+pub fn helm_status(installed: &Installed) -> Option<Action> {
+    let Description { metadata, spec, status } =
+        installed.descriptions.iter().find(|description| is_helm(description))?;
+    let lacks_releases = installed.releases.len() < spec.as_ref()?.charts.len();
+    let states = installed.releases.iter().map(of_release).chain(lacks_releases.then_some(Progress::Installing));
+    let (phase, reason) = match states.max()? {
+        Progress::Deployed => (DescriptionPhase::Success, String::new()),
+        Progress::Installing => (DescriptionPhase::Installing, String::new()),
+        Progress::Uninstalling => (DescriptionPhase::Uninstalling, String::new()),
+        Progress::Failed(reason) => (DescriptionPhase::Failure, reason),
+    };
+    if status.phase == Some(phase) && status.reason == reason && status.observed_generation == metadata.generation {
+        return None;
+    }
+    let fields = json!({"phase": phase, "observedGeneration": metadata.generation});
+    let mut action = Action::report(Kind::Description, metadata, fields, &status.reason, &reason);
+    if phase == DescriptionPhase::Success {
+        let message = format!("Deployed all charts of the Description {}", metadata.reference());
+        action.events.push(Event { is_warning: false, reason: "SuccessfullyDeployed", message });
+    }
+    Some(action)
+}
+
+fn is_helm(description: &Description) -> bool {
+    description.spec.as_ref().is_some_and(|spec| spec.deployer == Some(Deployer::Helm))
+}
+
+fn of_generic(Description { metadata, spec, status }: &Description) -> Progress {
+    match status.phase.filter(|_| status.observed_generation == metadata.generation) {
+        Some(DescriptionPhase::Failure) => failed("Description", &metadata.name, &status.reason),
+        _ if spec.as_ref().is_some_and(|spec| spec.uninstall) => Progress::Uninstalling,
+        Some(DescriptionPhase::Success) => Progress::Deployed,
+        _ => Progress::Installing,
+    }
+}
+
+fn of_release(Release { metadata, spec, status }: &Release) -> Progress {
+    match (status.observed_generation == metadata.generation).then_some(status.phase.as_str()) {
+        Some(HelmReleaseStatus::FAILED) => failed("HelmRelease", &metadata.name, &status.description),
+        _ if spec.as_ref().is_some_and(|spec| spec.uninstall) => Progress::Uninstalling,
+        Some(HelmReleaseStatus::DEPLOYED) => Progress::Deployed,
+        _ => Progress::Installing,
+    }
+}
+
+fn failed(kind: &str, name: &str, reason: &str) -> Progress {
+    Progress::Failed(shorten(&format!("the {kind} {name} failed: {reason}")))
+}

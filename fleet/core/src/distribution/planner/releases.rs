@@ -1,0 +1,80 @@
+//! Derives HelmReleases and copies of pull Secrets from a Helm Description.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::input::{Cluster, Input, Release, Stored};
+use super::problem::Problem;
+use crate::distribution::model::{DescriptionSpec, HelmChartSpec, HelmReleaseSpec, Reference};
+use crate::distribution::names;
+
+/// The wanted objects, by name.
+#[derive(Default)]
+pub struct Releases {
+    pub specs: BTreeMap<String, HelmReleaseSpec>,
+    pub secrets: BTreeMap<String, Value>,
+}
+
+impl Releases {
+    pub fn of(
+        description: &Reference,
+        spec: &DescriptionSpec,
+        cluster: &Cluster,
+        existing: &[Release],
+        input: &Input,
+    ) -> Result<Releases, Problem> {
+        let mut releases = Releases::default();
+        for ((chart, raw), values) in spec.charts.iter().zip(&spec.chart_raw).zip(&spec.raw) {
+            let name = names::joined(&[&description.name, &chart.namespace, &chart.name]);
+            let mut options = (raw.parse::<Stored<HelmChartSpec>>().and_then(|stored| stored.spec))
+                .filter(|spec| [&spec.repo, &spec.chart, &spec.target_namespace].iter().all(|field| !field.is_empty()))
+                .ok_or_else(|| Problem::Malformed(format!("HelmChart {chart}")))?;
+            if let Some(secret) = options.chart_pull_secret.take().filter(|secret| !secret.name.is_empty()) {
+                let (mut secret, data) = credentials(input, chart, secret)?;
+                if cluster.pulls {
+                    secret =
+                        Reference { namespace: description.namespace.clone(), name: names::joined(&[&name, "pull"]) };
+                    releases.secrets.insert(secret.name.clone(), data);
+                }
+                options.chart_pull_secret = Some(secret);
+            }
+            let (release_name, overrides) = (chart.name.clone(), Some(values.clone()));
+            let new = HelmReleaseSpec { options, release_name, overrides, uninstall: false };
+            let old = existing.iter().find(|old| old.metadata.name == name).and_then(|old| old.spec.as_ref());
+            if releases.contains(&new) || releases.specs.contains_key(&name) {
+                return Err(Problem::SameRelease(chart.clone()));
+            }
+            match old.filter(|old| !is_same_release(old, &new)) {
+                // The name becomes free when the old release is uninstalled.
+                Some(old) if old.uninstall => {}
+                Some(_) => return Err(Problem::MovedRelease(chart.clone())),
+                None => _ = releases.specs.insert(name, new),
+            }
+        }
+        Ok(releases)
+    }
+
+    /// Whether a wanted HelmRelease manages the same release in the child.
+    pub fn contains(&self, spec: &HelmReleaseSpec) -> bool {
+        self.specs.values().any(|wanted| is_same_release(wanted, spec))
+    }
+}
+
+fn is_same_release(a: &HelmReleaseSpec, b: &HelmReleaseSpec) -> bool {
+    a.release_name == b.release_name && a.options.target_namespace == b.options.target_namespace
+}
+
+/// The full name of a chart's pull Secret, and the only two keys that a child may see.
+fn credentials(input: &Input, chart: &Reference, secret: Reference) -> Result<(Reference, Value), Problem> {
+    if !secret.namespace.is_empty() && secret.namespace != chart.namespace {
+        return Err(Problem::ForeignSecret(chart.clone()));
+    }
+    let secret = Reference { namespace: chart.namespace.clone(), ..secret };
+    match input.secrets.get(&secret) {
+        Some(Some(data)) if data["username"].is_string() && data["password"].is_string() => {
+            Ok((secret, json!({"username": data["username"], "password": data["password"]})))
+        }
+        _ => Err(Problem::MissingSecret(secret)),
+    }
+}

@@ -1,0 +1,193 @@
+//! Renders the Descriptions of one cluster.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::action::Event;
+use super::feeds::{Item, clean};
+use super::input::{Cluster, Description, Stored};
+use super::problem::Problem;
+use crate::distribution::model::{Deployer, DescriptionSpec, Feed, OverridePolicy, OverrideSpec, Raw, Reference};
+use crate::distribution::names::{INPUTS_ANNOTATION, MAX_DESCRIPTION_BYTES, MAX_OVERRIDE_BYTES, MAX_OVERRIDES, hash};
+use crate::distribution::overrides::{self, OverrideError};
+
+/// The most events about skipped patches in one Description.
+const MAX_EVENTS: usize = 10;
+
+/// The renderer for one cluster.
+pub struct Renderer<'a> {
+    namespace: &'a str,
+    cluster: &'a Cluster,
+    /// The current entries, by [`Inputs::object`].
+    current: BTreeMap<String, Vec<(Inputs, Entry)>>,
+}
+
+/// A rendered Description.
+pub struct Rendered {
+    pub spec: DescriptionSpec,
+    /// The value of [`INPUTS_ANNOTATION`].
+    pub inputs: String,
+    pub events: Vec<Event>,
+}
+
+/// An object, or the values of a chart and the chart.
+#[derive(Clone)]
+struct Entry {
+    raw: Raw,
+    chart: Option<Raw>,
+}
+
+/// The record of an entry's inputs. The entry is rendered again only if `source` or `result` changes.
+#[derive(Clone, Deserialize, Serialize)]
+struct Inputs {
+    /// The hash of the kind, the namespace and the name.
+    object: String,
+    group: String,
+    /// See [`Item::hash`].
+    source: String,
+    /// The hash of the entry and the `ApplyNow` overrides.
+    result: String,
+    /// The hashed names of the overrides in effect.
+    applied: Vec<String>,
+}
+
+/// A Globalization or a Localization, with its kind and name.
+type Layer<'a> = (String, &'a OverrideSpec);
+
+impl<'a> Renderer<'a> {
+    pub fn new(namespace: &'a str, cluster: &'a Cluster, descriptions: &[Description]) -> Renderer<'a> {
+        let mut current = BTreeMap::<_, Vec<_>>::new();
+        for Stored { metadata, spec, .. } in descriptions {
+            let (Some(spec), Some(text)) = (spec, metadata.annotations.get(INPUTS_ANNOTATION)) else { continue };
+            let inputs: Vec<Inputs> = serde_json::from_str(text).unwrap_or_default();
+            for (index, (inputs, raw)) in inputs.into_iter().zip(&spec.raw).enumerate() {
+                let entry = Entry { raw: raw.clone(), chart: spec.chart_raw.get(index).cloned() };
+                current.entry(inputs.object.clone()).or_default().push((inputs, entry));
+            }
+        }
+        Renderer { namespace, cluster, current }
+    }
+
+    /// Renders the items of one deployer.
+    pub fn render(&self, deployer: Deployer, items: &[Item]) -> Result<Rendered, Problem> {
+        let mut spec = DescriptionSpec { deployer: Some(deployer), ..DescriptionSpec::default() };
+        let (mut all_inputs, mut events, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for item in items.iter().filter(|item| item.deployer == deployer) {
+            let (inputs, Entry { raw, chart }) = self.entry(item, &mut events)?;
+            bytes += raw.0.len() + chart.as_ref().map_or(0, |chart| chart.0.len());
+            if bytes > MAX_DESCRIPTION_BYTES {
+                return Err(Problem::DescriptionTooLarge);
+            }
+            if let Some(chart) = chart {
+                spec.charts.push(Reference { namespace: item.id.namespace.clone(), name: item.id.name.clone() });
+                spec.chart_raw.push(chart);
+            }
+            spec.raw.push(raw);
+            all_inputs.push(inputs);
+            events.truncate(MAX_EVENTS);
+        }
+        Ok(Rendered { spec, inputs: json!(all_inputs).to_string(), events })
+    }
+
+    fn entry(&self, item: &Item, events: &mut Vec<Event>) -> Result<(Inputs, Entry), Problem> {
+        let object = hash(json!([item.id.kind, item.id.namespace, item.id.name]).to_string());
+        let candidates = self.current.get(&object).map_or(&[][..], Vec::as_slice);
+        let (same, others): (Vec<_>, Vec<_>) =
+            candidates.iter().partition(|(inputs, _)| inputs.group == item.id.group());
+        if !others.is_empty() && !item.is_exact {
+            // The deployed object's Manifest is gone. One from another group must not replace it.
+            return Err(Problem::MissingFeed(item.id.clone()));
+        }
+        let mut layers = self.layers(item)?;
+        if let Some((inputs, entry)) = same.into_iter().find(|(inputs, _)| inputs.source == item.hash) {
+            if inputs.result == entry.hash(&layers) {
+                return Ok((inputs.clone(), entry.clone()));
+            }
+            layers.retain(|layer| is_immediate(layer) || inputs.applied.contains(&hash(&layer.0)));
+        }
+        let entry = apply(item, &layers, events)?;
+        let applied = layers.iter().map(|(name, _)| hash(name)).collect();
+        let (group, source, result) = (item.id.group().to_owned(), item.hash.clone(), entry.hash(&layers));
+        Ok((Inputs { object, group, source, result, applied }, entry))
+    }
+
+    /// Selects this cluster's overrides of an item, and checks their limits.
+    fn layers<'b>(&self, item: &Item<'b>) -> Result<Vec<Layer<'b>>, Problem> {
+        let mut layers = Vec::new();
+        for Stored { metadata, spec, .. } in &item.overrides {
+            let name = match metadata.namespace.as_str() {
+                "" => format!("Globalization {}", metadata.name),
+                namespace if namespace == self.namespace => format!("Localization {}", metadata.name),
+                _ => continue,
+            };
+            let Some(spec) = spec else { return Err(Problem::Malformed(name)) };
+            match spec.cluster_affinity.as_ref().map_or(Ok(true), |selector| selector.matches(&self.cluster.labels)) {
+                Err(error) => return Err(Problem::OverrideSelector(name, error)),
+                Ok(false) => {}
+                Ok(true) if spec.overrides.iter().any(|change| change.value.len() > MAX_OVERRIDE_BYTES) => {
+                    return Err(Problem::OverrideTooLarge(name));
+                }
+                Ok(true) => layers.push((name, spec)),
+            }
+        }
+        if layers.iter().map(|(_, spec)| spec.overrides.len()).sum::<usize>() > MAX_OVERRIDES {
+            return Err(Problem::TooManyOverrides(item.id.clone()));
+        }
+        Ok(layers)
+    }
+}
+
+impl Entry {
+    fn hash(&self, layers: &[Layer]) -> String {
+        let immediate: Vec<_> = layers.iter().filter(|layer| is_immediate(layer)).collect();
+        hash(json!([immediate, hash(&self.raw.0), self.chart]).to_string())
+    }
+}
+
+fn is_immediate((_, spec): &Layer) -> bool {
+    spec.override_policy == OverridePolicy::ApplyNow
+}
+
+fn apply(item: &Item, layers: &[Layer], events: &mut Vec<Event>) -> Result<Entry, Problem> {
+    let is_chart = item.deployer == Deployer::Helm;
+    if layers.is_empty() && !is_chart {
+        return Ok(Entry { raw: item.raw.clone(), chart: None });
+    }
+    let mut object: Value = item.raw.parse().ok_or_else(|| Problem::Malformed(item.id.to_string()))?;
+    let mut values = json!({});
+    let release = |chart: &Value| is_chart.then(|| json!([chart["spec"]["chart"], chart["spec"]["targetNamespace"]]));
+    let original_release = release(&object);
+    for (name, spec) in layers {
+        for (index, change) in spec.overrides.iter().enumerate() {
+            let place = format!("{name}, override {}", index + 1);
+            let target = match (is_chart, change.override_chart) {
+                (false, true) => return Err(Problem::NotAChart(place)),
+                (true, false) => &mut values,
+                _ => &mut object,
+            };
+            match overrides::apply(target, change) {
+                Ok(changed) => *target = changed,
+                Err(error @ OverrideError::MissingPath(_)) => {
+                    events.push(Event::warning(
+                        "OverrideSkipped",
+                        &format!("{place} was skipped: {error} in {}", item.id),
+                    ));
+                }
+                Err(error) => return Err(Problem::Override(place, error)),
+            }
+            // A deployer would delete the object that has the old identity.
+            if !Feed::of(&object).is_same_object(&item.id) {
+                return Err(Problem::Protected(place, "the group, kind, namespace and name"));
+            }
+            if release(&object) != original_release {
+                return Err(Problem::Protected(place, "chart and targetNamespace"));
+            }
+        }
+    }
+    Ok(match is_chart {
+        true => Entry { raw: Raw::of(&values), chart: Some(clean(object)) },
+        false => Entry { raw: clean(object), chart: None },
+    })
+}

@@ -1,0 +1,41 @@
+//! Removes objects in two steps: the hub sets `spec.uninstall`, and deletes the object when the deployer has confirmed.
+
+use serde_json::json;
+
+use super::action::{Action, Change, Kind};
+use super::input::{Description, Installed, Metadata, Release};
+use crate::distribution::model::{Deployer, DescriptionPhase, HelmReleaseStatus};
+
+/// The next steps to remove everything. Releases go first, because their hooks can need the other objects.
+pub fn all(installed: &Installed) -> Vec<Action> {
+    if !installed.releases.is_empty() {
+        return installed.releases.iter().filter_map(release).collect();
+    }
+    if !installed.descriptions.is_empty() {
+        return installed.descriptions.iter().filter_map(|old| description(old, installed)).collect();
+    }
+    let secrets = installed.secrets.iter().map(|secret| Action::new(Kind::Secret, &secret.metadata, Change::Delete));
+    secrets.chain(installed.base.iter().map(|base| Action::new(Kind::Base, &base.metadata, Change::Delete))).collect()
+}
+
+/// The next step for a Description.
+pub fn description(Description { metadata, spec, status }: &Description, installed: &Installed) -> Option<Action> {
+    if spec.as_ref().is_some_and(|spec| spec.deployer == Some(Deployer::Helm)) {
+        return installed.releases.is_empty().then(|| Action::new(Kind::Description, metadata, Change::Delete));
+    }
+    let confirmed = (status.phase == Some(DescriptionPhase::Uninstalled)).then_some(status.observed_generation);
+    step(Kind::Description, metadata, spec.as_ref().is_some_and(|spec| spec.uninstall), confirmed)
+}
+
+/// The next step for a HelmRelease.
+pub fn release(Release { metadata, spec, status }: &Release) -> Option<Action> {
+    let confirmed = (status.phase == HelmReleaseStatus::UNINSTALLED).then_some(status.observed_generation);
+    step(Kind::HelmRelease, metadata, spec.as_ref().is_some_and(|spec| spec.uninstall), confirmed)
+}
+
+fn step(kind: Kind, metadata: &Metadata, is_requested: bool, confirmed_generation: Option<i64>) -> Option<Action> {
+    if !is_requested {
+        return Some(Action::new(kind, metadata, Change::Patch(json!({"spec": {"uninstall": true}}))));
+    }
+    (confirmed_generation == Some(metadata.generation)).then(|| Action::new(kind, metadata, Change::Delete))
+}
