@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use common_kube::Cluster;
-use etcd_sync_fleet_api::ManagedCluster;
+use etcd_sync_fleet_api::{Gates, ManagedCluster};
+use etcd_sync_fleet_core::distribution::names::GROUP as APPS;
 use etcd_sync_fleet_core::names;
 use etcd_sync_fleet_core::registration::agent::request_names;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
@@ -24,6 +25,7 @@ pub struct Access<'a> {
     pub parent: &'a Cluster,
     pub namespace: &'a Namespace,
     pub cluster: &'a ManagedCluster,
+    pub gates: Gates,
 }
 
 #[derive(Clone, Copy)]
@@ -44,7 +46,7 @@ impl Access<'_> {
         };
         let cluster_role = names::request(id);
         self.apply::<ServiceAccount>(Scope::Namespace, &account, json!({})).await?;
-        self.apply::<Role>(Scope::Namespace, ROLE, namespace_rules()).await?;
+        self.apply::<Role>(Scope::Namespace, ROLE, namespace_rules(self.gates)).await?;
         self.apply::<RoleBinding>(Scope::Namespace, ROLE, binding("Role", ROLE)).await?;
         self.apply::<ClusterRole>(Scope::Cluster, &cluster_role, cluster_rules(id, fingerprint)).await?;
         self.apply::<ClusterRoleBinding>(Scope::Cluster, &cluster_role, binding("ClusterRole", &cluster_role)).await?;
@@ -96,8 +98,8 @@ impl Access<'_> {
     }
 }
 
-fn namespace_rules() -> Value {
-    json!({"rules": [
+fn namespace_rules(gates: Gates) -> Value {
+    let rules = json!([
         {"apiGroups": [CLUSTERS], "resources": ["managedclusters"], "verbs": ["get", "list", "watch"]},
         {"apiGroups": [CLUSTERS], "resources": ["managedclusters/status"], "verbs": ["get", "update", "patch"]},
         {"apiGroups": ["fleet.etcd-sync.io"], "resources": ["links"], "verbs": MANAGE},
@@ -109,7 +111,16 @@ fn namespace_rules() -> Value {
             "apiGroups": [""], "resources": ["secrets"], "resourceNames": [names::DEPLOYER_SECRET],
             "verbs": ["get", "create", "update", "patch", "delete"],
         },
-    ]})
+        // A child that could change a spec could make the hub fetch any chart with any Secret.
+        {"apiGroups": [APPS], "resources": ["descriptions", "helmreleases"], "verbs": ["get", "list", "watch"]},
+        {"apiGroups": [APPS], "resources": ["descriptions/status", "helmreleases/status"], "verbs": ["get", "update", "patch"]},
+    ]);
+    let pull_secrets = json!({"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]});
+    let endpoints = json!({"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": MANAGE});
+    let mut rules = rules.as_array().cloned().unwrap_or_default();
+    rules.extend(gates.deployer.then_some(pull_secrets));
+    rules.extend(gates.multi_cluster_service.then_some(endpoints));
+    json!({"rules": rules})
 }
 
 fn cluster_rules(id: &str, fingerprint: &str) -> Value {

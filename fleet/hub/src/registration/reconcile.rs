@@ -226,7 +226,7 @@ impl Reconciler {
             }
         }
         let cluster = provision.cluster(&namespace.name_any(), existing).await?;
-        let access = Access { parent, namespace: &namespace, cluster: &cluster };
+        let access = Access { parent, namespace: &namespace, cluster: &cluster, gates: self.hub.gates };
         access.grant(&key.fingerprint()).await?;
         await_cache(|| self.hub.user_name(id) == Some(cluster.user_name())).await?;
         let at_ms = clock::elapsed_ms();

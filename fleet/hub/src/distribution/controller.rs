@@ -1,0 +1,71 @@
+//! Runs one worker for each Subscription. kube's `Controller` cannot be used, because it skips objects that are missing.
+
+use std::collections::HashMap;
+use std::future::pending;
+use std::sync::Arc;
+
+use common_kube::Cluster;
+use etcd_sync_fleet_api::apps::Reference;
+use etcd_sync_fleet_api::flags;
+use etcd_sync_fleet_core::distribution::names::RESERVED_NAMESPACE;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::sync::Semaphore;
+
+use super::read::Reader;
+use super::triggers::{self, Trigger};
+use super::worker::Worker;
+use crate::context::Hub;
+
+/// The number of Subscriptions that are planned at once.
+const CONCURRENCY: usize = 4;
+
+/// The flags of distribution.
+#[derive(Clone, Debug, clap::Args)]
+#[group(id = "distribution")]
+#[command(next_help_heading = "Distribution")]
+pub struct Args {
+    /// Namespace in which the shadow API stores Manifests
+    #[arg(long, value_name = "NAMESPACE", default_value = RESERVED_NAMESPACE, value_parser = flags::namespace)]
+    pub reserved_namespace: String,
+}
+
+/// Plans while the role allows writes. A standby does not plan even for its peer, because its copy can be incomplete. Never returns.
+pub async fn run(args: &Args, hub: &Hub, parent: &Cluster) {
+    if !hub.gates.deployer {
+        return pending().await;
+    }
+    let reader = Reader { parent, reserved_namespace: &args.reserved_namespace };
+    let mut writable = hub.writable.subscribe();
+    loop {
+        let may_write = *writable.borrow_and_update();
+        tokio::select! {
+            biased;
+            _ = writable.changed() => {}
+            () = control(&reader), if may_write => {}
+        }
+    }
+}
+
+async fn control(reader: &Reader<'_>) {
+    let slots = Semaphore::new(CONCURRENCY);
+    let mut triggers = triggers::watch_all(reader);
+    let mut workers = HashMap::<Reference, Arc<Worker>>::new();
+    let mut running = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            Some(finished) = running.next() => drop(workers.remove(&finished)),
+            Some(trigger) = triggers.next() => match trigger {
+                Trigger::Subscription(name) => {
+                    let worker = workers.entry(name).or_insert_with_key(|name| {
+                        let worker = Arc::new(Worker::default());
+                        running.push(worker.clone().run(name.clone(), reader, &slots));
+                        worker
+                    });
+                    worker.wake();
+                }
+                other => workers.values().filter(|worker| worker.is_affected(&other)).for_each(|worker| worker.wake()),
+            },
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! Reads the planner's input from the API server. Any failure fails the whole input.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use anyhow::{Result, anyhow, ensure};
+use common_kube::Cluster;
+use common_kube::paging::continue_token;
+use etcd_sync_fleet_api::ManagedCluster;
+use etcd_sync_fleet_api::apps::{self, Feed, OverrideSpec, Raw, Reference, hub_deploys};
+use etcd_sync_fleet_core::distribution::names::{self, CONFIG_KIND_LABEL, CONFIG_NAME_LABEL, CONFIG_NAMESPACE_LABEL};
+use etcd_sync_fleet_core::distribution::planner::{self, Input, Installed, Source, Stored};
+use etcd_sync_fleet_core::names::{DEPLOYER_SECRET, is_dns_label};
+use k8s_openapi::api::core::v1::{Namespace, Secret};
+use kube::api::{GetParams, ListParams};
+use kube::core::{ListMeta, Request};
+use kube::{Resource, ResourceExt};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+/// The objects in one response. Each can be larger than 1 MiB.
+const PAGE_SIZE: u32 = 50;
+/// The largest total of a Subscription's Manifests, including the metadata that a Description omits.
+const MAX_SOURCE_BYTES: usize = 8 << 20;
+
+/// Reads from the parent without a cache.
+pub struct Reader<'a> {
+    pub parent: &'a Cluster,
+    pub reserved_namespace: &'a str,
+}
+
+#[derive(Deserialize)]
+struct Page<T> {
+    metadata: ListMeta,
+    items: Vec<T>,
+}
+
+/// The parts of a ManagedCluster that affect a plan.
+pub fn summary(cluster: &ManagedCluster) -> planner::Cluster {
+    planner::Cluster {
+        name: cluster.name_any(),
+        uid: cluster.uid().unwrap_or_default(),
+        labels: cluster.labels().clone(),
+        pulls: hub_deploys(cluster) == Some(false),
+    }
+}
+
+impl Reader<'_> {
+    pub async fn subscription(&self, name: &Reference) -> Result<Option<planner::Subscription>> {
+        self.get::<apps::Subscription, _>(name).await
+    }
+
+    /// The data of a Secret.
+    pub async fn secret(&self, name: &Reference) -> Result<Option<Value>> {
+        Ok(self.get::<Secret, Stored<Value>>(name).await?.and_then(|secret| secret.spec))
+    }
+
+    /// Everything except the pull Secrets.
+    pub async fn input(&self, name: &Reference, subscription: Option<planner::Subscription>) -> Result<Input> {
+        let mut input = Input { installed: self.installed(name).await?, ..Input::default() };
+        let Some(subscription) = subscription else { return Ok(input) };
+        let spec = subscription.spec.as_ref().filter(|_| subscription.metadata.deletion_timestamp.is_none());
+        if let Some(spec) = spec.filter(|spec| spec.feeds.len() <= names::MAX_FEEDS) {
+            input.sources = self.sources(&spec.feeds).await?;
+            input.overrides = self.overrides(&input.sources).await?;
+            let same_name = ListParams::default().fields(&format!("metadata.name={}", name.name));
+            let add = |base: Stored<()>| _ = input.name_taken.insert(base.metadata.namespace);
+            self.list::<apps::Base, _>(None, &same_name, add).await?;
+        }
+        // Clusters are read last, so that Localizations that vanish with their namespace do not count as removed.
+        Ok(Input { clusters: self.clusters().await?, subscription: Some(subscription), ..input })
+    }
+
+    async fn installed(&self, subscription: &Reference) -> Result<BTreeMap<String, Installed>> {
+        let labels = names::subscription_labels(subscription).map(|(key, value)| format!("{key}={value}"));
+        let params = ListParams::default().labels(&labels.join(","));
+        let (mut all, mut distinct) = (BTreeMap::<String, Installed>::new(), HashSet::<Raw>::new());
+        // Most clusters have the same objects, so only one copy is kept in memory.
+        let mut share = |raw: &mut Raw| match distinct.get(raw) {
+            Some(known) => *raw = known.clone(),
+            None => _ = distinct.insert(raw.clone()),
+        };
+        let add = |base: Stored<_, _>| _ = all.entry(base.metadata.namespace.clone()).or_default().base.insert(base);
+        self.list::<apps::Base, _>(None, &params, add).await?;
+        let add = |mut description: planner::Description| {
+            description.spec.iter_mut().flat_map(|spec| &mut spec.raw).for_each(&mut share);
+            all.entry(description.metadata.namespace.clone()).or_default().descriptions.push(description);
+        };
+        self.list::<apps::Description, _>(None, &params, add).await?;
+        let add = |mut release: planner::Release| {
+            release.spec.iter_mut().flat_map(|spec| &mut spec.overrides).for_each(&mut share);
+            all.entry(release.metadata.namespace.clone()).or_default().releases.push(release);
+        };
+        self.list::<apps::HelmRelease, _>(None, &params, add).await?;
+        // A child can put any label on its own Secret.
+        let params = params.fields(&format!("metadata.name!={DEPLOYER_SECRET}"));
+        let add =
+            |secret: Stored<Value>| all.entry(secret.metadata.namespace.clone()).or_default().secrets.push(secret);
+        self.list::<Secret, _>(None, &params, add).await?;
+        Ok(all)
+    }
+
+    /// The oldest ManagedCluster of each namespace that is not being deleted.
+    async fn clusters(&self) -> Result<BTreeMap<String, planner::Cluster>> {
+        let mut found = Vec::new();
+        let add = |cluster: ManagedCluster| {
+            found.push((cluster.creation_timestamp(), (cluster.namespace().unwrap_or_default(), summary(&cluster))));
+        };
+        self.list::<ManagedCluster, _>(None, &ListParams::default(), add).await?;
+        found.sort_by(|a, b| b.0.cmp(&a.0));
+        let mut clusters = BTreeMap::new();
+        clusters.extend(found.into_iter().map(|(_, entry)| entry));
+        let terminating = ListParams::default().fields("status.phase=Terminating");
+        let remove = |namespace: Stored<()>| _ = clusters.remove(&namespace.metadata.name);
+        self.list::<Namespace, _>(None, &terminating, remove).await?;
+        Ok(clusters)
+    }
+
+    async fn sources(&self, feeds: &[Feed]) -> Result<Vec<Source>> {
+        let mut sources = Vec::new();
+        for feed in feeds {
+            let name = Reference { namespace: feed.namespace.clone(), name: feed.name.clone() };
+            if feed.kind == "HelmChart"
+                && let Some(chart) = self.get::<apps::HelmChart, Stored<Value>>(&name).await?
+            {
+                let chart =
+                    json!({"apiVersion": names::API_VERSION, "kind": feed.kind, "metadata": name, "spec": chart.spec});
+                sources.push(Source { feed: Feed::of(&chart), objects: vec![chart] });
+            }
+        }
+        sources.extend(self.manifests(&Vec::from_iter(feeds)).await?);
+        let mut seen = BTreeSet::new();
+        sources.retain(|source| seen.insert(source.feed.clone()));
+        Ok(sources)
+    }
+
+    async fn manifests(&self, feeds: &[&Feed]) -> Result<Vec<Source>> {
+        let (mut sources, mut bytes) = (Vec::new(), 0);
+        for feeds in feeds.chunks(PAGE_SIZE as usize) {
+            let labels: Vec<_> = feeds.iter().map(|feed| names::manifest_labels(feed)).collect();
+            let selector = [CONFIG_KIND_LABEL, CONFIG_NAMESPACE_LABEL, CONFIG_NAME_LABEL].map(|key| {
+                let values: BTreeSet<&str> = labels.iter().map(|labels| labels[key].as_str()).collect();
+                format!("{key} in ({})", Vec::from_iter(values).join(","))
+            });
+            let add = |manifest: Stored<Value>| {
+                let object = manifest.spec.unwrap_or_default();
+                let feed = Feed::of(&object);
+                if bytes <= MAX_SOURCE_BYTES && feeds.iter().any(|wanted| wanted.matches(&feed)) {
+                    bytes += object.to_string().len();
+                    sources.push(Source { feed, objects: vec![object] });
+                }
+            };
+            let params = ListParams::default().labels(&selector.join(","));
+            self.list::<apps::Manifest, _>(Some(self.reserved_namespace), &params, add).await?;
+            ensure!(
+                bytes <= MAX_SOURCE_BYTES,
+                "the feeds exceed a Description's limit of 1 MiB; split the Subscription"
+            );
+        }
+        Ok(sources)
+    }
+
+    async fn overrides(&self, sources: &[Source]) -> Result<Vec<Stored<OverrideSpec>>> {
+        let objects: Vec<Feed> = sources.iter().flat_map(|source| &source.objects).map(Feed::of).collect();
+        let mut found = Vec::new();
+        let mut add = |stored: Stored<OverrideSpec>| {
+            if stored.spec.as_ref().is_none_or(|spec| objects.iter().any(|object| object.matches(&spec.feed))) {
+                found.push(stored);
+            }
+        };
+        self.list::<apps::Globalization, _>(None, &ListParams::default(), &mut add).await?;
+        self.list::<apps::Localization, _>(None, &ListParams::default(), &mut add).await?;
+        Ok(found)
+    }
+
+    async fn get<K: Resource<DynamicType = ()>, T: DeserializeOwned>(&self, name: &Reference) -> Result<Option<T>> {
+        if !is_valid(name) {
+            return Ok(None);
+        }
+        let request = Request::new(K::url_path(&(), Some(&name.namespace))).get(&name.name, &GetParams::default())?;
+        let what = format!("read the {} {name}", K::kind(&()));
+        match self.parent.request(&what, self.parent.client().request_text(request)).await {
+            Err(error) if error.status() == Some(404) => Ok(None),
+            response => parse(&what, &response?),
+        }
+    }
+
+    async fn list<K: Resource<DynamicType = ()>, T: DeserializeOwned>(
+        &self,
+        namespace: Option<&str>,
+        params: &ListParams,
+        mut on_item: impl FnMut(T),
+    ) -> Result<()> {
+        let (what, mut params) = (format!("list {}", K::plural(&())), params.clone().limit(PAGE_SIZE));
+        loop {
+            let request = Request::new(K::url_path(&(), namespace)).list(&params)?;
+            let page: Page<T> =
+                parse(&what, &self.parent.request(&what, self.parent.client().request_text(request)).await?)?;
+            page.items.into_iter().for_each(&mut on_item);
+            params.continue_token = continue_token(page.metadata.continue_);
+            if params.continue_token.is_none() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// Whether a name from a spec is safe in a URL.
+fn is_valid(Reference { namespace, name }: &Reference) -> bool {
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
+    is_dns_label(namespace) && (1..=253).contains(&name.len()) && !name.starts_with('.') && name.chars().all(is_safe)
+}
+
+/// Parses a response. kube's own parser would log one that it cannot read, with any Secrets in it.
+fn parse<T: DeserializeOwned>(what: &str, response: &str) -> Result<T> {
+    serde_json::from_str(response).map_err(|_| anyhow!("cannot {what}: an object is malformed or nested too deeply"))
+}

@@ -1,0 +1,96 @@
+//! Turns changes in the parent into requests to plan again.
+
+use std::collections::HashMap;
+use std::fmt::Debug;
+use std::future::ready;
+
+use etcd_sync_fleet_api::apps::{
+    Base, Description, Globalization, HelmChart, HelmRelease, Localization, Manifest, Reference, Subscription,
+};
+use etcd_sync_fleet_api::{ManagedCluster, StateLog};
+use etcd_sync_fleet_core::distribution::names::{CONFIG_NAME_LABEL, label_value};
+use etcd_sync_fleet_core::distribution::planner::Origin;
+use futures_util::stream::{BoxStream, select_all};
+use futures_util::{Stream, StreamExt};
+use kube::api::{ObjectMeta, PartialObjectMeta};
+use kube::runtime::watcher::{Config, Event};
+use kube::runtime::{WatchStreamExt, watcher};
+use kube::{Api, Client, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
+
+use super::read::{Reader, summary};
+use crate::cache::{WatchBackoff, log_watch_error};
+
+/// The Subscriptions that a change can affect.
+pub enum Trigger {
+    /// One Subscription, which may be missing.
+    Subscription(Reference),
+    /// Those with a feed whose name has this label value.
+    Feed(String),
+    All,
+}
+
+type Triggers = BoxStream<'static, Trigger>;
+
+/// Watches all inputs except pull Secrets. The stream never ends.
+pub fn watch_all(reader: &Reader) -> impl Stream<Item = Trigger> + Unpin + use<> {
+    let client = &reader.parent.client();
+    let itself =
+        |meta: ObjectMeta| Some(Trigger::Subscription(Reference { namespace: meta.namespace?, name: meta.name? }));
+    let origin = |meta: ObjectMeta| Some(Trigger::Subscription(Origin::of(&meta.annotations?)?.subscription));
+    let manifests = Api::<PartialObjectMeta<Manifest>>::namespaced(client.clone(), reader.reserved_namespace);
+    let streams = vec![
+        metadata::<Subscription>(client, "", itself),
+        metadata::<Base>(client, "", origin),
+        metadata::<Description>(client, "", origin),
+        metadata::<HelmRelease>(client, "", origin),
+        metadata::<HelmChart>(client, "", |meta| Some(Trigger::Feed(label_value(&meta.name?)))),
+        metadata::<Globalization>(client, "", |_| Some(Trigger::All)),
+        metadata::<Localization>(client, "", |_| Some(Trigger::All)),
+        watch(manifests, "", |manifest, _| manifest.labels().get(CONFIG_NAME_LABEL).cloned().map(Trigger::Feed)),
+        clusters(client),
+    ];
+    select_all(streams)
+}
+
+/// Ignores the status reports, which are frequent.
+fn clusters(client: &Client) -> Triggers {
+    let mut known = HashMap::new();
+    watch(Api::<ManagedCluster>::all(client.clone()), "", move |cluster, is_deleted| {
+        let (key, new) = ((cluster.namespace(), cluster.name_any()), summary(&cluster));
+        let old = if is_deleted { known.remove(&key) } else { known.insert(key, new.clone()) };
+        (is_deleted || old != Some(new)).then_some(Trigger::All)
+    })
+}
+
+fn metadata<K>(client: &Client, labels: &str, trigger: fn(ObjectMeta) -> Option<Trigger>) -> Triggers
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + Send + 'static,
+{
+    watch(Api::<PartialObjectMeta<K>>::all(client.clone()), labels, move |object, _| trigger(object.metadata))
+}
+
+/// Calls `trigger` with each changed object and whether it was deleted.
+fn watch<K>(api: Api<K>, labels: &str, mut trigger: impl FnMut(K, bool) -> Option<Trigger> + Send + 'static) -> Triggers
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+{
+    let mut log = StateLog::default();
+    let on_event = move |event| {
+        ready(match event {
+            Ok(Event::Init) => None,
+            Ok(Event::InitApply(object) | Event::Apply(object)) => trigger(object, false),
+            Ok(Event::Delete(object)) => trigger(object, true),
+            // A new list does not show the objects that were deleted meanwhile.
+            Ok(Event::InitDone) => {
+                log.success();
+                Some(Trigger::All)
+            }
+            Err(error) => {
+                log_watch_error(&mut log, &K::plural(&()), &error);
+                None
+            }
+        })
+    };
+    watcher(api, Config::default().labels(labels)).backoff(WatchBackoff::default()).filter_map(on_event).boxed()
+}

@@ -1,0 +1,130 @@
+//! Reads, plans and writes one Subscription whenever it is triggered.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use common_runtime::retry::{Backoff, jitter};
+use etcd_sync_fleet_api::StateLog;
+use etcd_sync_fleet_api::apps::{Feed, Reference};
+use etcd_sync_fleet_core::distribution::names::label_value;
+use etcd_sync_fleet_core::distribution::planner::{Plan, Report, Subscription, plan};
+use futures_util::FutureExt;
+use tokio::sync::{Notify, Semaphore};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use super::read::Reader;
+use super::triggers::Trigger;
+use super::write;
+
+/// The longest time between two plans, and so the delay until a changed pull Secret is copied.
+const RESYNC: Duration = Duration::from_secs(300);
+/// The first and the longest pause after a problem.
+const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// The shortest pause between two plans.
+const MIN_PAUSE: Duration = Duration::from_millis(100);
+
+/// The handle of one Subscription's task.
+#[derive(Default)]
+pub struct Worker {
+    changed: Notify,
+    feeds: Mutex<Vec<Feed>>,
+}
+
+enum Outcome {
+    Healthy,
+    Retry,
+    /// Neither the Subscription nor any of its objects exists.
+    Gone,
+}
+
+impl Worker {
+    pub fn wake(&self) {
+        self.changed.notify_one();
+    }
+
+    /// Whether a trigger for several Subscriptions includes this one.
+    pub fn is_affected(&self, trigger: &Trigger) -> bool {
+        match trigger {
+            Trigger::Feed(name) => self.feeds().iter().any(|feed| label_value(&feed.name) == *name),
+            Trigger::All | Trigger::Subscription(_) => true,
+        }
+    }
+
+    /// Runs until nothing is left of the Subscription, and returns its name.
+    pub async fn run(self: Arc<Self>, name: Reference, reader: &Reader<'_>, slots: &Semaphore) -> Reference {
+        let (mut log, mut backoff) = (StateLog::default(), Backoff::exponential(RETRY.0, RETRY.1));
+        loop {
+            let (slot, started) = (slots.acquire().await, Instant::now());
+            self.take_trigger();
+            let outcome = self.reconcile(&name, reader).await;
+            drop(slot);
+            let pause =
+                match log.record(outcome.map_err(|error| format!("cannot plan the Subscription {name}: {error}"))) {
+                    Some(Outcome::Gone) if self.take_trigger() => Duration::ZERO,
+                    Some(Outcome::Gone) => return name,
+                    Some(Outcome::Healthy) => {
+                        backoff.reset();
+                        jitter(RESYNC)
+                    }
+                    Some(Outcome::Retry) | None => backoff.next_pause(),
+                };
+            // This bounds the load from a child that keeps changing its status.
+            sleep(started.elapsed().max(MIN_PAUSE)).await;
+            let _ = timeout(pause, self.changed.notified()).await;
+        }
+    }
+
+    async fn reconcile(&self, name: &Reference, reader: &Reader<'_>) -> Result<Outcome> {
+        let subscription = reader.subscription(name).await?;
+        let spec = subscription.as_ref().and_then(|subscription| subscription.spec.as_ref());
+        // The feeds are recorded before they are read, so that no change is missed.
+        *self.feeds() = spec.map(|spec| spec.feeds.clone()).unwrap_or_default();
+        let plan = match read_and_plan(reader, name, subscription.clone()).await {
+            Ok(Some(plan)) => plan,
+            Ok(None) => return Ok(Outcome::Gone),
+            Err(error) => {
+                if let Some(subscription) = &subscription {
+                    let plan = Plan { report: Report::unplanned(subscription, &error.to_string()), ..Plan::default() };
+                    write::execute(reader.parent, plan, Some(subscription)).await?;
+                }
+                return Err(error);
+            }
+        };
+        let is_healthy = write::execute(reader.parent, plan, subscription.as_ref()).await?;
+        Ok(if is_healthy { Outcome::Healthy } else { Outcome::Retry })
+    }
+
+    /// Clears the pending trigger, and returns whether there was one.
+    fn take_trigger(&self) -> bool {
+        self.changed.notified().now_or_never().is_some()
+    }
+
+    fn feeds(&self) -> MutexGuard<'_, Vec<Feed>> {
+        self.feeds.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn read_and_plan(
+    reader: &Reader<'_>,
+    name: &Reference,
+    subscription: Option<Subscription>,
+) -> Result<Option<Plan>> {
+    let mut input = reader.input(name, subscription).await?;
+    if input.subscription.is_none() && input.installed.is_empty() {
+        return Ok(None);
+    }
+    loop {
+        let planned;
+        // Rendering for many clusters must not delay the renewal of the Lease.
+        (planned, input) = spawn_blocking(move || (plan(&input), input)).await?;
+        if planned.unread_secrets.is_empty() {
+            return Ok(Some(planned));
+        }
+        for secret in planned.unread_secrets {
+            let data = reader.secret(&secret).await?;
+            input.secrets.insert(secret, data);
+        }
+    }
+}
