@@ -1,6 +1,7 @@
 //! A parent that is a pair of a primary and a standby.
 
 mod address;
+mod applications;
 mod children;
 mod parent;
 mod planes;

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 
 pub const ROLE: &str = "/api/v1/namespaces/cpaas-system/configmaps/etcd-sync-role";
 pub const TUNNEL: &str = "--feature-gates=SocketConnection=true";
+const DEPLOYER: &str = "--feature-gates=Deployer=true";
 
 pub struct Parent {
     pub hub: Program,
@@ -61,7 +62,9 @@ pub async fn installation(site: &Site) -> Result<BTreeMap<String, Value>> {
         "manifests/samples/cluster_bootstrap_token.yaml",
     ] {
         for object in manifests(file, &[])? {
-            if object["kind"] != "Deployment" && object["kind"] != "CustomResourceDefinition" {
+            let is_synchronized =
+                object["kind"] == "CustomResourceDefinition" || object["metadata"]["name"] == "clusternet-reserved";
+            if object["kind"] != "Deployment" && !is_synchronized {
                 let metadata = &site.api().need(&path(&object)?).await?["metadata"];
                 // The API server updates the status of an APIService.
                 let version = (object["kind"] != "APIService").then(|| &metadata["resourceVersion"]);
@@ -81,9 +84,11 @@ impl Parent {
             "--system-namespace=cpaas-system".to_owned(),
         ];
         let catalog = Catalog::start(Database::sqlite()?, "run", &flags, &[])?;
-        let flags =
-            [&[TUNNEL, "--role-from=configmap", "--role-namespace=cpaas-system", "--heartbeat-timeout=5s"], more]
-                .concat();
+        let flags = [
+            &[TUNNEL, DEPLOYER, "--role-from=configmap", "--role-namespace=cpaas-system", "--heartbeat-timeout=5s"],
+            more,
+        ]
+        .concat();
         let hub = site.hub(&flags).await?;
         Ok(Parent { hub, catalog, site, hub_flags: flags.into_iter().map(Into::into).collect(), installed })
     }

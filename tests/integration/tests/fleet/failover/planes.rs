@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::address::MovingAddress;
+use super::applications::Applications;
 use super::children::{Children, heartbeat};
 use super::parent::{Parent, ROLE, command, install, installation, synchronize};
 
@@ -36,6 +37,7 @@ struct Fleet {
     address: MovingAddress,
     key: SigningKey,
     clusters: Vec<Registered>,
+    applications: Applications,
     folder: TempDir,
 }
 
@@ -61,8 +63,19 @@ impl Fleet {
         let primary = Parent::start(primary, installed.0, &[]).await?;
         let standby = Parent::start(standby, installed.1, &[&peer]).await?;
         let clusters = children.await_connected(&primary).await.with_context(|| primary.hub.tail())?;
+        let applications = Applications::deploy(&primary, &children.site, &clusters[1]).await?;
         let folder = tempfile::tempdir()?;
-        Ok(Fleet { children, synchronizer, primary, standby, address, key: SigningKey::Shared, clusters, folder })
+        Ok(Fleet {
+            children,
+            synchronizer,
+            primary,
+            standby,
+            address,
+            key: SigningKey::Shared,
+            clusters,
+            applications,
+            folder,
+        })
     }
 
     async fn run(&mut self) -> Result<()> {
@@ -217,7 +230,7 @@ impl Fleet {
                 || async { Ok((self.children.token(agent).await? == *old).then(|| "it has the old one".to_owned())) };
             agent.await_until("the agent has a token of the new hub", is_old).await?;
         }
-        Ok(())
+        self.applications.ensure_installed(&self.primary, &self.children.site).await
     }
 }
 

@@ -1,0 +1,68 @@
+//! Each limit accepts input at the limit, and refuses more without a change to the children.
+
+use etcd_sync_fleet_core::distribution::names;
+use etcd_sync_fleet_core::names::is_label;
+use serde_json::json;
+
+use super::objects::{change, config_map, feeds, layer, manifest, with};
+use super::simulation::{SUBSCRIPTION, Simulation, cluster, web};
+
+#[test]
+fn feeds_and_clusters_are_limited() {
+    check(500, "feeds exceed the limit of 500", |s, count| {
+        let objects = Vec::from_iter((0..count).map(|index| config_map(&format!("c{index}"))));
+        objects.iter().for_each(|object| _ = s.create(manifest(object)));
+        s.patch(SUBSCRIPTION, feeds(&Vec::from_iter(&objects)));
+    });
+    check(2000, "clusters exceed the limit of 2000", |s, count| {
+        (2..count).for_each(|index| _ = s.create(cluster(&format!("c{index}"))));
+        s.patch(SUBSCRIPTION, feeds(&[&config_map("one")]));
+    });
+}
+
+#[test]
+fn manifests_and_descriptions_are_limited() {
+    let small = config_map("two").to_string().len();
+    let sized =
+        |bytes: usize| with(&config_map("one"), json!({"data": {"from": "x".repeat(bytes + "feed".len() - small)}}));
+    check(1 << 20, "Manifest of ConfigMap shop/one exceeds the limit of 1 MiB", |s, bytes| {
+        s.create(manifest(&sized(bytes))).patch(SUBSCRIPTION, feeds(&[&config_map("one")]));
+    });
+    check(1 << 20, "Description exceeds the limit of 1 MiB", |s, bytes| _ = s.create(manifest(&sized(bytes - small))));
+}
+
+#[test]
+fn overrides_are_limited() {
+    check(256 << 10, "limit of 256 KiB", |s, bytes| {
+        s.create(layer("a", "x", &web(), &[change("Helm", &format!("a: {}", "x".repeat(bytes - 3)))]));
+    });
+    check(100, "limit of 100", |s, count| {
+        s.create(layer("a", "x", &web(), &vec![change("Helm", "a: b"); count - 50]));
+        s.create(layer("a", "y", &web(), &vec![change("Helm", "a: c"); 50]));
+    });
+}
+
+#[test]
+fn derived_names_are_valid_and_distinct() {
+    let long = "a".repeat(252);
+    for (first, second) in [("system:a", "system;a"), ("-$(id)", "-`id`"), (&format!("{long}b"), &format!("{long}c"))] {
+        let [first, second] =
+            [first, second].map(|name| (names::label_value(name), names::manifest("roles", "", "ns", name)));
+        assert!(first.0 != second.0 && first.1 != second.1 && is_label("key", &first.0), "{first:?}");
+        assert!(first.1.len() <= 253 && first.1.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-'));
+    }
+    let [generic, helm] = ["generic", "helm"].map(|suffix| names::joined(&[&long, suffix]));
+    assert!(generic != helm && generic.len() == 253);
+}
+
+fn check(limit: usize, message: &str, fill: impl Fn(&mut Simulation, usize)) {
+    let before = Simulation::deployed();
+    let (mut at, mut above) = (before.clone(), before.clone());
+    fill(&mut at, limit);
+    assert!(at.step(usize::MAX) > 1);
+    assert_eq!(at.reason(SUBSCRIPTION), "");
+    fill(&mut above, limit + 1);
+    let reason = above.settle().reason(SUBSCRIPTION);
+    assert!(reason.contains(message), "{reason}");
+    assert!(above.events.iter().any(|event| event.contains(message)) && above.children == before.children);
+}

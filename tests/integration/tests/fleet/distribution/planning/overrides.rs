@@ -1,0 +1,143 @@
+//! The order, the policies and the types of overrides.
+
+use serde_json::{Value, json};
+
+use super::objects::{change, config_map, feeds, layer, manifest, with};
+use super::simulation::{BASE, CHART, MANIFEST, RELEASE, SUBSCRIPTION, Simulation, web};
+
+#[test]
+fn globalizations_come_first_and_ties_go_by_creation_time_and_name() {
+    let mut s = Simulation::new();
+    s.create(with(&layer("", "start", &web(), &[change("Helm", "order: []")]), json!({"spec": {"priority": 0}})));
+    let layers = [
+        ("", "z", 100, 9),
+        ("", "x", 600, 8),
+        ("a", "w", 100, 7),
+        ("a", "v", 500, 1),
+        ("a", "t", 500, 2),
+        ("a", "u", 500, 2),
+    ];
+    for (namespace, name, priority, second) in layers {
+        let append = change("JSONPatch", &format!("[{{op: add, path: /order/-, value: {name}}}]"));
+        let rank = json!({"metadata": {"creationTimestamp": format!("2026-01-01T00:00:0{second}Z")}, "spec": {"priority": priority}});
+        s.create(with(&layer(namespace, name, &web(), &[append]), rank));
+    }
+    let elsewhere = json!({"matchExpressions": [{"key": "tier", "operator": "NotIn", "values": ["edge"]}]});
+    s.create(with(
+        &layer("", "other", &web(), &[change("Helm", "order: []")]),
+        json!({"spec": {"clusterAffinity": elsewhere}}),
+    ));
+    assert_eq!(s.settle().children["a/web"]["order"], json!(["z", "x", "w", "v", "t", "u"]));
+    assert_eq!(s.children["b/web"]["order"], json!(["z", "x"]));
+}
+
+#[test]
+fn apply_later_waits_for_its_own_feed_or_the_subscription() {
+    let (mut s, one) = (Simulation::deployed(), config_map("one"));
+    let set =
+        |key: &str, value: &str| layer("a", key, &one, &[change("MergePatch", &format!("data: {{{key}: {value}}}"))]);
+    let later = |value| with(&set("later", value), json!({"spec": {"overridePolicy": null}}));
+    let data = |s: &mut Simulation| s.settle().children["a/one"]["data"].clone();
+    let edit = json!({"template": {"data": {"from": "edit"}}});
+
+    assert_eq!(data(s.create(later("first"))), json!({"from": "feed"}));
+    assert_eq!(data(s.create(set("now", "set"))), json!({"from": "feed", "now": "set"}));
+    assert_eq!(data(s.patch(MANIFEST, edit.clone())), json!({"from": "edit", "now": "set", "later": "first"}));
+    assert_eq!(data(s.delete(["Localization", "a", "now"])), json!({"from": "edit", "later": "first"}));
+    s.create(later("second")).patch([MANIFEST[0], MANIFEST[1], "configmaps.shop.two"], edit);
+    assert_eq!(data(&mut s)["later"], "first");
+    assert_eq!(data(s.patch(SUBSCRIPTION, feeds(&[&one])))["later"], "second");
+}
+
+#[test]
+fn each_type_changes_its_target() {
+    let mut s = Simulation::new();
+    let stored = json!({"metadata": {"uid": "u", "managedFields": [], "ownerReferences": [{}]}, "status": {}});
+    let one = with(&config_map("one"), json!({"data": {"yaml": "port: 1\nmode: '0644'\n", "json": "{\"list\": [1]}"}}));
+    let changes = [
+        change("MergePatch", "data: {from: null, merged: a}"),
+        change("JSONPatch", r#"[{"op": "copy", "from": "/data/merged", "path": "/data/copied"}]"#),
+        change("JSONPatch", "[{op: add, path: /data/partial, value: a}, {op: remove, path: /data/absent}]"),
+        change("MergePatch", "# nothing yet"),
+        field("FieldMergePatch", "port: 2", "/data/yaml", "YAML"),
+        field("FieldJSONPatch", "[{op: add, path: /list/-, value: 2}]", "/data/json", "JSON"),
+    ];
+    // The group of a feed only breaks ties.
+    let misspelled = with(&one, json!({"apiVersion": "apps/v1"}));
+    s.create(manifest(&with(&one, stored))).create(layer("a", "x", &misspelled, &changes));
+    let values = [
+        change("Helm", "{image: {name: a, tag: b}, list: [1, 2], probe: {port: 1}, mode: 0644}"),
+        change("Helm", "{image: {tag: c}, list: [3], probe: null}"),
+        of_chart("spec: {version: 2.0.0}"),
+    ];
+    s.create(layer("a", "y", &web(), &values)).patch(SUBSCRIPTION, feeds(&[&misspelled, &web()])).settle();
+
+    assert_eq!(s.reason(BASE), "");
+    assert_eq!(s.children["b/one"], one);
+    let data = json!({"merged": "a", "copied": "a", "yaml": "mode: \"0644\"\nport: 2\n", "json": format!("{:#}", json!({"list": [1, 2]}))});
+    assert_eq!(s.children["a/one"]["data"], data);
+    assert_eq!(
+        s.events.iter().filter(|event| event.starts_with("OverrideSkipped: Localization x, override 3")).count(),
+        1
+    );
+    assert_eq!(
+        s.children["a/web"],
+        json!({"image": {"name": "a", "tag": "c"}, "list": [3], "probe": null, "mode": 420})
+    );
+    assert_eq!(s.get(RELEASE)["spec"]["version"], "2.0.0");
+}
+
+#[test]
+fn a_broken_override_stops_only_its_cluster_and_reveals_no_value() {
+    let (before, one, web) = (Simulation::deployed(), &config_map("one"), &web());
+    let copies = |path: fn(usize) -> String| {
+        let operations = (0..100).map(|index| json!({"op": "copy", "from": "/data", "path": path(index)}));
+        change("JSONPatch", &Value::from_iter(operations).to_string())
+    };
+    for (target, broken, expected) in [
+        (one, change("MergePatch", "a: b\nc: \"hunter2"), "line 2"),
+        (one, change("MergePatch", "hunter2"), "must be a map"),
+        (one, change("JSONPatch", "[{op: hunter2}]"), "JSON patch operations"),
+        (one, change("JSONPatch", "[{op: test, path: /data/from, value: hunter2}]"), "operation 1 failed"),
+        (one, change("JSONPatch", "[{op: remove, path: /kind}]"), "cannot be overridden"),
+        (one, copies(|index| format!("/data/{index}")), "limit of 1 MiB"),
+        (one, copies(|_| "/data/inner".to_owned()), "64 levels"),
+        (one, change("StrategicMergePatch", "a: b"), "the type must be"),
+        (one, field("FieldMergePatch", "a: b", "/data", "YAML"), "fieldPath"),
+        (one, field("FieldMergePatch", "a: b", "/data/from", "TOML"), "fieldFormat"),
+        (one, of_chart("a: b"), "only to a HelmChart"),
+        (web, of_chart("spec: {chart: other}"), "chart and targetNamespace cannot"),
+        (web, of_chart("spec: {targetNamespace: other}"), "chart and targetNamespace cannot"),
+        (web, of_chart("spec: {chartPullSecret: {namespace: kube-system, name: a}}"), "in the HelmChart's namespace"),
+    ] {
+        let mut s = before.clone();
+        s.create(layer("a", "x", target, &[broken])).patch(MANIFEST, json!({"template": {"data": {"from": "edit"}}}));
+        let reason = s.settle().reason(SUBSCRIPTION);
+        assert!(reason.starts_with("a: ") && reason.contains(expected) && !reason.contains("hunter2"), "{reason}");
+        assert!(s.removed.is_empty() && s.children["a/one"] == *one && s.children["b/one"]["data"]["from"] == "edit");
+    }
+}
+
+#[test]
+fn only_a_child_that_pulls_gets_a_copy_of_the_login() {
+    let (mut s, login) = (Simulation::deployed(), json!({"username": "YQ==", "password": "Yg=="}));
+    let copy = |namespace| ["Secret", namespace, "app-helm-default-web-pull"];
+    s.patch(["ManagedCluster", "b", "child"], json!({"spec": {"syncMode": "Push"}}));
+    s.patch(CHART, json!({"spec": {"chartPullSecret": {"name": "login"}}})).settle();
+    assert!(s.reason(BASE).contains("default/login was not found"));
+
+    let name = json!({"namespace": "default", "name": "login"});
+    s.create(json!({"kind": "Secret", "metadata": name, "data": with(&login, json!({"other": "Yw=="}))})).settle();
+    assert!(s.get(copy("a"))["data"] == login && s.get(copy("b")).is_null());
+    assert_eq!(s.get(RELEASE)["spec"]["chartPullSecret"], json!({"namespace": "a", "name": copy("a")[2]}));
+    assert_eq!(s.get([RELEASE[0], "b", RELEASE[2]])["spec"]["chartPullSecret"], name);
+    assert!(s.patch(CHART, json!({"spec": {"chartPullSecret": null}})).settle().get(copy("a")).is_null());
+}
+
+fn field(kind: &str, value: &str, path: &str, format: &str) -> Value {
+    with(&change(kind, value), json!({"fieldPath": path, "fieldFormat": format}))
+}
+
+fn of_chart(value: &str) -> Value {
+    with(&change("Helm", value), json!({"overrideChart": true}))
+}

@@ -1,0 +1,5 @@
+//! Planning with a real API server, hub, agent and Helm.
+
+mod fixture;
+mod kills;
+mod lifecycle;

@@ -1,0 +1,143 @@
+//! Only a user's request uninstalls, wherever the hub stops.
+
+use serde_json::{Value, json};
+
+use super::objects::{change, config_map, feeds, layer, manifest, subscription, with};
+use super::simulation::{BASE, CHART, CLUSTER, GENERIC, MANIFEST, RELEASE, SUBSCRIPTION, Simulation, cluster, web};
+
+type Edit = fn(&mut Simulation) -> &mut Simulation;
+
+/// Each request of a user, and the objects that it removes.
+const REQUESTS: [(Edit, &str); 6] = [
+    (|s| s.delete(SUBSCRIPTION), "a/one a/two a/web b/one b/two b/web"),
+    (
+        |s| s.patch(SUBSCRIPTION, affinity(json!({"matchLabels": {"tier": "core"}}))),
+        "a/one a/two a/web b/one b/two b/web",
+    ),
+    (|s| s.patch(CLUSTER, unlabelled()), "a/one a/two a/web"),
+    (|s| s.patch(SUBSCRIPTION, feeds(&[&config_map("one"), &web()])), "a/two b/two"),
+    (|s| s.patch(SUBSCRIPTION, feeds(&[&config_map("one"), &config_map("two")])), "a/web b/web"),
+    (|s| s.patch(SUBSCRIPTION, feeds(&[&web()])), "a/one a/two b/one b/two"),
+];
+
+/// Each accident, and a part of the Base's reason.
+const ACCIDENTS: [(Edit, &str); 23] = [
+    (|s| s.lose(SUBSCRIPTION), "Subscription is missing"),
+    (|s| s.create(subscription("default", &[&web()])), "another copy"),
+    (|s| s.create(with(&subscription("default", &[]), json!({"spec": {"subscribers": []}}))), "another copy"),
+    (|s| s.create(subscription("default", &[&web()])).settle().delete(SUBSCRIPTION), "Subscription is missing"),
+    (|s| s.patch(SUBSCRIPTION, feeds(&[])).patch(SUBSCRIPTION, json!({"metadata": {"generation": 0}})), "another copy"),
+    (|s| s.patch(SUBSCRIPTION, owned()).delete(SUBSCRIPTION), "garbage collector"),
+    (|s| s.patch(SUBSCRIPTION, json!({"spec": {"feeds": null}})), "malformed"),
+    (|s| s.patch(SUBSCRIPTION, json!({"spec": {"subscribers": [{}]}})), "malformed"),
+    (|s| s.patch(SUBSCRIPTION, affinity(json!({"matchExpressions": [{"key": "tier", "operator": "In"}]}))), "invalid"),
+    (|s| s.patch(SUBSCRIPTION, affinity(json!({"matchLabels": {"tier": "${TIER}"}}))), "invalid"),
+    (|s| s.patch(SUBSCRIPTION, json!({"spec": {"schedulingStrategy": "Dividing"}})), "Dividing is not supported"),
+    (|s| s.patch(SUBSCRIPTION, feeds(&[&config_map("oen")])), "ConfigMap shop/oen was not found"),
+    (|s| s.lose(MANIFEST), "ConfigMap shop/one was not found"),
+    (
+        |s| s.lose(MANIFEST).create(manifest(&with(&config_map("one"), json!({"apiVersion": "other.io/v1"})))),
+        "not found",
+    ),
+    (|s| s.lose(CHART), "HelmChart default/web was not found"),
+    (|s| s.patch(CHART, json!({"spec": {"targetNamespace": "other"}})), "targetNamespace"),
+    (|s| s.patch(CHART, json!({"spec": {"wait": "yes"}})), "malformed"),
+    (|s| s.lose(CLUSTER), "ManagedCluster is missing"),
+    (|s| s.create(with(&cluster("a"), unlabelled())), "registered again"),
+    (|s| s.create(with(&layer("a", "x", &web(), &[]), json!({"spec": {"priority": "high"}}))), "malformed"),
+    (
+        |s| s.create(layer("a", "x", &config_map("one"), &[change("MergePatch", "metadata: {name: x}")])),
+        "cannot be overridden",
+    ),
+    (|s| s.delete(BASE), ""),
+    (|s| s.delete(GENERIC).delete(RELEASE), ""),
+];
+
+#[test]
+fn accidents_are_reported_and_change_nothing_in_the_children() {
+    let before = Simulation::deployed();
+    for (index, (accident, expected)) in ACCIDENTS.into_iter().enumerate() {
+        let mut after = before.clone();
+        let reason = accident(&mut after).settle().reason(BASE);
+        assert!(reason.contains(expected) && reason.is_empty() == expected.is_empty(), "accident {index}: {reason}");
+        assert!(after.removed.is_empty() && after.children == before.children, "accident {index}");
+        assert!([BASE, GENERIC, RELEASE].iter().all(|&key| after.get(key).is_object()), "accident {index}");
+    }
+}
+
+#[test]
+fn requests_remove_exactly_their_objects_wherever_the_hub_stops() {
+    let state =
+        |s: &Simulation| (Vec::from_iter(s.objects.keys().cloned()), s.children.clone(), s.get(SUBSCRIPTION).clone());
+    for (request, removed) in REQUESTS {
+        let mut start = Simulation::deployed();
+        let mut expected = request(&mut start).clone();
+        for writes in 0..=expected.run(200) {
+            let mut resumed = start.clone();
+            resumed.run(writes);
+            resumed.settle().removed.sort();
+            assert_eq!(resumed.removed.join(" "), removed, "after {writes} writes");
+            assert_eq!(state(&resumed), state(&expected), "after {writes} writes");
+        }
+        // The request can also arrive in the middle of the installation.
+        for writes in 0..=Simulation::new().run(200) {
+            let mut resumed = Simulation::new();
+            resumed.run(writes);
+            assert_eq!(state(request(&mut resumed).settle()), state(&expected), "after {writes} writes");
+        }
+    }
+}
+
+#[test]
+fn a_new_subscription_or_registration_takes_over_and_can_then_uninstall() {
+    let mut s = Simulation::deployed();
+    s.create(Simulation::new().get(SUBSCRIPTION).clone()).create(cluster("a")).settle();
+    assert!(s.removed.is_empty() && s.get(SUBSCRIPTION)["status"]["completedReleases"] == 2);
+    assert_eq!(s.patch(CLUSTER, unlabelled()).settle().removed, ["a/web", "a/one", "a/two"]);
+
+    assert_eq!(s.patch(SUBSCRIPTION, owned()).delete(SUBSCRIPTION).settle().children.len(), 3);
+    s.patch(SUBSCRIPTION, json!({"metadata": {"annotations": {"fleet.etcd-sync.io/uninstall-on-delete": "true"}}}))
+        .settle();
+    assert!(s.children.is_empty() && s.get(SUBSCRIPTION).is_null());
+}
+
+#[test]
+fn a_removal_waits_for_the_deployer_and_can_be_taken_back() {
+    let mut s = Simulation::deployed();
+    s.patch(CLUSTER, unlabelled());
+    while s.step(100) > 0 {}
+    assert_eq!(s.reason(SUBSCRIPTION), "a: uninstalling");
+    s.patch(CLUSTER, cluster("a")).step(100);
+    assert!(s.settle().removed.is_empty());
+}
+
+#[test]
+fn a_chart_that_moves_to_another_namespace_of_the_parent_keeps_its_release() {
+    let (mut s, moved) = (Simulation::deployed(), with(&web(), json!({"metadata": {"namespace": "apps"}})));
+    s.create(moved.clone()).patch(SUBSCRIPTION, feeds(&[&web(), &moved])).settle();
+    assert!(s.reason(BASE).contains("would share a release"));
+    s.patch(SUBSCRIPTION, feeds(&[&config_map("one"), &config_map("two"), &moved])).settle();
+    assert!(s.removed.is_empty() && s.get(RELEASE).is_null() && s.reason(BASE).is_empty());
+}
+
+#[test]
+fn a_failure_in_one_child_is_reported_as_bounded_text() {
+    let mut s = Simulation::deployed();
+    s.patch(RELEASE, json!({"status": {"phase": "failed", "description": "\u{1b}é".repeat(5000)}})).step(100);
+    assert_eq!(s.get(SUBSCRIPTION)["status"]["completedReleases"], 1);
+    assert_eq!(s.get(["Description", "a", "app-helm"])["status"]["phase"], "Failure");
+    let reason = s.reason(SUBSCRIPTION);
+    assert!(reason.starts_with(r"a: the HelmRelease app-helm-default-web failed: \u{1b}é") && reason.len() <= 1024);
+}
+
+fn affinity(selector: Value) -> Value {
+    json!({"spec": {"subscribers": [{"clusterAffinity": selector}]}})
+}
+
+fn unlabelled() -> Value {
+    json!({"metadata": {"labels": null}})
+}
+
+fn owned() -> Value {
+    json!({"metadata": {"ownerReferences": [{"kind": "Tenant", "name": "shop"}]}})
+}
