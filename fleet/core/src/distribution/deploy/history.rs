@@ -1,0 +1,76 @@
+//! Interprets the revisions that Helm has stored for a release.
+
+/// The label of a revision with the dedicated namespace whose HelmReleases may change the release.
+pub const DEPLOYER_LABEL: &str = "fleet.etcd-sync.io/deployer";
+/// The label of a revision with the [`digest`](super::chart::digest) of its inputs.
+pub const DIGEST_LABEL: &str = "fleet.etcd-sync.io/digest";
+/// The number of revisions to keep.
+pub const MAX_REVISIONS: usize = 5;
+
+/// The revisions of a release, the oldest first.
+#[derive(Clone, Debug, Default)]
+pub struct History(pub Vec<Revision>);
+
+/// The metadata of one of Helm's Secrets.
+#[derive(Clone, Debug, Default)]
+pub struct Revision {
+    /// The revision number.
+    pub number: u32,
+    /// Helm's status.
+    pub status: String,
+    /// The value of [`DEPLOYER_LABEL`].
+    pub deployer: String,
+    /// The value of [`DIGEST_LABEL`].
+    pub digest: String,
+    /// The creation time.
+    pub created: String,
+}
+
+/// The change to a revision that lets Helm continue after it was killed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repair {
+    /// Store another status. The revision stays, because it lists the objects that may exist.
+    SetStatus(&'static str),
+    /// Delete the revision, so that the next rollback starts from the failed upgrade again.
+    Delete,
+}
+
+impl History {
+    /// Whether the release exists and belongs to someone other than this dedicated namespace.
+    pub fn is_foreign(&self, namespace: &str) -> bool {
+        self.0.last().is_some_and(|latest| latest.deployer != namespace)
+    }
+
+    /// The latest revision, if it was made from these inputs.
+    pub fn attempt(&self, digest: &str) -> Option<&Revision> {
+        self.0.last().filter(|latest| latest.digest == digest)
+    }
+
+    /// The latest revision, if it was made from these inputs and succeeded.
+    pub fn deployed(&self, digest: &str) -> Option<&Revision> {
+        self.attempt(digest).filter(|latest| latest.status == "deployed")
+    }
+
+    /// The number of the last revision that succeeded. Helm supersedes it just before it records the next success.
+    pub fn last_good(&self) -> Option<u32> {
+        let last = |status| self.0.iter().rfind(|revision| revision.status == status);
+        last("deployed").or_else(|| last("superseded")).map(|revision| revision.number)
+    }
+
+    /// The revision to restore, if the latest one failed.
+    pub fn rollback_target(&self) -> Option<u32> {
+        self.0.last().filter(|latest| latest.status == "failed").and(self.last_good())
+    }
+
+    /// The repair of the latest revision, if its operation was interrupted.
+    pub fn repair(&self) -> Option<(u32, Repair)> {
+        let latest = self.0.last()?;
+        let repair = match latest.status.as_str() {
+            "pending-install" | "pending-upgrade" => Repair::SetStatus("failed"),
+            "pending-rollback" => Repair::Delete,
+            "uninstalling" => Repair::SetStatus("superseded"),
+            _ => return None,
+        };
+        Some((latest.number, repair))
+    }
+}

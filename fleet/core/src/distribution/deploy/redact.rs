@@ -1,0 +1,79 @@
+//! Removes values from the error messages of Helm and of API servers, which often quote their input.
+
+use std::collections::BTreeSet;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::Value;
+
+/// The longest message in a status or an event.
+pub const MAX_MESSAGE_BYTES: usize = 1000;
+
+/// A shorter value is hidden only where it is a whole word, because it occurs inside other words by chance.
+const MIN_INFIX_BYTES: usize = 5;
+/// A word of this length is hidden if it is a part of a value, because parsers shorten what they quote.
+const MIN_FRAGMENT_BYTES: usize = 7;
+
+/// Hides each word that occurs in a string or a number of `values`, also in another case or in base64.
+pub fn redact(message: &str, values: &Value) -> String {
+    let message = &message[..message.floor_char_boundary(4 * MAX_MESSAGE_BYTES)];
+    let message = message.lines().map(without_rejected_value).collect::<Vec<_>>().join(" ");
+    let mut text = String::new();
+    collect(values, &mut text);
+    let (text, lower) = (text.to_ascii_lowercase(), message.to_ascii_lowercase());
+    let known: BTreeSet<&str> = text.split(is_separator).filter(|word| lower.contains(word)).collect();
+    let is_value = |word: &str| {
+        known.contains(word)
+            || known.iter().any(|part| part.len() >= MIN_INFIX_BYTES && word.contains(part))
+            || word.len() >= MIN_FRAGMENT_BYTES && text.contains(word)
+    };
+    // Punctuation between two hidden words may be a part of the value.
+    let (mut result, mut hidden_until) = (String::new(), None);
+    for piece in message.split_inclusive(is_separator) {
+        let word = piece.trim_end_matches(is_separator);
+        if word.is_empty() {
+            result.push_str(piece);
+        } else if is_value(&word.to_ascii_lowercase()) {
+            match hidden_until {
+                Some(end) => result.truncate(end),
+                None => result.push_str("***"),
+            }
+            hidden_until = Some(result.len());
+            result.push_str(&piece[word.len()..]);
+        } else {
+            hidden_until = None;
+            result.push_str(piece);
+        }
+    }
+    result
+}
+
+/// Escapes control characters, and cuts the message at [`MAX_MESSAGE_BYTES`].
+pub fn printable(message: &str) -> String {
+    let message = common_text::escape(message.trim());
+    message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].to_owned()
+}
+
+/// Kubernetes quotes the field that it rejects, which a chart may have computed or read from the cluster.
+fn without_rejected_value(line: &str) -> String {
+    let Some((before, after)) = line.split_once(" value: ").filter(|(before, _)| !before.ends_with("Required")) else {
+        return line.to_owned();
+    };
+    let end = after.rfind(['"', '}']).unwrap_or_default();
+    format!("{before} value: ***{}", after[end..].find(": ").map_or("", |reason| &after[end + reason..]))
+}
+
+fn collect(value: &Value, text: &mut String) {
+    let scalar = match value {
+        Value::Array(items) => return items.iter().for_each(|item| collect(item, text)),
+        Value::Object(fields) => return fields.values().for_each(|field| collect(field, text)),
+        Value::Null | Value::Bool(_) => return,
+        Value::Number(number) => &number.to_string(),
+        Value::String(string) => string,
+    };
+    let decoded = BASE64_STANDARD.decode(scalar).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+    text.extend([scalar, " ", &BASE64_STANDARD.encode(scalar), " ", &decoded.unwrap_or_default(), " "]);
+}
+
+fn is_separator(c: char) -> bool {
+    c.is_ascii() && !c.is_ascii_alphanumeric()
+}

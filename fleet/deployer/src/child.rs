@@ -1,0 +1,166 @@
+//! Requests to a child's API server. The child is not trusted, so each response has a time limit and a size limit.
+
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use common_runtime::pem;
+use common_text::{causes, escape_json};
+use etcd_sync_fleet_core::distribution::deploy::redact::redact;
+use etcd_sync_fleet_core::names::FIELD_MANAGER;
+use http::header::{ACCEPT, CONTENT_TYPE};
+use http::{Request, StatusCode};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use kube::{Client, Config};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::error::{Error, Result};
+use crate::relay::{Dial, Relay};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
+const METADATA: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json";
+const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The way to a child's API server.
+pub struct Access {
+    /// The HTTPS URL.
+    pub url: String,
+    /// The name in the server's certificate, if it is not the URL's host.
+    pub server_name: Option<String>,
+    /// The CA certificates in PEM; `None` for those of the system.
+    pub authorities: Option<Vec<u8>>,
+    /// The token of the deployer's service account.
+    pub token: String,
+    /// The source of connections.
+    pub dial: Dial,
+}
+
+/// A child that has answered.
+pub(crate) struct Child {
+    access: Access,
+    client: Client,
+    relay: Relay,
+}
+
+impl Child {
+    pub async fn connect(access: Access) -> Result<Child> {
+        let unusable = |error| Error::Unavailable(format!("cannot create a client for the child: {error}"));
+        let relay = Relay::start(access.dial.clone()).await.map_err(|error| unusable(error.into()))?;
+        let child = Child { client: client(&access, &relay).map_err(unusable)?, access, relay };
+        child.get("reach the child", "/version").await.map_err(|error| Error::Unavailable(error.to_string()))?;
+        Ok(child)
+    }
+
+    /// A kubeconfig that works until this value is dropped.
+    pub fn kubeconfig(&self) -> Value {
+        let cluster = json!({
+            "server": self.access.url, "proxy-url": self.relay.url, "tls-server-name": self.access.server_name,
+            "certificate-authority-data": self.access.authorities.as_ref().map(|pem| BASE64_STANDARD.encode(pem)),
+        });
+        json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": "child",
+            "clusters": [{"name": "child", "cluster": cluster}],
+            "users": [{"name": "child", "user": {"token": self.access.token}}],
+            "contexts": [{"name": "child", "context": {"cluster": "child", "user": "child"}}],
+        })
+    }
+
+    /// Reads an object, if it exists. In all methods, `what` completes "cannot …" in the error.
+    pub async fn get(&self, what: &str, path: &str) -> Result<Option<Value>> {
+        found(self.send(what, Request::get(path), None).await)
+    }
+
+    pub async fn get_metadata(&self, what: &str, path: &str) -> Result<Option<Value>> {
+        found(self.send(what, Request::get(path).header(ACCEPT, METADATA), None).await)
+    }
+
+    pub async fn list_metadata(&self, what: &str, path: &str) -> Result<Value> {
+        self.send(what, Request::get(path).header(ACCEPT, METADATA_LIST), None).await
+    }
+
+    pub async fn apply(&self, what: &str, path: &str, object: &Value, is_dry_run: bool) -> Result<()> {
+        let dry_run = if is_dry_run { "&dryRun=All" } else { "" };
+        let request = Request::patch(format!("{path}?fieldManager={FIELD_MANAGER}&force=true{dry_run}"));
+        let request = request.header(CONTENT_TYPE, "application/apply-patch+yaml").header(ACCEPT, METADATA);
+        self.send(what, request, Some(object)).await.map(drop)
+    }
+
+    pub async fn replace(&self, what: &str, path: &str, object: &Value) -> Result<()> {
+        self.send(what, Request::put(path).header(CONTENT_TYPE, "application/json"), Some(object)).await.map(drop)
+    }
+
+    /// Deletes an object if it exists. With a UID, a later object of the same name is safe.
+    pub async fn delete(&self, what: &str, path: &str, uid: Option<&str>) -> Result<()> {
+        let options = json!({"propagationPolicy": "Background", "preconditions": {"uid": uid}});
+        let request = Request::delete(path).header(CONTENT_TYPE, "application/json");
+        found(self.send(what, request, Some(&options)).await).map(drop)
+    }
+
+    async fn send(&self, what: &str, request: http::request::Builder, body: Option<&Value>) -> Result<Value> {
+        let answer = timeout(TIMEOUT, self.exchange(request, body)).await;
+        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {} s", TIMEOUT.as_secs()).into()));
+        let (status, answer) = answer.map_err(|error| {
+            Error::Unavailable(if error.is::<LengthLimitError>() {
+                format!("cannot {what}: the response exceeds the limit of {} MiB", MAX_RESPONSE_BYTES >> 20)
+            } else {
+                let cause = self.relay.failure.get().cloned().unwrap_or_else(|| causes(error.as_ref()));
+                format!("cannot {what}: {cause}; check the child's API server and its agent")
+            })
+        })?;
+        match answer {
+            Some(answer) if status.is_success() => Ok(answer),
+            answer => {
+                let reason = refusal(&answer.unwrap_or_default(), body);
+                Err(Error::Refused(status.as_u16(), format!("cannot {what}: {reason} ({status})")))
+            }
+        }
+    }
+
+    async fn exchange(
+        &self,
+        request: http::request::Builder,
+        body: Option<&Value>,
+    ) -> Result<(StatusCode, Option<Value>), BoxError> {
+        // Server-side apply parses YAML, which changes or refuses some control characters that JSON allows.
+        let text = body.map(|body| escape_json(&body.to_string())).unwrap_or_default();
+        let request = request.body(text.into_bytes().into())?;
+        let (head, body) = self.client.send(request).await?.into_parts();
+        let bytes = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?.to_bytes();
+        Ok((head.status, serde_json::from_slice(&bytes).ok()))
+    }
+}
+
+fn client(access: &Access, relay: &Relay) -> Result<Client, BoxError> {
+    let mut config = Config::new(access.url.parse()?);
+    if let Some(text) = &access.authorities {
+        let certificates = pem::certificates(&String::from_utf8_lossy(text))?;
+        config.root_cert = Some(certificates.iter().map(|certificate| certificate.to_vec()).collect());
+    }
+    // kube panics on a token that is not valid in a header.
+    if access.token.is_empty() || !access.token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err("its token is empty or malformed".into());
+    }
+    config.auth_info.token = Some(access.token.clone().into());
+    config.tls_server_name.clone_from(&access.server_name);
+    config.proxy_url = Some(relay.url.parse()?);
+    Ok(common_kube::client_from_config(config)?)
+}
+
+fn found(result: Result<Value>) -> Result<Option<Value>> {
+    match result {
+        Err(Error::Refused(404, _)) => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// The message of a Status, without the contents of the object that was sent.
+fn refusal(status: &Value, sent: Option<&Value>) -> String {
+    let mut contents = sent.cloned().unwrap_or_default();
+    for name in ["/apiVersion", "/kind", "/metadata/name", "/metadata/namespace"] {
+        contents.pointer_mut(name).map(Value::take);
+    }
+    redact(status["message"].as_str().unwrap_or("the response is not a Kubernetes object"), &contents)
+}

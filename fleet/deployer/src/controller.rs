@@ -1,0 +1,107 @@
+//! Decides when an object is reconciled. Only metadata is cached, and a changed status starts no work.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use common_runtime::retry::{Backoff, jitter};
+use etcd_sync_fleet_api::{StateLog, WatchBackoff};
+use futures_util::{Stream, StreamExt};
+use kube::api::PartialObjectMeta;
+use kube::runtime::controller::{self, Action};
+use kube::runtime::{Controller, watcher};
+use kube::{Api, ResourceExt};
+
+use crate::error::{Error, Result};
+use crate::parent::Kind;
+
+/// The pause after a success, and the longest pause after a failure.
+const RESYNC: Duration = Duration::from_secs(300);
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+/// The longest pause while an API server is unavailable.
+const RECONNECT: Duration = Duration::from_secs(20);
+/// Pauses after a rollback are longer by this factor, because each attempt can restart pods.
+const ROLLBACK_FACTOR: u32 = 12;
+
+/// The work for one kind.
+pub(crate) trait Reconciler<K>: Send + Sync + 'static {
+    /// Whether the namespace's cluster is connected; `None` if its objects must be left alone. A change ends all pauses.
+    fn state(&self, namespace: &str) -> Option<bool>;
+
+    fn reconcile(&self, namespace: &str, name: &str) -> impl Future<Output = Result<()>> + Send;
+}
+
+/// Reconciles the objects of `api`. `changes` signals a new [`Reconciler::state`]. Never returns.
+pub(crate) async fn run<K: Kind, R: Reconciler<K>>(
+    api: Api<PartialObjectMeta<K>>,
+    changes: impl Stream<Item = ()> + Send + Sync + 'static,
+    reconciler: Arc<R>,
+) {
+    let schedule = Arc::new(Schedule::default());
+    let controller = Controller::new(api, watcher::Config::default());
+    let mut results = pin!(controller.trigger_backoff(WatchBackoff::default()).reconcile_all_on(changes).run(
+        move |object, schedule| reconcile_if_due(object, schedule, reconciler.clone()),
+        |_, never: &Infallible, _| match *never {},
+        schedule.clone(),
+    ));
+    let mut log = StateLog::default();
+    while let Some(result) = results.next().await {
+        match result {
+            Err(controller::Error::QueueError(watcher::Error::WatchError(status))) if status.code == 410 => {}
+            Err(controller::Error::QueueError(error)) => {
+                log.failure(format!("cannot watch {} in the parent: {error}", K::plural(&())));
+            }
+            Err(controller::Error::ObjectNotFound(deleted)) => {
+                lock(&schedule).remove(&(deleted.namespace.unwrap_or_default(), deleted.name));
+            }
+            _ => _ = log.success(),
+        }
+    }
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The next attempt for each namespace and name.
+type Schedule = Mutex<HashMap<(String, String), Attempt>>;
+
+struct Attempt {
+    /// The UID, the generation and the [`Reconciler::state`].
+    inputs: (Option<String>, Option<i64>, bool),
+    due: Instant,
+    backoff: Backoff,
+}
+
+async fn reconcile_if_due<K: Kind, R: Reconciler<K>>(
+    object: Arc<PartialObjectMeta<K>>,
+    schedule: Arc<Schedule>,
+    reconciler: Arc<R>,
+) -> Result<Action, Infallible> {
+    let key = (object.namespace().unwrap_or_default(), object.name_any());
+    let previous = lock(&schedule).remove(&key);
+    let Some(state) = reconciler.state(&key.0) else { return Ok(Action::await_change()) };
+    let inputs = (object.uid(), object.metadata.generation, state);
+    let mut attempt = previous.filter(|previous| previous.inputs == inputs).unwrap_or_else(|| Attempt {
+        inputs,
+        due: Instant::now(),
+        backoff: Backoff::exponential(FIRST_RETRY, RESYNC),
+    });
+    if attempt.due <= Instant::now() {
+        let pause = match reconciler.reconcile(&key.0, &key.1).await {
+            Ok(()) => {
+                attempt.backoff.reset();
+                jitter(RESYNC)
+            }
+            Err(Error::Unavailable(_)) => attempt.backoff.next_pause().min(jitter(RECONNECT)),
+            Err(Error::RolledBack(..)) => attempt.backoff.next_pause() * ROLLBACK_FACTOR,
+            Err(_) => attempt.backoff.next_pause(),
+        };
+        attempt.due = Instant::now() + pause;
+    }
+    let pause = attempt.due.saturating_duration_since(Instant::now());
+    lock(&schedule).insert(key, attempt);
+    Ok(Action::requeue(pause))
+}

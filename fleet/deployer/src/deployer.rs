@@ -1,0 +1,144 @@
+//! Runs both deployers for a changing set of children.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex};
+
+use etcd_sync_fleet_api::apps::{Description, HelmRelease};
+use futures_util::future::join;
+use futures_util::stream;
+use kube::{Api, Client};
+use tokio::sync::{Semaphore, watch};
+
+use crate::child::{Access, Child};
+use crate::controller::{self, Reconciler, lock};
+use crate::error::{Error, Result};
+use crate::helm::Helm;
+use crate::parent::{Kind, Parent};
+use crate::{generic, release};
+
+/// The number of Descriptions that are deployed at once. Each child has at most one, and an unreachable child has none.
+const MAX_DESCRIPTIONS: usize = 32;
+
+/// The source of credentials for children.
+pub trait Children: Send + Sync + 'static {
+    /// The current way to the child with this dedicated namespace.
+    fn access(&self, namespace: &str) -> impl Future<Output = Result<Access>> + Send;
+}
+
+/// The children to deploy to, by dedicated namespace. Removing one cancels the work for it.
+pub type Targets = BTreeMap<String, Target>;
+
+/// A child to deploy to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Target {
+    /// The labels of events in its dedicated namespace.
+    pub labels: BTreeMap<String, String>,
+    /// Whether it has a tunnel. A change retries all failures at once.
+    pub has_tunnel: bool,
+}
+
+/// The settings of both deployers.
+pub struct Deployer<C> {
+    /// The client of the parent.
+    pub parent: Client,
+    /// The only dedicated namespace to watch; `None` for all.
+    pub namespace: Option<String>,
+    /// The source of events.
+    pub component: &'static str,
+    /// The children to deploy to.
+    pub targets: watch::Receiver<Targets>,
+    /// Their credentials.
+    pub children: C,
+    /// The `helm` program.
+    pub helm: Helm,
+}
+
+impl<C: Children> Deployer<C> {
+    /// Deploys until the future is dropped, which also kills its `helm` processes.
+    pub async fn run(self) {
+        let descriptions = Semaphore::new(MAX_DESCRIPTIONS);
+        let running = Arc::new(Running { settings: self, queues: Mutex::default(), descriptions });
+        join(running.clone().control::<Description>(), running.control::<HelmRelease>()).await;
+    }
+}
+
+struct Running<C> {
+    settings: Deployer<C>,
+    /// One permit for each dedicated namespace and kind.
+    queues: Mutex<HashMap<String, Arc<Semaphore>>>,
+    descriptions: Semaphore,
+}
+
+impl<C: Children> Running<C> {
+    async fn control<K: Kind>(self: Arc<Self>)
+    where
+        Self: Reconciler<K>,
+    {
+        let Deployer { parent, namespace, targets, .. } = &self.settings;
+        let api = match namespace {
+            Some(namespace) => Api::namespaced(parent.clone(), namespace),
+            None => Api::all(parent.clone()),
+        };
+        let changes = stream::unfold(targets.clone(), |mut targets| async {
+            targets.changed().await.ok().map(|()| ((), targets))
+        });
+        controller::run::<K, _>(api, changes, self).await;
+    }
+
+    fn has_tunnel(&self, namespace: &str) -> Option<bool> {
+        self.settings.targets.borrow().get(namespace).map(|target| target.has_tunnel)
+    }
+
+    /// Connects and runs `work` after the earlier work for the same child and kind, while the child is a target.
+    async fn in_turn<K: Kind, F: Future<Output = Result<()>>>(
+        &self,
+        namespace: &str,
+        work: impl FnOnce(Parent, Result<Child>) -> F,
+    ) -> Result<()> {
+        let Deployer { parent, component, targets, children, .. } = &self.settings;
+        let queue = {
+            let mut queues = lock(&self.queues);
+            queues.retain(|_, queue| Arc::strong_count(queue) > 1);
+            queues.entry(format!("{namespace}/{}", K::kind(&()))).or_insert_with(|| Semaphore::new(1).into()).clone()
+        };
+        let turn = async {
+            let _permit = queue.acquire().await;
+            let labels = targets.borrow().get(namespace).map(|target| target.labels.clone()).unwrap_or_default();
+            let parent = Parent { client: parent.clone(), namespace: namespace.to_owned(), component, labels };
+            // The boxes keep the futures that wait in the queue small.
+            let child = Box::pin(async { Child::connect(children.access(namespace).await?).await }).await;
+            Box::pin(work(parent, child)).await
+        };
+        let removed = async { _ = targets.clone().wait_for(|targets| !targets.contains_key(namespace)).await };
+        tokio::select! {
+            biased;
+            () = removed => Err(Error::Unavailable("this process no longer deploys to the child".into())),
+            result = turn => result,
+        }
+    }
+}
+
+impl<C: Children> Reconciler<Description> for Running<C> {
+    fn state(&self, namespace: &str) -> Option<bool> {
+        self.has_tunnel(namespace)
+    }
+
+    async fn reconcile(&self, namespace: &str, name: &str) -> Result<()> {
+        let work = |parent, child| async move {
+            let _permit = self.descriptions.acquire().await;
+            generic::reconcile(&parent, child, name).await
+        };
+        self.in_turn::<Description, _>(namespace, work).await
+    }
+}
+
+impl<C: Children> Reconciler<HelmRelease> for Running<C> {
+    fn state(&self, namespace: &str) -> Option<bool> {
+        self.has_tunnel(namespace)
+    }
+
+    async fn reconcile(&self, namespace: &str, name: &str) -> Result<()> {
+        let work = |parent, child| async move { release::reconcile(&parent, child, &self.settings.helm, name).await };
+        self.in_turn::<HelmRelease, _>(namespace, work).await
+    }
+}

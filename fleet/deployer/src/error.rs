@@ -1,0 +1,34 @@
+//! The failures of a deployment.
+
+use etcd_sync_fleet_core::distribution::deploy::chart::InvalidChart;
+
+pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// The reason for a failed attempt. Values have been removed from the message.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Error {
+    /// An API server or its credentials are not available. This says nothing about the deployed objects.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The child refused a request with this HTTP status.
+    #[error("{1}")]
+    Refused(u16, String),
+    /// The input is invalid, or Helm failed.
+    #[error("{0}")]
+    Failed(String),
+    /// An upgrade failed, and this revision was restored.
+    #[error("rolled back to revision {0}: {1}")]
+    RolledBack(u32, String),
+}
+
+impl From<common_kube::Error> for Error {
+    fn from(error: common_kube::Error) -> Error {
+        Error::Unavailable(error.to_string())
+    }
+}
+
+impl From<InvalidChart> for Error {
+    fn from(error: InvalidChart) -> Error {
+        Error::Failed(error.to_string())
+    }
+}

@@ -1,0 +1,140 @@
+//! The deployer of generic Descriptions.
+
+mod apply;
+mod prune;
+
+use std::time::Duration;
+
+use common_runtime::retry::{self, Retryable};
+use etcd_sync_fleet_api::apps::{Deployer, Description, DescriptionPhase, Feed};
+use etcd_sync_fleet_core::distribution::deploy::objects::{MAX_TRACKED, stage};
+use etcd_sync_fleet_core::distribution::deploy::redact::printable;
+use futures_util::{StreamExt, stream};
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use crate::child::Child;
+use crate::error::{Error, Result};
+use crate::parent::Parent;
+use crate::resources;
+
+/// The number of requests that one child gets at once.
+const CONCURRENCY: usize = 4;
+
+/// Deploys or uninstalls a Description, and reports the outcome.
+pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, name: &str) -> Result<()> {
+    let Some(mut description) = parent.get::<Description>(name).await?.filter(is_generic) else { return Ok(()) };
+    let (generation, is_uninstall) = (description.metadata.generation.unwrap_or_default(), description.spec.uninstall);
+    let goal = if is_uninstall { DescriptionPhase::Uninstalled } else { DescriptionPhase::Success };
+    let result = async { deploy(parent, &child?, name, &mut description).await }.await;
+
+    let old = description.status.clone().unwrap_or_default();
+    let mut new = old.clone();
+    new.observed_generation = generation;
+    match &result {
+        Ok(tracked) => (new.phase, new.reason, new.manifest_statuses) = (Some(goal), String::new(), tracked.clone()),
+        Err(Error::Unavailable(_)) if new == old && old.phase == Some(goal) => {}
+        Err(error) => (new.phase, new.reason) = (Some(DescriptionPhase::Failure), printable(&error.to_string())),
+    }
+    if new != old {
+        parent.announce(&description, is_uninstall, &new.reason).await;
+        let status = json!({
+            "phase": new.phase, "reason": Some(&new.reason).filter(|reason| !reason.is_empty()),
+            "manifestStatuses": new.manifest_statuses, "observedGeneration": generation,
+        });
+        parent.write_status(&description, status).await?;
+    }
+    result.map(drop)
+}
+
+/// Waits briefly for a Namespace that a Description lists. If Helm created it first, it would never be uninstalled.
+pub(crate) async fn await_namespace(parent: &Parent, child: &Child, name: &str) -> Result<()> {
+    let path = format!("/api/v1/namespaces/{name}");
+    let is_ready = || async {
+        if child.get_metadata("read the target namespace", &path).await?.is_some() {
+            return Ok(());
+        }
+        let lists_it = |description: &Description| {
+            is_generic(description)
+                && !description.spec.uninstall
+                && references(description).any(|object| object.kind == "Namespace" && object.name == name)
+        };
+        parent.list().await?.into_iter().find(lists_it).map_or(Ok(()), |description| {
+            Err(Error::Failed(format!(
+                "the Description {} has not created the Namespace {name} yet",
+                description.name_any()
+            )))
+        })
+    };
+    let policy = retry::constant(Duration::from_millis(500)).with_max_times(4);
+    is_ready.retry(policy).when(|error| matches!(error, Error::Failed(_))).await
+}
+
+/// Returns the objects that the Description has in the child afterwards.
+async fn deploy(parent: &Parent, child: &Child, name: &str, description: &mut Description) -> Result<Vec<Feed>> {
+    let tracked = description.status.as_ref().map_or(&[][..], |status| &status.manifest_statuses);
+    if tracked.len() > MAX_TRACKED {
+        return Err(too_many());
+    }
+    let objects = if description.spec.uninstall { Vec::new() } else { parse(description)? };
+    let listed = Vec::from_iter(objects.iter().map(Feed::of));
+    let mut removed = tracked.to_vec();
+    removed.retain(|old| !listed.iter().any(|new| new.is_same_object(old)));
+    if description.spec.uninstall {
+        // Another Description may have left an object to this one, which then failed before tracking it. The cause of that
+        // failure, such as a missing permission, must not block the uninstallation.
+        let untracked = Vec::from_iter(references(description).filter(|object| !tracked.contains(object)));
+        if let Err(error @ Error::Unavailable(_)) = prune::prune(parent, child, untracked).await {
+            return Err(error);
+        }
+    }
+    let checked = apply::check(parent, child, name, objects).await?;
+    // Objects are tracked before they exist, so none is forgotten if this process is killed.
+    if listed.iter().any(|object| !tracked.contains(object)) {
+        let all = [&listed[..], &removed].concat();
+        if all.len() > MAX_TRACKED {
+            return Err(too_many());
+        }
+        *description = parent.write_status(description, json!({"manifestStatuses": all})).await?;
+    }
+    checked.apply(child).await?;
+    prune::prune(parent, child, removed).await?;
+    Ok(listed)
+}
+
+fn is_generic(description: &Description) -> bool {
+    description.spec.deployer == Some(Deployer::Generic)
+}
+
+/// The objects, sorted by stage. One malformed object fails all, or its predecessor would count as removed.
+fn parse(description: &Description) -> Result<Vec<Value>> {
+    let mut objects = Vec::new();
+    for (index, raw) in description.spec.raw.iter().enumerate() {
+        let object = raw.parse().ok_or_else(|| Error::Failed(format!("spec.raw[{index}] is not valid JSON")))?;
+        resources::validate(&Feed::of(&object))?;
+        objects.push(object);
+    }
+    objects.sort_by_cached_key(|object| stage(&Feed::of(object)));
+    Ok(objects)
+}
+
+fn references(description: &Description) -> impl Iterator<Item = Feed> {
+    description.spec.raw.iter().filter_map(|raw| Some(Feed::of(&raw.parse()?)))
+}
+
+/// Awaits all requests, and returns their results in order, or the first error.
+async fn all<T>(requests: Vec<impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
+    let (mut results, mut responses) = (Vec::new(), stream::iter(requests).buffered(CONCURRENCY));
+    while let Some(result) = responses.next().await {
+        match result {
+            // Each of the remaining requests would wait for its timeout.
+            Err(error @ Error::Unavailable(_)) => return Err(error),
+            result => results.push(result),
+        }
+    }
+    results.into_iter().collect()
+}
+
+fn too_many() -> Error {
+    Error::Failed(format!("the listed and the removed objects exceed the limit of {MAX_TRACKED}; remove feeds first"))
+}

@@ -1,0 +1,169 @@
+//! Runs `helm` without a shell, in a private folder, and without this process's credentials.
+
+use std::fs::Permissions;
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use common_text::escape_json;
+use etcd_sync_fleet_api::apps::HelmChartSpec;
+use etcd_sync_fleet_core::distribution::deploy::redact::redact;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::process::Command;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use crate::error::{Error, Result};
+
+const MAX_PROCESSES: usize = 8;
+const MAX_STDOUT_BYTES: usize = 16 << 20;
+const MAX_STDERR_BYTES: usize = 1 << 20;
+/// The variables that `helm` inherits, in upper or lower case.
+const INHERITED: [&str; 6] = ["PATH", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR"];
+
+/// The flags of the Helm deployer.
+#[derive(Clone, Debug, clap::Args)]
+pub struct HelmArgs {
+    /// Helm 4 program that deploys charts. A name without a slash is looked up in PATH
+    #[arg(long, value_name = "FILE", default_value = "helm", help_heading = "Distribution", hide_short_help = true)]
+    helm_path: PathBuf,
+}
+
+/// The `helm` program. Clones share the limit on processes.
+#[derive(Clone)]
+pub struct Helm {
+    program: PathBuf,
+    processes: Arc<Semaphore>,
+}
+
+/// The credentials of a repository.
+pub(crate) struct Login {
+    pub username: String,
+    pub password: String,
+}
+
+/// The home and working folder of some processes. Dropping it deletes the folder.
+pub(crate) struct Workspace<'a> {
+    helm: &'a Helm,
+    folder: TempDir,
+    limit: Duration,
+    /// The values to remove from errors.
+    hidden: Vec<Value>,
+}
+
+impl Helm {
+    /// Runs nothing yet, so the program may be missing if no chart is deployed.
+    pub fn new(args: &HelmArgs) -> Helm {
+        let path = &args.helm_path;
+        let absolute = std::path::absolute(path).ok().filter(|_| path.components().count() > 1);
+        Helm { program: absolute.unwrap_or_else(|| path.clone()), processes: Semaphore::new(MAX_PROCESSES).into() }
+    }
+
+    /// A folder for processes that may each run for `limit`, and whose errors must not show `values`.
+    pub(crate) fn workspace(&self, limit: Duration, values: Value) -> Result<Workspace<'_>> {
+        let private = Permissions::from_mode(0o700);
+        let folder = tempfile::Builder::new().prefix("etcd-sync-helm-").permissions(private).tempdir();
+        Ok(Workspace { helm: self, folder: folder.map_err(unwritable)?, limit, hidden: vec![values] })
+    }
+}
+
+impl Workspace<'_> {
+    /// Writes JSON that is also valid YAML.
+    pub fn write(&self, file: &str, content: &Value) -> Result<()> {
+        std::fs::write(self.folder.path().join(file), escape_json(&content.to_string())).map_err(unwritable)
+    }
+
+    /// Prepares the access to a valid chart, and returns the flags and the operand that select it.
+    pub async fn source(&mut self, spec: &HelmChartSpec, login: Option<Login>) -> Result<(Vec<String>, String)> {
+        let (repo, mut flags) = (spec.repo.trim_end_matches('/'), vec![format!("--version={}", spec.version)]);
+        let pair = login.as_ref().map(|login| format!("{}:{}", login.username, login.password));
+        self.hidden.push(json!(pair));
+        let operand = if let Some(address) = repo.strip_prefix("oci://") {
+            if let Some(pair) = pair {
+                let host = match address.split_once('/').map_or(address, |(host, _)| host) {
+                    "docker.io" | "registry-1.docker.io" => "https://index.docker.io/v1/",
+                    host => host,
+                };
+                self.write(".registries", &json!({"auths": {host: {"auth": BASE64_STANDARD.encode(pair)}}}))?;
+            }
+            flags.push(format!("--plain-http={}", spec.plain_http));
+            format!("{repo}/{}", spec.chart)
+        } else if let Some(Login { username, password }) = login {
+            // With `--repo`, Helm takes a password only from the command line.
+            let entry = json!({"name": "source", "url": repo, "username": username, "password": password});
+            self.write(".repositories", &json!({"repositories": [entry]}))?;
+            let advised = |error| Error::Failed(format!("{error}; check repo and chartPullSecret"));
+            self.run("repo update", &[], &[]).await.map_err(advised)?;
+            format!("source/{}", spec.chart)
+        } else {
+            flags.push(format!("--repo={repo}"));
+            spec.chart.clone()
+        };
+        Ok((flags, operand))
+    }
+
+    /// Runs a command with the kubeconfig `.kubeconfig`, and returns its output. Each flag includes its value.
+    pub async fn run(&self, command: &'static str, flags: &[String], operands: &[&str]) -> Result<Vec<u8>> {
+        let _permit = self.helm.processes.acquire().await;
+        let mut process =
+            self.command().args(command.split(' ')).args(flags).arg("--").args(operands).spawn().map_err(|error| {
+                Error::Failed(format!("cannot run helm: {error}; use the image etcd-sync-fleet, or set --helm-path"))
+            })?;
+        let (stdout, stderr) = (process.stdout.take(), process.stderr.take());
+        let end =
+            async { tokio::try_join!(read(stdout, MAX_STDOUT_BYTES), read(stderr, MAX_STDERR_BYTES), process.wait()) };
+        let problem = match timeout(self.limit, end).await {
+            Ok(Ok((stdout, _, status))) if status.success() => return Ok(stdout),
+            Ok(Ok((_, stderr, status))) => {
+                // Warnings and the logs of hooks come before the error, and can quote whole objects.
+                match format!("\n{}", String::from_utf8_lossy(&stderr)).rsplit_once("\nError: ") {
+                    Some((_, message)) => redact(message, &json!(self.hidden)),
+                    None => status.to_string(),
+                }
+            }
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => {
+                format!("it exceeded the limit of {} s; check the chart, or raise timeoutSeconds", self.limit.as_secs())
+            }
+        };
+        // An error means that the process has ended already.
+        let _ = process.kill().await;
+        Err(Error::Failed(format!("helm {command}: {problem}")))
+    }
+
+    fn command(&self) -> Command {
+        let (mut command, folder) = (Command::new(&self.helm.program), self.folder.path());
+        let inherited =
+            std::env::vars_os().filter(|(name, _)| INHERITED.iter().any(|it| name.eq_ignore_ascii_case(it)));
+        // No valid chart name begins with a dot, so Helm cannot mistake one of these files for a chart.
+        let files = [
+            ("KUBECONFIG", ".kubeconfig"),
+            ("HELM_REPOSITORY_CONFIG", ".repositories"),
+            ("HELM_REGISTRY_CONFIG", ".registries"),
+        ];
+        command.env_clear().envs(inherited).envs(files.map(|(name, file)| (name, folder.join(file))));
+        command.env("HOME", folder).env("TMPDIR", folder).current_dir(folder).kill_on_drop(true);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+}
+
+async fn read(pipe: Option<impl AsyncRead + Unpin>, limit: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if let Some(pipe) = pipe
+        && pipe.take(limit as u64 + 1).read_to_end(&mut bytes).await? > limit
+    {
+        return Err(io::Error::other(format!("its output exceeds the limit of {} MiB", limit >> 20)));
+    }
+    Ok(bytes)
+}
+
+fn unwritable(error: io::Error) -> Error {
+    Error::Failed(format!("cannot write temporary files for helm: {}; mount a volume at /tmp", error.kind()))
+}

@@ -1,0 +1,24 @@
+//! Deploys generic Descriptions and HelmReleases to children. The agent runs this for its own cluster, and the hub for
+//! those to which it pushes.
+//!
+//! In the parent, a deployer writes only statuses and events. All progress is stored there or in the child, so another
+//! process can continue after any step.
+
+mod charts;
+mod child;
+mod controller;
+mod deployer;
+mod error;
+mod generic;
+mod helm;
+mod parent;
+mod relay;
+mod release;
+mod resources;
+
+pub use charts::look_up_charts;
+pub use child::Access;
+pub use deployer::{Children, Deployer, Target, Targets};
+pub use error::Error;
+pub use helm::{Helm, HelmArgs};
+pub use relay::{Dial, dial_directly};

@@ -1,0 +1,117 @@
+//! Reads objects in one namespace of the parent, and writes their statuses and events.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+use common_kube::request;
+use etcd_sync_fleet_api::apps::HelmChartSpec;
+use etcd_sync_fleet_core::distribution::names;
+use etcd_sync_fleet_core::names::FIELD_MANAGER;
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::core::v1::{Event, Secret};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::{Api, Client, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tracing::{debug, info, warn};
+
+use crate::error::{Error, Result};
+use crate::helm::Login;
+
+/// A namespaced kind in the parent.
+pub(crate) trait Kind:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Send + Sync + 'static
+{
+}
+
+impl<K> Kind for K
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+    K: Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+{
+}
+
+/// One namespace of the parent. Nothing is cached, so no deletion depends on a stale copy.
+pub(crate) struct Parent {
+    pub client: Client,
+    pub namespace: String,
+    /// The source of events.
+    pub component: &'static str,
+    /// The labels of events.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl Parent {
+    pub async fn get<K: Kind>(&self, name: &str) -> Result<Option<K>> {
+        Ok(request("parent", &format!("read the {} {name}", K::kind(&())), self.api().get_opt(name)).await?)
+    }
+
+    pub async fn list<K: Kind>(&self) -> Result<Vec<K>> {
+        let what = format!("list {}", K::plural(&()));
+        Ok(request("parent", &what, self.api::<K>().list(&ListParams::default())).await?.items)
+    }
+
+    /// Merges fields into the status, unless the object has changed since it was read. Returns the new object.
+    pub async fn write_status<K: Kind>(&self, object: &K, status: Value) -> Result<K> {
+        let patch = Patch::Merge(json!({"metadata": {"resourceVersion": object.resource_version()}, "status": status}));
+        let (api, name, params) = (self.api(), object.name_any(), PatchParams::default());
+        Ok(request("parent", "write the status", api.patch_status(&name, &params, &patch)).await?)
+    }
+
+    /// Publishes the outcome of a deployment or an uninstallation. An empty `failure` means success.
+    pub async fn announce<K: Kind>(&self, object: &K, is_uninstall: bool, failure: &str) {
+        let subject = format!("{} {}/{}", K::kind(&()), self.namespace, object.name_any());
+        match (failure, is_uninstall) {
+            ("", false) => {
+                info!("deployed the {subject}");
+                self.event(object, "Normal", "SuccessfullyDeployed", &format!("Deployed the {subject}")).await;
+            }
+            ("", true) => {
+                info!("uninstalled the {subject}");
+                self.event(object, "Normal", "Uninstalled", &format!("Uninstalled the {subject}")).await;
+            }
+            _ => {
+                warn!("the {subject} failed; see its status");
+                let reason = if is_uninstall { "UninstallFailed" } else { "DeployFailed" };
+                self.event(object, "Warning", reason, failure).await;
+            }
+        }
+    }
+
+    /// Keeps one event for each object and reason. A lost event does not fail a deployment.
+    pub async fn event<K: Kind>(&self, object: &K, level: &str, reason: &str, message: &str) {
+        let name = names::joined(&[&object.name_any(), &names::hash(object.uid().unwrap_or_default() + reason)]);
+        let now = Time(Timestamp::now());
+        let event = Patch::Apply(json!({
+            "apiVersion": "v1", "kind": "Event", "metadata": {"name": name, "labels": self.labels},
+            "involvedObject": object.object_ref(&()), "source": {"component": self.component},
+            "type": level, "reason": reason, "message": message, "firstTimestamp": now, "lastTimestamp": now, "count": 1,
+        }));
+        let (api, params) = (self.api::<Event>(), PatchParams::apply(FIELD_MANAGER).force());
+        if let Err(error) = request("parent", "write an event", api.patch(&name, &params, &event)).await {
+            debug!("{error}");
+        }
+    }
+
+    /// Reads a valid chart's `chartPullSecret`.
+    pub async fn login(&self, chart: &HelmChartSpec) -> Result<Option<Login>> {
+        let Some(reference) = chart.chart_pull_secret.as_ref().filter(|it| !it.name.is_empty()) else {
+            return Ok(None);
+        };
+        let namespace = if reference.namespace.is_empty() { &self.namespace } else { &reference.namespace };
+        let (api, name) = (Api::<Secret>::namespaced(self.client.clone(), namespace), &reference.name);
+        let secret = request("parent", "read the chartPullSecret", api.get_opt(name)).await?;
+        let mut data = secret.and_then(|secret| secret.data).unwrap_or_default();
+        let mut field = |key| {
+            let missing = format!("create the Secret {namespace}/{name} with the keys username and password");
+            data.remove(key).and_then(|value| String::from_utf8(value.0).ok()).ok_or(Error::Failed(missing))
+        };
+        Ok(Some(Login { username: field("username")?, password: field("password")? }))
+    }
+
+    fn api<K: Kind>(&self) -> Api<K> {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+}

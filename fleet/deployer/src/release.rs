@@ -1,0 +1,103 @@
+//! The deployer of HelmReleases.
+
+use etcd_sync_fleet_api::apps::{HelmRelease, HelmReleaseStatus};
+use etcd_sync_fleet_core::distribution::deploy::chart::{digest, validate, validate_release};
+use etcd_sync_fleet_core::distribution::deploy::history::{DEPLOYER_LABEL, Revision};
+use etcd_sync_fleet_core::distribution::deploy::redact::printable;
+use kube::ResourceExt;
+use serde_json::json;
+
+use crate::child::Child;
+use crate::error::{Error, Result};
+use crate::generic;
+use crate::helm::{Helm, Operation, Storage};
+use crate::parent::Parent;
+
+/// Installs, upgrades or uninstalls a release, and reports the outcome. The chart's notes are omitted, as they can show values.
+pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm, name: &str) -> Result<()> {
+    let Some(release) = parent.get::<HelmRelease>(name).await? else { return Ok(()) };
+    let result = match child {
+        Ok(child) if release.spec.uninstall => uninstall(parent, &child, helm, &release).await.map(|()| None),
+        Ok(child) => deploy(parent, &child, helm, &release).await.map(Some),
+        Err(error) => Err(error),
+    };
+
+    let goal = if release.spec.uninstall { HelmReleaseStatus::UNINSTALLED } else { HelmReleaseStatus::DEPLOYED };
+    let old = release.status.clone().unwrap_or_default();
+    let mut new = old.clone();
+    new.observed_generation = release.metadata.generation.unwrap_or_default();
+    match &result {
+        Ok(_) => (new.phase, new.description) = (goal.into(), String::new()),
+        Err(Error::Unavailable(_)) if new == old && old.phase == goal => {}
+        Err(error) => (new.phase, new.description) = (HelmReleaseStatus::FAILED.into(), printable(&error.to_string())),
+    }
+    if let Ok(Some(revision)) = &result {
+        (new.version, new.last_deployed) = (revision.number.into(), printable(&revision.created));
+        if new.first_deployed.is_empty() {
+            new.first_deployed.clone_from(&new.last_deployed);
+        }
+    }
+    if new != old {
+        parent.announce(&release, release.spec.uninstall, &new.description).await;
+        let mut status = json!(new);
+        status["description"] = json!(Some(new.description).filter(|text| !text.is_empty()));
+        parent.write_status(&release, status).await?;
+    }
+    result.map(drop)
+}
+
+async fn deploy(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRelease) -> Result<Revision> {
+    let (spec, wanted) = (&release.spec, digest(&release.spec));
+    validate(&spec.options)?;
+    validate_release(spec)?;
+    let storage = Storage::new(child, spec);
+    let history = storage.history().await?;
+    if history.is_foreign(&parent.namespace) {
+        let (namespace, name) = (&spec.options.target_namespace, &spec.release_name);
+        return Err(Error::Failed(format!(
+            "someone else installed the release {name}; to adopt it, run `kubectl label secret --overwrite -n {namespace} \
+             -l owner=helm,name={name} {DEPLOYER_LABEL}={}` in the child",
+            parent.namespace
+        )));
+    }
+    if let Some(revision) = history.deployed(&wanted) {
+        return Ok(revision.clone());
+    }
+    match first_user(parent, release).await? {
+        Some(first) if first.uid() != release.uid() && digest(&first.spec) != wanted => {
+            return Err(Error::Failed(format!(
+                "the HelmRelease {} deploys the same release with another chart or other values; rename one HelmChart",
+                first.name_any()
+            )));
+        }
+        _ => {}
+    }
+    if history.0.is_empty() && spec.options.create_namespace {
+        generic::await_namespace(parent, child, &spec.options.target_namespace).await?;
+    }
+    Operation::new(helm, child, spec)?.deploy(&parent.namespace, parent.login(&spec.options).await?).await?;
+    let changed = || Error::Failed("another program changed the release during its deployment".into());
+    storage.history().await?.deployed(&wanted).cloned().ok_or_else(changed)
+}
+
+async fn uninstall(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRelease) -> Result<()> {
+    // A release with invalid names was never installed.
+    if validate_release(&release.spec).is_err() {
+        return Ok(());
+    }
+    let history = Storage::new(child, &release.spec).history().await?;
+    if history.0.is_empty() || history.is_foreign(&parent.namespace) || first_user(parent, release).await?.is_some() {
+        return Ok(());
+    }
+    Operation::new(helm, child, &release.spec)?.uninstall().await
+}
+
+/// The oldest HelmRelease that wants the same release in the child.
+async fn first_user(parent: &Parent, release: &HelmRelease) -> Result<Option<HelmRelease>> {
+    let users = parent.list::<HelmRelease>().await?.into_iter().filter(|other| {
+        !other.spec.uninstall
+            && other.spec.release_name == release.spec.release_name
+            && other.spec.options.target_namespace == release.spec.options.target_namespace
+    });
+    Ok(users.min_by_key(|user| (user.creation_timestamp(), user.name_any())))
+}

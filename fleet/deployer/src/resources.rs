@@ -1,0 +1,73 @@
+//! Finds the paths of objects in a child.
+
+use std::collections::HashMap;
+
+use etcd_sync_fleet_api::apps::Feed;
+use etcd_sync_fleet_core::names::is_dns_label;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::child::Child;
+use crate::error::{Error, Result};
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.');
+
+/// The plural of each API version and kind, and whether it is namespaced.
+#[derive(Default)]
+pub(crate) struct Resources(HashMap<(String, String), (String, bool)>);
+
+impl Resources {
+    /// Reads only the API versions of these objects, so that a broken aggregated API does not affect others.
+    pub async fn discover(child: &Child, objects: &[Feed]) -> Result<Resources> {
+        let mut versions: HashMap<String, Vec<&Feed>> = HashMap::new();
+        for object in objects.iter().filter(|object| validate(object).is_ok()) {
+            versions.entry(root(object)).or_default().push(object);
+        }
+        let mut resources = Resources::default();
+        for (root, objects) in versions {
+            let list = child.get(&format!("read {root}"), &root).await?.unwrap_or_default();
+            for resource in list["resources"].as_array().into_iter().flatten() {
+                let plural = resource["name"].as_str().filter(|name| is_dns_label(name));
+                if let Some((plural, object)) = plural.zip(objects.iter().find(|it| resource["kind"] == it.kind)) {
+                    resources.0.insert(key(object), (plural.to_owned(), resource["namespaced"] == true));
+                }
+            }
+        }
+        Ok(resources)
+    }
+
+    /// The path of an object. An error means that no such object can exist.
+    pub fn path(&self, object: &Feed) -> Result<String> {
+        validate(object)?;
+        let refused = |problem: &str| Error::Failed(format!("cannot apply {object}: {problem}"));
+        let (plural, is_namespaced) = self.0.get(&key(object)).ok_or_else(|| {
+            refused(&format!("the child does not serve this kind in {}; install its CRD", object.api_version))
+        })?;
+        let (root, name) = (root(object), utf8_percent_encode(&object.name, ESCAPED));
+        match (is_namespaced, object.namespace.as_str()) {
+            (true, "") => Err(refused("set metadata.namespace")),
+            (true, namespace) => Ok(format!("{root}/namespaces/{namespace}/{plural}/{name}")),
+            (false, "") => Ok(format!("{root}/{plural}/{name}")),
+            (false, _) => Err(refused("this kind is cluster-scoped; remove metadata.namespace")),
+        }
+    }
+}
+
+/// Refuses names that would change the meaning of a path.
+pub(crate) fn validate(object: &Feed) -> Result<()> {
+    let is_valid = is_dns_label(object.version())
+        && object.api_version.split(['.', '/']).all(is_dns_label)
+        && is_dns_label(&object.kind.to_ascii_lowercase())
+        && (object.namespace.is_empty() || is_dns_label(&object.namespace))
+        && !matches!(object.name.as_str(), "" | "." | "..")
+        && !object.name.contains(['/', '%']);
+    let invalid = || Error::Failed(format!("{object} needs a valid apiVersion, kind, namespace and name"));
+    is_valid.then_some(()).ok_or_else(invalid)
+}
+
+fn root(object: &Feed) -> String {
+    format!("/{}/{}", if object.group().is_empty() { "api" } else { "apis" }, object.api_version)
+}
+
+fn key(object: &Feed) -> (String, String) {
+    (object.api_version.clone(), object.kind.clone())
+}
