@@ -2,9 +2,9 @@
 
 use std::fmt::Debug;
 use std::pin::pin;
-use std::time::Duration;
 
-use common_runtime::{clock, retry};
+use common_runtime::clock;
+pub use etcd_sync_fleet_api::WatchBackoff;
 use etcd_sync_fleet_api::cluster::Lease;
 use etcd_sync_fleet_api::{ManagedCluster, StateLog};
 use etcd_sync_fleet_core::names;
@@ -13,14 +13,11 @@ use k8s_openapi::jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::watcher::{Config, Event};
-use kube::runtime::{WatchStreamExt, utils, watcher};
+use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use crate::context::Hub;
-
-/// The pauses of a failing watch. kube's own grow to a minute, which would delay a failover.
-pub struct WatchBackoff(retry::Backoff);
 
 /// Fills the store behind [`Hub::clusters`]. Never returns.
 pub async fn follow_clusters(hub: &Hub, mut writer: Writer<ManagedCluster>) {
@@ -67,26 +64,6 @@ pub fn observe(hub: &Hub, lease: &Lease) {
 pub fn log_watch_error(log: &mut StateLog, resource: &str, error: &watcher::Error) {
     if !matches!(error, watcher::Error::WatchError(status) if status.code == 410) {
         log.failure(format!("cannot watch {resource}: {error}; run `etcd-sync-hub check`"));
-    }
-}
-
-impl Default for WatchBackoff {
-    fn default() -> WatchBackoff {
-        WatchBackoff(retry::Backoff::exponential(Duration::from_millis(500), Duration::from_secs(5)))
-    }
-}
-
-impl Iterator for WatchBackoff {
-    type Item = Duration;
-
-    fn next(&mut self) -> Option<Duration> {
-        Some(self.0.next_pause())
-    }
-}
-
-impl utils::Backoff for WatchBackoff {
-    fn reset(&mut self) {
-        self.0.reset();
     }
 }
 

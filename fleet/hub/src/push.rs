@@ -1,0 +1,120 @@
+//! Deploys to the children that let the hub push, and looks up HelmCharts.
+
+use std::future::pending;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use common_apiserver::proxy;
+use etcd_sync_fleet_api::ManagedCluster;
+use etcd_sync_fleet_api::apps::hub_deploys;
+use etcd_sync_fleet_core::names::{self, DEPLOYER_SECRET};
+use etcd_sync_fleet_deployer::{
+    Access, Children, Deployer, Dial, Error, Helm, HelmArgs, Target, Targets, dial_directly, look_up_charts,
+};
+use futures_util::future::join3;
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, ResourceExt};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::context::Hub;
+use crate::tunnel::Tunnels;
+
+const COMPONENT: &str = "clusternet-hub";
+/// The time between two looks at the cached clusters and the tunnels.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Runs with the feature gate `Deployer`. A role change cancels the work and restarts it. Never returns.
+pub async fn run(args: &HelmArgs, hub: &Hub, tunnels: &Tunnels) {
+    if !hub.gates.deployer {
+        return pending().await;
+    }
+    let (helm, mut writable) = (Helm::new(args), hub.writable.subscribe());
+    loop {
+        tokio::select! {
+            biased;
+            _ = writable.changed() => {}
+            () = deploy(Pushed { hub: hub.clone(), tunnels: tunnels.clone() }, &helm) => {}
+        }
+    }
+}
+
+async fn deploy(children: Pushed, helm: &Helm) {
+    let (parent, is_writable) = (&children.hub.client, *children.hub.writable.borrow());
+    let (sender, targets) = watch::channel(Targets::new());
+    let follow = async {
+        loop {
+            sender.send_if_modified(|targets| std::mem::replace(targets, children.targets()) != *targets);
+            sleep(INTERVAL).await;
+        }
+    };
+    let charts = async {
+        if is_writable {
+            look_up_charts(parent.clone(), COMPONENT, helm.clone()).await;
+        }
+    };
+    let (parent, children, helm) = (parent.clone(), children.clone(), helm.clone());
+    let deployer = Deployer { parent, namespace: None, component: COMPONENT, targets, children, helm };
+    let ((), (), ()) = join3(follow, charts, deployer.run()).await;
+}
+
+/// The children to which this hub pushes.
+#[derive(Clone)]
+struct Pushed {
+    hub: Hub,
+    tunnels: Tunnels,
+}
+
+impl Pushed {
+    fn targets(&self) -> Targets {
+        let target = |cluster: Arc<ManagedCluster>| {
+            let id = &cluster.spec.cluster_id;
+            (hub_deploys(&cluster)? && self.hub.may_write(id)).then(|| {
+                let labels = names::labels(id, cluster.is_cluster_local());
+                (cluster.namespace().unwrap_or_default(), Target { labels, has_tunnel: self.tunnels.is_connected(id) })
+            })
+        };
+        self.hub.clusters().into_iter().filter_map(target).collect()
+    }
+
+    /// The cluster of a dedicated namespace. A copy of another ManagedCluster does not get the original's tunnel.
+    fn cluster(&self, namespace: &str) -> Option<Arc<ManagedCluster>> {
+        let is_here = |cluster: &Arc<ManagedCluster>| cluster.metadata.namespace.as_deref() == Some(namespace);
+        self.hub.cluster(&self.hub.clusters().into_iter().find(is_here)?.spec.cluster_id).filter(is_here)
+    }
+
+    fn dial_tunnel(&self, id: &str, address: String) -> Dial {
+        let route = (self.tunnels.clone(), id.to_owned(), address);
+        Arc::new(move || {
+            let (tunnels, id, address) = route.clone();
+            Box::pin(async move { Ok(Box::new(tunnels.connect(&id, &address).await.map_err(io::Error::other)?) as _) })
+        })
+    }
+}
+
+impl Children for Pushed {
+    /// The child supplies only an HTTPS address, a CA and a token. A kubeconfig could name files and programs of the hub.
+    async fn access(&self, namespace: &str) -> Result<Access, Error> {
+        let missing = |what: &str| Error::Unavailable(format!("the child has no valid {what}; check its agent's log"));
+        let cluster = self.cluster(namespace).ok_or_else(|| missing("ManagedCluster"))?;
+        let status = cluster.status.clone().unwrap_or_default();
+        let url = status.apiserver_url.unwrap_or_default();
+        let server = proxy::Target::parse(&url).filter(proxy::Target::is_tls);
+        let server = server.ok_or_else(|| missing("HTTPS URL in status.apiserverURL"))?;
+        let authorities = status.ca_certificate.ok_or_else(|| missing("CA in status.caCertificate"))?;
+
+        let secrets = Api::<Secret>::namespaced(self.hub.client.clone(), namespace);
+        let secret = common_kube::request("parent", "read the child's token", secrets.get_opt(DEPLOYER_SECRET)).await?;
+        let token = secret.and_then(|secret| String::from_utf8(secret.data?.remove("token")?.0).ok());
+        let token = token.ok_or_else(|| missing(&format!("token in the Secret {DEPLOYER_SECRET}")))?;
+
+        let dial = if status.use_socket && self.hub.gates.socket_connection {
+            self.dial_tunnel(&cluster.spec.cluster_id, server.address())
+        } else {
+            let (host, port) = server.host_and_port();
+            dial_directly(host, port)
+        };
+        Ok(Access { url, server_name: None, authorities: Some(authorities.0), token, dial })
+    }
+}
