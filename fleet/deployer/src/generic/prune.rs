@@ -32,7 +32,7 @@ pub(super) async fn prune(parent: &Parent, child: &Child, mut removed: Vec<Feed>
 struct Needs {
     kept: Vec<Feed>,
     /// Releases whose uninstallation is not finished. It needs their Secrets, and may run hooks.
-    leaving: Vec<Feed>,
+    uninstalling: Vec<Feed>,
 }
 
 impl Needs {
@@ -49,7 +49,7 @@ impl Needs {
             if !spec.uninstall {
                 needs.kept.push(release);
             } else if status.is_none_or(|status| status.phase != HelmReleaseStatus::UNINSTALLED) {
-                needs.leaving.push(release);
+                needs.uninstalling.push(release);
             }
         }
         Ok(needs)
@@ -65,7 +65,7 @@ async fn delete(parent: &Parent, child: &Child, resources: &Resources, needs: &N
     {
         return Ok(());
     }
-    if let Some(release) = needs.leaving.iter().find(|release| contains(&live, release)) {
+    if let Some(release) = needs.uninstalling.iter().find(|release| contains(&live, release)) {
         return Err(Error::Unavailable(format!("cannot {what} until the {release} is uninstalled")));
     }
     child.delete(&what, &path, live["metadata"]["uid"].as_str()).await
