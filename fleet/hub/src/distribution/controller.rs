@@ -35,7 +35,8 @@ pub async fn run(args: &Args, hub: &Hub, parent: &Cluster) {
     if !hub.gates.deployer {
         return pending().await;
     }
-    let reader = Reader { parent, reserved_namespace: &args.reserved_namespace };
+    let reader =
+        Reader { parent, reserved_namespace: &args.reserved_namespace, services: hub.gates.multi_cluster_service };
     let mut writable = hub.writable.subscribe();
     loop {
         let may_write = *writable.borrow_and_update();

@@ -18,6 +18,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+/// The kind of feed that service discovery provides.
+pub const SERVICE_IMPORT: &str = "ServiceImport";
+
 /// The objects in one response. Each can be larger than 1 MiB.
 const PAGE_SIZE: u32 = 50;
 /// The largest total of a Subscription's Manifests, including the metadata that a Description omits.
@@ -27,6 +30,8 @@ const MAX_SOURCE_BYTES: usize = 8 << 20;
 pub struct Reader<'a> {
     pub parent: &'a Cluster,
     pub reserved_namespace: &'a str,
+    /// Whether ServiceImports can be feeds.
+    pub services: bool,
 }
 
 #[derive(Deserialize)]
@@ -126,9 +131,14 @@ impl Reader<'_> {
                 let chart =
                     json!({"apiVersion": names::API_VERSION, "kind": feed.kind, "metadata": name, "spec": chart.spec});
                 sources.push(Source { feed: Feed::of(&chart), objects: vec![chart] });
+            } else if feed.kind == SERVICE_IMPORT && self.services && is_valid(&name) {
+                let objects = crate::services::feed(self.parent, &name.namespace, &name.name).await?;
+                sources.extend(objects.map(|objects| Source { feed: feed.clone(), objects }));
             }
         }
-        sources.extend(self.manifests(&Vec::from_iter(feeds)).await?);
+        // A Manifest must not stand in for a missing ServiceImport, because the derived Service would then be removed.
+        let others: Vec<&Feed> = feeds.iter().filter(|feed| feed.kind != SERVICE_IMPORT).collect();
+        sources.extend(self.manifests(&others).await?);
         let mut seen = BTreeSet::new();
         sources.retain(|source| seen.insert(source.feed.clone()));
         Ok(sources)

@@ -7,11 +7,13 @@ use std::future::ready;
 use etcd_sync_fleet_api::apps::{
     Base, Description, Globalization, HelmChart, HelmRelease, Localization, Manifest, Reference, Subscription,
 };
+use etcd_sync_fleet_api::services::{EndpointSlice, touched};
 use etcd_sync_fleet_api::{ManagedCluster, StateLog};
 use etcd_sync_fleet_core::distribution::names::{CONFIG_NAME_LABEL, label_value};
 use etcd_sync_fleet_core::distribution::planner::Origin;
 use futures_util::stream::{BoxStream, select_all};
 use futures_util::{Stream, StreamExt};
+use k8s_openapi::api::core::v1::Service;
 use kube::api::{ObjectMeta, PartialObjectMeta};
 use kube::runtime::watcher::{Config, Event};
 use kube::runtime::{WatchStreamExt, watcher};
@@ -27,6 +29,8 @@ pub enum Trigger {
     Subscription(Reference),
     /// Those with a feed whose name has this label value.
     Feed(String),
+    /// Those that list a ServiceImport.
+    Services,
     All,
 }
 
@@ -39,7 +43,7 @@ pub fn watch_all(reader: &Reader) -> impl Stream<Item = Trigger> + Unpin + use<>
         |meta: ObjectMeta| Some(Trigger::Subscription(Reference { namespace: meta.namespace?, name: meta.name? }));
     let origin = |meta: ObjectMeta| Some(Trigger::Subscription(Origin::of(&meta.annotations?)?.subscription));
     let manifests = Api::<PartialObjectMeta<Manifest>>::namespaced(client.clone(), reader.reserved_namespace);
-    let streams = vec![
+    let mut streams = vec![
         metadata::<Subscription>(client, "", itself),
         metadata::<Base>(client, "", origin),
         metadata::<Description>(client, "", origin),
@@ -50,6 +54,11 @@ pub fn watch_all(reader: &Reader) -> impl Stream<Item = Trigger> + Unpin + use<>
         watch(manifests, "", |manifest, _| manifest.labels().get(CONFIG_NAME_LABEL).cloned().map(Trigger::Feed)),
         clusters(client),
     ];
+    if reader.services {
+        let selector = etcd_sync_fleet_core::services::IMPORT_LABEL;
+        streams.push(metadata::<Service>(client, selector, |_| Some(Trigger::Services)));
+        streams.push(touched::<EndpointSlice>(client.clone(), selector).map(|_| Trigger::Services).boxed());
+    }
     select_all(streams)
 }
 

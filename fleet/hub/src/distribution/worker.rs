@@ -14,7 +14,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use super::read::Reader;
+use super::read::{Reader, SERVICE_IMPORT};
 use super::triggers::Trigger;
 use super::write;
 
@@ -48,6 +48,7 @@ impl Worker {
     pub fn is_affected(&self, trigger: &Trigger) -> bool {
         match trigger {
             Trigger::Feed(name) => self.feeds().iter().any(|feed| label_value(&feed.name) == *name),
+            Trigger::Services => self.feeds().iter().any(|feed| feed.kind == SERVICE_IMPORT),
             Trigger::All | Trigger::Subscription(_) => true,
         }
     }

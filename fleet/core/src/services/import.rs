@@ -1,0 +1,176 @@
+//! The derived Services and EndpointSlices of the parent's ServiceImports.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::json;
+
+use super::model::{Declaration, Endpoints, Metadata, Object, Port, Readiness, Service};
+use super::{ENDPOINTS_MAX, IMPORT_LABEL, NAME_LABEL, NAMESPACE_LABEL, SERVICE_LABEL, hash};
+use crate::names::is_dns_label;
+
+/// The label with the dedicated namespace that a derived EndpointSlice comes from.
+const SOURCE_LABEL: &str = "multicluster.kubernetes.io/source-cluster";
+
+/// The longest namespace that fits into the name of a derived Service.
+const NAMESPACE_MAX: usize = 44;
+
+/// The EndpointSlices that the children export, by dedicated namespace.
+#[derive(Debug)]
+pub struct Sources(BTreeMap<String, Source>);
+
+/// The derived objects of all ServiceImports.
+#[derive(Debug, Default)]
+pub struct Derived {
+    /// The Services.
+    pub services: Vec<Object<Service>>,
+    /// Their EndpointSlices.
+    pub slices: Vec<Object<Endpoints>>,
+}
+
+#[derive(Debug, Default)]
+struct Source {
+    weight: usize,
+    slices: Vec<Object<Endpoints>>,
+}
+
+impl Sources {
+    /// An empty collection for these dedicated namespaces.
+    pub fn new(namespaces: impl IntoIterator<Item = String>) -> Sources {
+        Sources(namespaces.into_iter().map(|namespace| (namespace, Source::default())).collect())
+    }
+
+    /// Whether a child can write EndpointSlices in this namespace.
+    pub fn is_dedicated(&self, namespace: &str) -> bool {
+        self.0.contains_key(namespace)
+    }
+
+    /// Keeps a slice if it belongs to a child that is within the limit.
+    pub fn add(&mut self, mut slice: Object<Endpoints>) {
+        let Some(source) = self.0.get_mut(&slice.metadata.namespace) else { return };
+        source.weight += slice.weight();
+        slice.metadata.labels.retain(|key, _| key == NAME_LABEL || key == NAMESPACE_LABEL);
+        source.slices.extend((source.weight <= ENDPOINTS_MAX).then_some(slice));
+    }
+}
+
+/// Returns the wanted objects, and the condition of each import. The objects of an invalid import stay as they are, and the
+/// oldest of several imports of one Service wins.
+pub fn plan<'a>(
+    imports: &'a [Object<Declaration>],
+    sources: &Sources,
+    stored: &Derived,
+) -> (Derived, Vec<(&'a Object<Declaration>, Readiness)>) {
+    let mut imports = Vec::from_iter(imports);
+    imports.sort_by_key(|import| (&import.metadata.creation_timestamp, &import.metadata.name));
+    let (mut wanted, mut conditions, mut taken) = (Derived::default(), Vec::new(), BTreeSet::new());
+    let mut claim =
+        |service: &Object<Service>| taken.insert((service.metadata.namespace.clone(), service.metadata.name.clone()));
+    for import in imports {
+        let readiness = match derive_service(import) {
+            _ if sources.is_dedicated(&import.metadata.namespace) => {
+                Err(("Invalid", "a dedicated namespace cannot import Services; use another namespace".to_owned()))
+            }
+            Ok(service) if claim(&service) => {
+                let readiness = derive_slices(import, &service, sources, stored, &mut wanted.slices);
+                wanted.services.push(service);
+                readiness
+            }
+            Ok(_) => {
+                Err(("Conflict", "an older ServiceImport in this namespace has the same labels; delete one".to_owned()))
+            }
+            Err(message) => {
+                let own = stored.services.iter().filter(|old| old.metadata.label(IMPORT_LABEL) == import.metadata.uid);
+                for service in own.filter(|service| claim(service)) {
+                    wanted.services.push(service.clone());
+                    wanted.slices.extend(slices_of(stored, service).cloned());
+                }
+                Err(("Invalid", message))
+            }
+        };
+        conditions.push((import, readiness));
+    }
+    (wanted, conditions)
+}
+
+/// The Service has the API server's defaults, so that it equals the stored one.
+fn derive_service(import: &Object<Declaration>) -> Result<Object<Service>, String> {
+    let ((namespace, name), mut spec) = (import.metadata.exported_service(), import.body.spec.clone());
+    if !is_dns_label(namespace) || !is_dns_label(name) {
+        return Err(format!("name the exported Service in the labels {NAMESPACE_LABEL} and {NAME_LABEL}"));
+    } else if namespace.len() > NAMESPACE_MAX {
+        return Err(format!(
+            "the exported Service's namespace has more than {NAMESPACE_MAX} characters; use a shorter one"
+        ));
+    } else if spec.r#type != "ClusterSetIP" {
+        return Err("headless imports are not supported; set spec.type to ClusterSetIP".to_owned());
+    }
+    spec.r#type = "ClusterIP".to_owned();
+    for port in &mut spec.ports {
+        port.protocol.get_or_insert_with(|| "TCP".to_owned());
+    }
+    let is_sticky = spec.session_affinity.get_or_insert_with(|| "None".to_owned()) == "ClientIP";
+    let timeout =
+        spec.session_affinity_config.as_ref().and_then(|config| config["clientIP"]["timeoutSeconds"].as_i64());
+    spec.session_affinity_config =
+        is_sticky.then(|| json!({"clientIP": {"timeoutSeconds": timeout.unwrap_or(10_800)}}));
+    let (name, labels) =
+        (format!("derived-{namespace}-{}", hash(name, 10)), [(IMPORT_LABEL, import.metadata.uid.as_str())]);
+    Ok(Object { metadata: Metadata::new(&import.metadata.namespace, name, &labels), body: Service { spec } })
+}
+
+fn derive_slices(
+    import: &Object<Declaration>,
+    service: &Object<Service>,
+    sources: &Sources,
+    stored: &Derived,
+    wanted: &mut Vec<Object<Endpoints>>,
+) -> Readiness {
+    let ((namespace, name), first, mut problem) = (service.metadata.key(), wanted.len(), None);
+    let is_imported = |port: &Port| {
+        service.body.spec.ports.iter().any(|own| (&own.name, &own.protocol) == (&port.name, &port.protocol))
+    };
+    for (child, source) in &sources.0 {
+        let mut slices = source
+            .slices
+            .iter()
+            .filter(|slice| slice.metadata.exported_service() == import.metadata.exported_service());
+        if source.weight > ENDPOINTS_MAX {
+            let before = wanted.len();
+            wanted.extend(slices_of(stored, service).filter(|old| old.metadata.label(SOURCE_LABEL) == child).cloned());
+            if wanted.len() > before || slices.next().is_some() {
+                let message = format!(
+                    "the endpoints from {child} are not updated, because it exports more than {ENDPOINTS_MAX}; export fewer Services"
+                );
+                problem = Some(("TooManyEndpoints", message));
+            }
+            continue;
+        }
+        let labels = [(SERVICE_LABEL, name), (IMPORT_LABEL, &import.metadata.uid), (SOURCE_LABEL, child)];
+        for slice in slices {
+            // kube-proxy matches ports by name and protocol.
+            if slice.count() > 0 && !slice.body.ports.iter().flatten().any(is_imported) {
+                let message = format!(
+                    "the endpoints from {child} get no traffic; give spec.ports the names and protocols of the exported Service's ports"
+                );
+                problem.get_or_insert(("PortMismatch", message));
+            }
+            wanted.push(slice.copy(namespace, name, &labels));
+        }
+    }
+    match (problem, wanted[first..].iter().map(Object::count).sum::<usize>()) {
+        (Some(problem), _) => Err(problem),
+        (None, 0) => Err((
+            "NoEndpoints",
+            format!("the Service {name} has no endpoints; check the ServiceExports in the children"),
+        )),
+        (None, count) => Ok(format!("endpoints of the Service {name}: {count}")),
+    }
+}
+
+fn slices_of<'a>(stored: &'a Derived, service: &'a Object<Service>) -> impl Iterator<Item = &'a Object<Endpoints>> {
+    let key = service.metadata.key();
+    stored
+        .slices
+        .iter()
+        .filter(move |slice| (slice.metadata.namespace.as_str(), slice.metadata.label(SERVICE_LABEL)) == key)
+}

@@ -1,0 +1,4 @@
+//! Service discovery across clusters.
+
+mod limits;
+mod planes;
