@@ -2,12 +2,13 @@
 
 mod cli;
 mod context;
+mod deploy;
+mod exports;
 mod link;
 mod parent;
 mod run;
 mod status;
 mod storage;
 mod tunnel;
-mod url;
 
 pub use cli::{command_line, run};

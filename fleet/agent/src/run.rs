@@ -14,14 +14,15 @@ use common_runtime::{Shutdown, flags};
 use etcd_sync_fleet_api::flags::{ElectionArgs, GateArgs};
 use etcd_sync_fleet_api::{Gates, local};
 use etcd_sync_fleet_core::names;
-use futures_util::future::try_join;
+use etcd_sync_fleet_deployer::HelmArgs;
+use futures_util::future::{FutureExt, try_join, try_join4};
 use tokio::sync::watch;
 
 use crate::context::Session;
 use crate::parent::{Connection, ParentArgs, Reporter};
 use crate::status::StatusArgs;
 use crate::storage::Storage;
-use crate::{link, status, tunnel};
+use crate::{deploy, exports, link, status, tunnel};
 
 /// The leader continues until it sees another holder of the Lease. A switchover stops the child's API servers and then reads
 /// its etcd through the tunnel. Two active agents are harmless, because the hub keeps only one tunnel.
@@ -50,6 +51,8 @@ pub struct RunArgs {
     tunnel: tunnel::Args,
     #[command(flatten)]
     link: link::Args,
+    #[command(flatten)]
+    helm: HelmArgs,
     #[command(flatten)]
     election: ElectionArgs,
 }
@@ -86,12 +89,17 @@ async fn as_leader(args: &RunArgs, gates: Gates, child: &Cluster) -> Result<()> 
     tokio::select! {
         () = status::collect(&args.status, gates, child, statuses) => Ok(()),
         () = Connection::new(&args.parent, storage, identity, credentials, reporter).run() => Ok(()),
-        result = follow_sessions(args, gates, sessions) => result,
+        result = follow_sessions(args, gates, child, sessions) => result,
     }
 }
 
-/// Runs the tunnel and the Link's updates, and restarts them for every new session.
-async fn follow_sessions(args: &RunArgs, gates: Gates, mut sessions: watch::Receiver<Option<Session>>) -> Result<()> {
+/// Runs the tunnel, the Link's updates, the deployer and the exports, and restarts them for every new session.
+async fn follow_sessions(
+    args: &RunArgs,
+    gates: Gates,
+    child: &Cluster,
+    mut sessions: watch::Receiver<Option<Session>>,
+) -> Result<()> {
     loop {
         let session = sessions.borrow_and_update().clone();
         let work = async {
@@ -99,7 +107,11 @@ async fn follow_sessions(args: &RunArgs, gates: Gates, mut sessions: watch::Rece
             let tunnel = async {
                 if gates.socket_connection { tunnel::run(args.tunnel.clone(), session.clone()).await } else { Ok(()) }
             };
-            try_join(tunnel, link::run(args.link.clone(), session.clone())).await?;
+            let namespace = args.election.leader_elect_resource_namespace.clone();
+            let account = deploy::Account { child: child.clone(), namespace };
+            let deployer = deploy::run(&args.helm, gates.app_pusher, account, session.clone()).map(Ok);
+            let exports = exports::run(gates, child, &session).map(Ok);
+            try_join4(tunnel, link::run(args.link.clone(), session.clone()), deployer, exports).await?;
             pending().await
         };
         tokio::select! {

@@ -104,3 +104,16 @@ pub fn cluster_id(text: &str) -> Result<String, &'static str> {
     let expected = "expected a UUID, as in the column CLUSTER ID of `kubectl get clsrr`";
     Some(text.trim().to_ascii_lowercase()).filter(|id| names::is_cluster_id(id)).ok_or(expected)
 }
+
+/// Parses the hash of a CA's public key.
+pub fn ca_hash(text: &str) -> Result<String, &'static str> {
+    let text = text.trim().to_ascii_lowercase();
+    let digits = text.strip_prefix("sha256:").unwrap_or(&text);
+    let is_valid = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_valid.then(|| format!("sha256:{digits}")).ok_or("expected sha256: followed by 64 hexadecimal digits")
+}
+
+/// Parses hashes that are separated by commas or white space.
+pub fn ca_hashes(text: &str) -> Result<Vec<String>, &'static str> {
+    text.split(',').flat_map(str::split_whitespace).map(ca_hash).collect()
+}

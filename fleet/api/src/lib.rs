@@ -1,5 +1,6 @@
 //! The custom resources, keys and flags that the hub and the agent share.
 
+pub mod apps;
 pub mod cluster;
 pub mod flags;
 pub mod key;
@@ -7,9 +8,13 @@ pub mod link;
 pub mod local;
 pub mod request;
 mod resource;
+pub mod services;
 mod state_log;
+pub mod url;
+mod watch_backoff;
 
 pub use cluster::ManagedCluster;
 pub use flags::Gates;
 pub use request::ClusterRegistrationRequest;
 pub use state_log::StateLog;
+pub use watch_backoff::WatchBackoff;

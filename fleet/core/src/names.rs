@@ -12,6 +12,8 @@ pub const HUB_LEASE: &str = "clusternet-hub";
 pub const AGENT_LEASE: &str = "clusternet-agent";
 /// The Secret with the agent's key pair.
 pub const KEY_SECRET: &str = "etcd-sync-agent-key";
+/// The Secret with the parent's URL and the registration token.
+pub const REGISTRATION_SECRET: &str = "clusternet-agent-cluster-registration";
 /// The Secret with the agent's credentials for the parent.
 pub const PARENT_SECRET: &str = "parent-cluster";
 /// The only Secret that a child may use in its dedicated namespace.

@@ -7,12 +7,10 @@ use common_runtime::input::TOKEN_BYTES_MAX;
 use common_runtime::pem;
 use etcd_sync_fleet_api::cluster::SyncMode;
 use etcd_sync_fleet_api::request::RequestSpec;
-use etcd_sync_fleet_core::names;
+use etcd_sync_fleet_api::{flags, url};
+use etcd_sync_fleet_core::names::{self, REGISTRATION_SECRET as SECRET};
 
 use crate::storage::Storage;
-use crate::url;
-
-const SECRET: &str = "clusternet-agent-cluster-registration";
 
 /// The flags of the registration. They contain a token, so they do not implement `Debug`.
 #[derive(clap::Args)]
@@ -36,7 +34,7 @@ pub struct ParentArgs {
     /// Hashes of the parent's CAs.
     ///
     /// Each is sha256:HEX of the public key, as in kubeadm. Default: caHash in the same Secret.
-    #[arg(long, value_name = "HASH,...", value_delimiter = ',', value_parser = ca_hash)]
+    #[arg(long, value_name = "HASH,...", value_delimiter = ',', value_parser = flags::ca_hash)]
     cluster_reg_ca_hash: Vec<String>,
     /// Name of the ManagedCluster.
     ///
@@ -111,8 +109,7 @@ impl ParentArgs {
         );
         let mut ca_hashes = self.cluster_reg_ca_hash.clone();
         if ca_hashes.is_empty() {
-            let hashes = hashes.split(',').flat_map(str::split_whitespace).map(ca_hash);
-            ca_hashes = hashes.collect::<Result<_, _>>().map_err(|problem| invalid("caHash", problem))?;
+            ca_hashes = flags::ca_hashes(&hashes).map_err(|problem| invalid("caHash", problem))?;
         }
         Ok(Settings { url, token, ca_certificates: self.ca_certificates()?, ca_hashes })
     }
@@ -122,13 +119,6 @@ impl ParentArgs {
         let read = || anyhow::Ok(pem::certificates(&pem::read(file)?)?.iter().map(|der| der.to_vec()).collect());
         read().map_err(|error| anyhow!("cannot use --cluster-reg-ca-file {}: {error}", file.display()))
     }
-}
-
-fn ca_hash(text: &str) -> Result<String, &'static str> {
-    let text = text.trim().to_ascii_lowercase();
-    let digits = text.strip_prefix("sha256:").unwrap_or(&text);
-    let is_valid = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-    is_valid.then(|| format!("sha256:{digits}")).ok_or("expected sha256: followed by 64 hexadecimal digits")
 }
 
 fn label(text: &str) -> Result<(String, String), &'static str> {

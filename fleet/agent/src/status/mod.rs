@@ -9,14 +9,13 @@ use anyhow::{Context, Result};
 use common_kube::Cluster;
 use common_runtime::flags::duration;
 use etcd_sync_fleet_api::cluster::{ManagedClusterStatus, READY};
+use etcd_sync_fleet_api::url;
 use etcd_sync_fleet_api::{Gates, StateLog, local};
 use k8s_openapi::ByteString;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::sleep;
-
-use crate::url;
 
 /// The flags of the status and the heartbeats.
 #[derive(Clone, Debug, clap::Args)]
@@ -76,7 +75,7 @@ pub async fn collect(
             healthz: Some(healthz),
             livez: Some(livez),
             readyz: Some(readyz),
-            app_pusher: Some(false),
+            app_pusher: Some(gates.app_pusher),
             use_socket: gates.socket_connection,
             cluster_cidr,
             service_cidr,
