@@ -31,3 +31,15 @@
   paths: ["**.password", "**.privateKey", "**.passPhrase"]
 - resource: platform.tkestack.io/clusters
   paths: ["**.password", "**.privateKey", "**.passPhrase"]
+
+# Distributed objects, Helm values and overrides can contain Secrets, and a chart's notes can repeat its values.
+- resource: apps.clusternet.io/manifests
+  paths: [template]
+- resource: apps.clusternet.io/descriptions
+  paths: [spec.raw, spec.chartRaw]
+- resource: apps.clusternet.io/helmreleases
+  paths: [spec.overrides, status.notes]
+- resource: apps.clusternet.io/localizations
+  paths: [spec.overrides.value]
+- resource: apps.clusternet.io/globalizations
+  paths: [spec.overrides.value]
