@@ -51,8 +51,11 @@ async fn in_order(parent: &Cluster, actions: &[Action]) -> Result<bool> {
             info!("uninstalling the {object}");
         }
         for event in &action.events {
-            if event.is_warning {
-                warn!("{object}: {}", event.message);
+            match action.change {
+                _ if !event.is_warning => {}
+                // The reason can quote Helm or a child, and redaction cannot recognize every value.
+                Change::Status(_) => warn!("the {object} has a problem; see its status"),
+                _ => warn!("{object}: {}", event.message),
             }
             let reference = ObjectReference {
                 api_version: Some(resource.api_version.clone()),
