@@ -10,6 +10,8 @@ use crate::child::Child;
 use crate::error::{Error, Result};
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.');
+/// The most versions of an API group that are searched for a kind.
+const MAX_VERSIONS: usize = 16;
 
 /// The plural of each API version and kind, and whether it is namespaced.
 #[derive(Default)]
@@ -35,7 +37,23 @@ impl Resources {
         Ok(resources)
     }
 
-    /// The path of an object. An error means that no such object can exist.
+    /// The path of an object, even if the child no longer serves its version. `None` means that no such object can exist.
+    pub async fn path_in_any_version(&self, child: &Child, object: &Feed) -> Result<Option<String>> {
+        if self.0.contains_key(&key(object)) || object.group().is_empty() || validate(object).is_err() {
+            return Ok(self.path(object).ok());
+        }
+        let root = format!("/apis/{}", object.group());
+        let group = child.get(&format!("read {root}"), &root).await?.unwrap_or_default();
+        let mut candidates = Vec::new();
+        for entry in group["versions"].as_array().into_iter().flatten().take(MAX_VERSIONS) {
+            let api_version = format!("{}/{}", object.group(), entry["version"].as_str().unwrap_or_default());
+            candidates.push(Feed { api_version, ..object.clone() });
+        }
+        let served = Resources::discover(child, &candidates).await?;
+        Ok(candidates.iter().find_map(|candidate| served.path(candidate).ok()))
+    }
+
+    /// The path of an object in its own version.
     pub fn path(&self, object: &Feed) -> Result<String> {
         validate(object)?;
         let refused = |problem: &str| Error::Failed(format!("cannot apply {object}: {problem}"));

@@ -57,7 +57,8 @@ impl Needs {
 }
 
 async fn delete(parent: &Parent, child: &Child, resources: &Resources, needs: &Needs, object: &Feed) -> Result<()> {
-    let (Ok(path), what) = (resources.path(object), format!("delete {object}")) else { return Ok(()) };
+    let Some(path) = resources.path_in_any_version(child, object).await? else { return Ok(()) };
+    let what = format!("delete {object}");
     let Some(live) = child.get(&what, &path).await? else { return Ok(()) };
     if owner_in(&parent.namespace, &live).is_none()
         || live["metadata"]["deletionTimestamp"].is_string()

@@ -29,6 +29,7 @@ async fn deployers_survive_failures_and_remove_only_what_they_own() -> Result<()
 
 async fn deployments(it: &mut Fixture) -> Result<()> {
     objects::ownership(it).await.context("ownership")?;
+    objects::removed_version(it).await.context("a removed API version")?;
     objects::bad_input(it).await.context("bad objects")?;
     objects::containers(it).await.context("namespaces and CRDs")?;
     charts::failures(it).await.context("failing charts")?;

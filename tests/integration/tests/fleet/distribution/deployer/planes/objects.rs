@@ -43,6 +43,20 @@ pub async fn ownership(it: &Fixture) -> Result<()> {
     Ok(())
 }
 
+/// An upgrade of the child can remove the API version in which an object was applied.
+pub async fn removed_version(it: &Fixture) -> Result<()> {
+    let metadata = json!({"namespace": it.namespace, "name": "old"});
+    let role = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": metadata});
+    let description = it.description("old", &[&role]);
+    let mut status = it.deploy(&description, "Success", "").await?;
+    status["manifestStatuses"][0]["apiVersion"] = json!("rbac.authorization.k8s.io/v1beta1");
+    it.api().patch(&format!("{}/status", path(&description)?), &json!({"status": status})).await?;
+    it.api().need(&path(&role)?).await?;
+    it.deploy(&it.description("old", &[]), "Success", "").await?;
+    assert_eq!(it.api().get(&path(&role)?).await?, None);
+    Ok(())
+}
+
 /// One bad object prevents both the update and the deletion of others.
 pub async fn bad_input(it: &Fixture) -> Result<()> {
     let good = it.description("bad", &[&it.config_map("changed", "1"), &it.config_map("removed", "1")]);
