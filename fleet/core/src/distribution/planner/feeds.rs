@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::input::{Input, Metadata, Source, Stored};
 use super::problem::Problem;
+use crate::distribution::deploy::objects::MAX_TRACKED;
 use crate::distribution::model::{Deployer, Feed, OverrideSpec, Raw};
 use crate::distribution::names::{self, MAX_MANIFEST_BYTES};
 
@@ -39,6 +40,10 @@ pub fn resolve<'a>(input: &'a Input, subscription: &Metadata, feeds: &[Feed]) ->
     for feed in feeds {
         let source = find(&input.sources, feed)?;
         let is_exact = source.feed.is_same_object(feed);
+        // Children choose the number of a ServiceImport's EndpointSlices, and the search for duplicates is quadratic.
+        if items.len() + source.objects.len() > MAX_TRACKED {
+            return Err(Problem::TooManyObjects);
+        }
         for object in &source.objects {
             let (id, raw) = (Feed::of(object), clean(object.clone()));
             if raw.0.len() > MAX_MANIFEST_BYTES {
@@ -80,6 +85,7 @@ fn find<'a>(sources: &'a [Source], feed: &Feed) -> Result<&'a Source, Problem> {
     let candidates: Vec<&Source> = sources.iter().filter(|source| source.feed.matches(feed)).collect();
     match (candidates.iter().find(|source| source.feed.is_same_object(feed)), candidates.as_slice()) {
         (Some(source), _) | (None, [source]) => Ok(source),
+        (None, []) if feed.kind == "ServiceImport" => Err(Problem::MissingImport(feed.clone())),
         (None, []) => Err(Problem::MissingFeed(feed.clone())),
         (None, _) => Err(Problem::AmbiguousFeed(feed.clone())),
     }

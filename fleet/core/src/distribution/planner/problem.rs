@@ -1,5 +1,6 @@
 //! The reasons to leave a cluster unchanged.
 
+use crate::distribution::deploy::objects::MAX_TRACKED;
 use crate::distribution::model::{Feed, Reference};
 use crate::distribution::names::{MAX_CLUSTERS, MAX_FEEDS, MAX_OVERRIDES, UNINSTALL_ANNOTATION};
 use crate::distribution::overrides::OverrideError;
@@ -45,6 +46,15 @@ pub enum Problem {
         "the feed {0} was not found; create it with `kubectl clusternet apply`, or remove it from the Subscription"
     )]
     MissingFeed(Feed),
+    #[error(
+        "the feed {0} was not found, or has no derived Service; create it with `kubectl apply`, without the plugin, \
+         and check its status and the hub's feature gate MultiClusterService"
+    )]
+    MissingImport(Feed),
+    #[error(
+        "the feeds and their EndpointSlices exceed the limit of {MAX_TRACKED} objects; split the Subscription, or export fewer"
+    )]
+    TooManyObjects,
     #[error("the feed {0} exists in several API groups; correct its apiVersion")]
     AmbiguousFeed(Feed),
     #[error("the Manifest of {0} exceeds the limit of 1 MiB")]
