@@ -61,20 +61,26 @@ impl<'a> Installer<'a> {
         let description = Reference { namespace: self.namespace.to_owned(), name: helm_name.clone() };
         let wanted = Releases::of(&description, &helm.spec, self.cluster, &installed.releases, self.input)?;
 
-        let mut actions = Vec::from_iter(self.description(&generic_name, generic));
-        actions.extend(self.description(&helm_name, helm));
+        let mut actions = Vec::from_iter(self.description(&helm_name, helm));
         for (name, data) in &wanted.secrets {
             actions.extend(self.put(&installed.secrets, name, data.clone(), Content::Secret, None));
         }
         for (name, spec) in &wanted.specs {
             actions.extend(self.put(&installed.releases, name, spec.clone(), Content::HelmRelease, None));
         }
-        for old in installed.releases.iter().filter(|old| !wanted.specs.contains_key(&old.metadata.name)) {
+        let removed =
+            Vec::from_iter(installed.releases.iter().filter(|old| !wanted.specs.contains_key(&old.metadata.name)));
+        for old in &removed {
             match old.spec.as_ref().is_some_and(|spec| wanted.contains(spec)) {
                 // The HelmChart has moved to another namespace of the parent, and its release stays.
                 true => actions.push(Action::new(Kind::HelmRelease, &old.metadata, Change::Delete)),
                 false => actions.extend(uninstall::release(old)),
             }
+        }
+        // A new release waits for a listed Namespace, so that normally comes first. But a removed Namespace would stay for good
+        // if the deployer still saw a release in it.
+        if let Some(action) = self.description(&generic_name, generic) {
+            actions.insert(if removed.is_empty() { 0 } else { actions.len() }, action);
         }
         let unused = installed.secrets.iter().filter(|old| !wanted.secrets.contains_key(&old.metadata.name));
         actions.extend(unused.map(|old| Action::new(Kind::Secret, &old.metadata, Change::Delete)));

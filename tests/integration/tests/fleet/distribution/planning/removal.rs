@@ -21,7 +21,7 @@ const REQUESTS: [(Edit, &str); 6] = [
 ];
 
 /// Each accident, and a part of the Base's reason.
-const ACCIDENTS: [(Edit, &str); 23] = [
+const ACCIDENTS: [(Edit, &str); 24] = [
     (|s| s.lose(SUBSCRIPTION), "Subscription is missing"),
     (|s| s.create(subscription("default", &[&web()])), "another copy"),
     (|s| s.create(with(&subscription("default", &[]), json!({"spec": {"subscribers": []}}))), "another copy"),
@@ -39,6 +39,7 @@ const ACCIDENTS: [(Edit, &str); 23] = [
         |s| s.lose(MANIFEST).create(manifest(&with(&config_map("one"), json!({"apiVersion": "other.io/v1"})))),
         "not found",
     ),
+    (|s| s.patch(SUBSCRIPTION, feeds(&[&with(&web(), json!({"kind": "ServiceImport"}))])), "without the plugin"),
     (|s| s.lose(CHART), "HelmChart default/web was not found"),
     (|s| s.patch(CHART, json!({"spec": {"targetNamespace": "other"}})), "targetNamespace"),
     (|s| s.patch(CHART, json!({"spec": {"wait": "yes"}})), "malformed"),
@@ -109,6 +110,17 @@ fn a_removal_waits_for_the_deployer_and_can_be_taken_back() {
     assert_eq!(s.reason(SUBSCRIPTION), "a: uninstalling");
     s.patch(CLUSTER, cluster("a")).step(100);
     assert!(s.settle().removed.is_empty());
+}
+
+#[test]
+fn a_removed_release_is_marked_before_the_objects_that_are_removed_with_it() {
+    let mut s = Simulation::deployed();
+    let before = s.get(GENERIC)["spec"].clone();
+    s.patch(SUBSCRIPTION, feeds(&[&config_map("one")]));
+    while s.get(GENERIC)["spec"] == before {
+        assert_eq!(s.step(1), 1);
+    }
+    assert_eq!(s.get(RELEASE)["spec"]["uninstall"], true);
 }
 
 #[test]
