@@ -37,3 +37,22 @@ spec:
   service: {name: etcd-sync-hub, namespace: clusternet-system, port: 443}
   # Each replica creates its own certificate. By default, the Helm chart installs one that the API server verifies.
   insecureSkipTLSVerify: true
+---
+apiVersion: apiregistration.k8s.io/v1
+kind: APIService
+metadata:
+  name: v1alpha1.shadow
+  labels:
+    app: etcd-sync-hub
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-hub
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  group: shadow
+  version: v1alpha1
+  groupPriorityMinimum: 1000
+  versionPriority: 100
+  service: {name: etcd-sync-hub, namespace: clusternet-system, port: 443}
+  # Each replica creates its own certificate. By default, the Helm chart installs one that the API server verifies.
+  insecureSkipTLSVerify: true

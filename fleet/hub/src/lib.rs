@@ -3,15 +3,20 @@
 mod api;
 mod cache;
 mod cli;
+mod cluster_api;
 mod commands;
 mod context;
+mod distribution;
 mod heartbeat;
 mod help;
 mod links;
 mod pod_label;
+mod push;
 mod registration;
 mod role;
 mod run;
+mod services;
+mod shadow;
 mod tunnel;
 
 pub use cli::{command_line, run};

@@ -226,6 +226,13 @@ impl Decoder {
     }
 }
 
+/// Converts a protobuf object to JSON without redacting it. `None`: it is malformed, or has unknown fields.
+pub fn protobuf_to_value(bytes: &[u8]) -> Option<Value> {
+    let mut reader = Reader::new(false, false);
+    let object = reader.object(&Envelope::parse(bytes).ok()?).ok()?;
+    object.to_value().filter(|_| reader.unknown_fields == 0)
+}
+
 impl<'a> From<Node<'a>> for Parsed<'a> {
     fn from(object: Node<'a>) -> Parsed<'a> {
         Parsed { object, problem: None, unknown_fields: 0 }

@@ -57,20 +57,24 @@ data:
   {{- toYaml $data | nindent 2 }}
 {{- end }}
 {{- end }}
+{{- $groups := list "proxies.clusternet.io" }}
+{{- if $values.featureGates.ShadowAPI }}{{ $groups = append $groups "shadow" }}{{ end }}
+{{- range $groups }}
 ---
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
-{{ include "fleet.metadata" (merge (dict "name" "v1alpha1.proxies.clusternet.io" "namespace" "") $hub) }}
+{{ include "fleet.metadata" (merge (dict "name" (print "v1alpha1." .) "namespace" "") $hub) }}
 spec:
-  group: proxies.clusternet.io
+  group: {{ . }}
   version: v1alpha1
   groupPriorityMinimum: 1000
   versionPriority: 100
-  service: {name: etcd-sync-hub, namespace: {{ .Release.Namespace }}, port: 443}
+  service: {name: etcd-sync-hub, namespace: {{ $.Release.Namespace }}, port: 443}
   {{- if $values.tls.selfSigned }}
   # Each replica creates its own certificate. By default, the Helm chart installs one that the API server verifies.
   insecureSkipTLSVerify: true
   {{- else }}
   caBundle: {{ required "hub.tls.caBundle is not set, and the Secret hub.tls.existingSecret does not exist or has no ca.crt. Set it to the PEM of the CA" $caBundle }}
   {{- end }}
+{{- end }}
 {{- end }}

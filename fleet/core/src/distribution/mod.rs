@@ -6,3 +6,4 @@ pub mod names;
 mod overrides;
 pub mod planner;
 pub mod selector;
+pub mod shadow;

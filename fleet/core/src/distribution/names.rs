@@ -40,6 +40,9 @@ pub const INPUTS_ANNOTATION: &str = "fleet.etcd-sync.io/inputs";
 /// The annotation that lets the deletion of a Subscription with an owner uninstall, with the value `true`.
 pub const UNINSTALL_ANNOTATION: &str = "fleet.etcd-sync.io/uninstall-on-delete";
 
+/// The header with the original API version of a request to the shadow API, whose paths have no group.
+pub const SHADOW_VERSION_HEADER: &str = "x-shadow-api-version";
+
 /// The most feeds in a Subscription.
 pub const MAX_FEEDS: usize = 500;
 /// The most clusters that a Subscription may select.

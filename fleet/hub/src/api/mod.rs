@@ -25,13 +25,14 @@ use tracing::debug;
 
 use self::sockets::{GROUP, Sockets, VERSION};
 use crate::context::Hub;
+use crate::shadow::{self, Shadow};
 use crate::tunnel::Tunnels;
 
 /// The flags of the aggregated API.
 pub type Args = common_apiserver::ServingArgs;
 
 /// The served groups with their versions.
-const GROUPS: [(&str, &str); 1] = [(GROUP, VERSION)];
+const GROUPS: [(&str, &str); 2] = [(GROUP, VERSION), (shadow::GROUP, shadow::VERSION)];
 
 const HEAD_BYTES_MAX: usize = 64 << 10;
 
@@ -42,16 +43,18 @@ const LIMITS: Limits = Limits { header_bytes: 2 * HEAD_BYTES_MAX, connection_sca
 struct Server {
     authenticator: Authenticator,
     authorizer: Authorizer,
+    shadow: Shadow,
     sockets: Sockets,
 }
 
 /// Serves until the shutdown, whether or not this replica leads.
-pub async fn serve(args: Args, hub: Hub, tunnels: Tunnels, shutdown: Shutdown) -> anyhow::Result<()> {
+pub async fn serve(args: Args, shadow: Shadow, hub: Hub, tunnels: Tunnels, shutdown: Shutdown) -> anyhow::Result<()> {
     common_http::raise_open_file_limit();
     let trust = Arc::new(Trust::new(args.client_ca_file.clone(), Some(hub.client.clone()))?);
     let server = Server {
         authenticator: Authenticator::new(Arc::clone(&trust), Some(hub.client.clone())),
         authorizer: Authorizer::new(Some(hub.client.clone())),
+        shadow,
         sockets: Sockets { hub, tunnels },
     };
     let router = Router::new()
@@ -98,11 +101,16 @@ async fn handle(server: &Server, peer: &Peer, request: Request) -> Result<Respon
         ["apis", GROUP, VERSION, "sockets", id, "proxy", ref rest @ ..] => {
             proxy::forward(sockets, id, rest, credentials, request).await
         }
+        ["apis", shadow::GROUP, shadow::VERSION, ref rest @ ..] if !rest.is_empty() => {
+            Ok(server.shadow.handle(&user.name, rest, request).await)
+        }
         _ if request.method() != Method::GET => {
             Err(Status::new(StatusCode::METHOD_NOT_ALLOWED, "this path supports only GET"))
         }
         ["apis"] => discovery::groups(groups(), Discovery::Groups),
         ["apis", group] => discovery::groups(groups(), Discovery::Group(group)),
+        // This ignores the feature gate, because an unavailable APIService blocks the deletion of namespaces.
+        ["apis", shadow::GROUP, shadow::VERSION] => Ok(shadow::discovery()),
         ["apis", GROUP, VERSION] => Ok(sockets::resources()),
         ["apis", GROUP, VERSION, "sockets"] => sockets.list(&request),
         ["apis", GROUP, VERSION, "sockets", id] => sockets.get(id, &user, request).await,

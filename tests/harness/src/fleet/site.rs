@@ -27,7 +27,7 @@ pub const MANAGED_CLUSTERS: &str = "/apis/clusters.clusternet.io/v1beta1/managed
 /// The path of the Sockets.
 pub const SOCKETS: &str = "/apis/proxies.clusternet.io/v1alpha1/sockets";
 
-const API_SERVICE: &str = "/apis/apiregistration.k8s.io/v1/apiservices/v1alpha1.proxies.clusternet.io";
+const API_SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
 
 /// A control plane for hubs and agents.
 #[derive(Debug)]
@@ -134,20 +134,28 @@ impl Site {
         Program::start(launch)
     }
 
-    /// Points the APIService to a replica, as the hub's Service does for the leader, and waits until that replica answers.
+    /// Points the APIServices to a replica, as the hub's Service does for the leader, and waits until that replica answers.
     pub async fn route(&self, hub: &Program) -> Result<()> {
         // Endpoints cannot have loopback addresses.
         let spec = json!({"type": "ExternalName", "externalName": "localhost"});
         let metadata = json!({"namespace": NAMESPACE, "name": "loopback"});
         self.create_missing(&[json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})])
             .await?;
+        if self.api().get(&format!("{API_SERVICES}/v1alpha1.shadow")).await?.is_some() {
+            self.route_group(hub, "shadow").await?;
+        }
+        self.route_group(hub, "proxies.clusternet.io").await
+    }
+
+    async fn route_group(&self, hub: &Program, group: &str) -> Result<()> {
+        let (api_service, root) = (format!("{API_SERVICES}/v1alpha1.{group}"), format!("/apis/{group}/v1alpha1"));
         hub.await_until("the APIService is available", || async {
             tokio::net::TcpStream::connect(("127.0.0.1", hub.secure_port())).await?;
             // The API server probes a changed APIService at once, and an unchanged one only after a back-off.
             let metadata = json!({"annotations": {"routed": format!("{:?}", Instant::now())}});
             let spec = json!({"service": {"name": "loopback", "port": hub.secure_port()}});
-            self.api().patch(API_SERVICE, &json!({"metadata": metadata, "spec": spec})).await?;
-            let discovery = self.api().request("GET", SOCKETS.trim_end_matches("/sockets"), None);
+            self.api().patch(&api_service, &json!({"metadata": metadata, "spec": spec})).await?;
+            let discovery = self.api().request("GET", &root, None);
             let answer = tokio::time::timeout(Duration::from_secs(3), discovery).await??;
             Ok((answer.status != 200).then(|| format!("{}: {}", answer.status, answer.text())))
         })

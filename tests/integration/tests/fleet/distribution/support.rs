@@ -1,7 +1,6 @@
 //! A parent with a hub that distributes, and its children.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::daemon::run_program;
@@ -62,23 +61,9 @@ impl Parent {
         await_object(&self.hub, &self.site, path, test).await
     }
 
-    /// Points the tunnel's APIService to the hub.
+    /// Points the APIServices to the hub.
     async fn route(&self) -> Result<()> {
         self.site.route(&self.hub).await
-    }
-
-    /// Points the shadow APIService to the hub.
-    pub async fn route_shadow(&self) -> Result<()> {
-        let api = self.site.api();
-        let available = || async {
-            let patch = json!({
-                "metadata": {"annotations": {"routed": format!("{:?}", Instant::now())}},
-                "spec": {"service": {"name": "loopback", "port": self.hub.secure_port()}},
-            });
-            api.patch("/apis/apiregistration.k8s.io/v1/apiservices/v1alpha1.shadow", &patch).await?;
-            tokio::time::timeout(Duration::from_secs(3), api.need("/apis/shadow/v1alpha1")).await?.map(|_| None)
-        };
-        self.hub.await_until("the shadow API is available", available).await
     }
 }
 

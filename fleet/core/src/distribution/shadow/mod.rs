@@ -1,0 +1,4 @@
+//! The patches and selectors of the shadow API.
+
+pub mod labels;
+pub mod strategic;

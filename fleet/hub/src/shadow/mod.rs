@@ -1,0 +1,14 @@
+//! The shadow API, which stores objects of the parent's resources as Manifests instead of creating them.
+
+mod call;
+mod error;
+mod parent;
+mod queue;
+mod read;
+mod resources;
+mod server;
+mod template;
+mod update;
+mod write;
+
+pub use self::server::{Args, GROUP, Shadow, VERSION, discovery};

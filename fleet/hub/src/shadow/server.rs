@@ -1,0 +1,166 @@
+//! The routes and limits of the shadow API.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::body::{Body, to_bytes};
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use common_apiserver::discovery::resource_list;
+use common_apiserver::limits::RateLimiter;
+use common_apiserver::path::is_watch;
+use common_apiserver::status::{Status, quoted};
+use common_text::span;
+use etcd_sync_fleet_core::distribution::names::SHADOW_VERSION_HEADER;
+use etcd_sync_fleet_core::names::is_dns_label;
+use http::{Method, StatusCode};
+use serde_json::json;
+use tokio::sync::Semaphore;
+
+use super::call::Call;
+use super::error::{Error, Result};
+use super::parent::Parent;
+use super::queue::Queue;
+use super::resources::Resources;
+use super::{read, update, write};
+use crate::context::Hub;
+
+/// The API group.
+pub const GROUP: &str = "shadow";
+/// The version of [`GROUP`].
+pub const VERSION: &str = "v1alpha1";
+
+const WATCHES_MAX: usize = 200;
+const BODY_BYTES_MAX: usize = 3 << 20;
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The flags of the shadow API.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "API server")]
+#[group(id = "shadow")]
+pub struct Args {
+    /// Requests per second that one user may send to the shadow API
+    #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    max_shadow_rate: u32,
+}
+
+/// The state of the shadow API.
+pub struct Shadow {
+    hub: Hub,
+    reserved_namespace: String,
+    resources: Resources,
+    rate: RateLimiter,
+    queue: Queue,
+    watches: Arc<Semaphore>,
+}
+
+/// The discovery document, which hides the served resources. Otherwise kubectl could prefer them to the real ones, and the
+/// parent's garbage collector, quota and namespace controllers would treat their objects as real. Clients report an empty
+/// list as an error, so it has one entry without verbs.
+pub fn discovery() -> Response {
+    let entry = json!({"name": "shadowapis", "singularName": "shadowapi", "kind": "ShadowAPI", "namespaced": false, "verbs": []});
+    resource_list(GROUP, VERSION, vec![entry])
+}
+
+impl Shadow {
+    /// An API that stores its Manifests in this namespace.
+    pub fn new(args: &Args, hub: Hub, reserved_namespace: &str) -> Shadow {
+        Shadow {
+            hub,
+            reserved_namespace: reserved_namespace.to_owned(),
+            resources: Resources::default(),
+            rate: RateLimiter::new("user", args.max_shadow_rate, args.max_shadow_rate),
+            queue: Queue::default(),
+            watches: Arc::new(Semaphore::new(WATCHES_MAX)),
+        }
+    }
+
+    /// Answers an authorized request. `segments` is the path after the version.
+    pub async fn handle(&self, user: &str, segments: &[&str], request: Request) -> Response {
+        Box::pin(self.route(user, segments, request)).await.into_response()
+    }
+
+    async fn route(&self, user: &str, segments: &[&str], request: Request) -> Result<Response> {
+        self.admit(user, request.method())?;
+        let (namespace, plural, name, is_scale) = split(segments)?;
+        let _permits = self.queue.enter(user).await?;
+        let (head, body) = request.into_parts();
+        let body = read_body(body).await?;
+        let (parent, resources) = (&Parent(self.hub.client.clone()), &self.resources);
+        let api_version = head.headers.get(SHADOW_VERSION_HEADER).and_then(|value| value.to_str().ok());
+        let resource = resources.find(parent, plural, api_version).await?;
+        let is_list = head.method == Method::GET && name.is_empty();
+        let fits_scope = if namespace.is_empty() { is_list || !resource.is_namespaced } else { resource.is_namespaced };
+        if !fits_scope || is_scale && !resource.is_scalable {
+            return Err(Status::unknown_path().into());
+        }
+        let reserved_namespace = &self.reserved_namespace;
+        self.dispatch(&Call { parent, resources, reserved_namespace, resource, namespace, name, head, body }, is_scale)
+            .await
+    }
+
+    fn admit(&self, user: &str, method: &Method) -> Result<()> {
+        self.rate.admit(user, Instant::now())?;
+        let problem = if !self.hub.gates.shadow_api {
+            "the shadow API is off; start the hub with --feature-gates=ShadowAPI=true"
+        } else if method != Method::GET && !*self.hub.writable.borrow() {
+            "this cluster is a standby, or its role is unknown; make changes in the primary"
+        } else {
+            return Ok(());
+        };
+        Err(Status::unavailable(problem).into())
+    }
+
+    async fn dispatch(&self, call: &Call<'_>, is_scale: bool) -> Result<Response> {
+        match (call.head.method.as_str(), call.name.is_empty()) {
+            ("GET", true) if is_watch(call.head.uri.query()) => {
+                let full = |_| {
+                    Status::too_many_requests(format!("the limit of {WATCHES_MAX} watches is reached; try again later"))
+                };
+                read::watch(call, Arc::clone(&self.watches).try_acquire_owned().map_err(full)?).await
+            }
+            ("GET", true) => read::list(call).await,
+            ("GET", false) if is_scale => update::get_scale(call).await,
+            ("GET", false) => read::get(call).await,
+            ("POST", true) => write::create(call).await,
+            ("PATCH", _) if call.media_type().starts_with("application/apply-patch") => {
+                Err(Error::media_type("the shadow API does not track field managers; apply without --server-side"))
+            }
+            ("PUT" | "PATCH", false) => update::update(call, is_scale).await,
+            ("DELETE", false) if !is_scale => write::delete(call).await,
+            _ => {
+                Err(Status::new(StatusCode::METHOD_NOT_ALLOWED, "the shadow API does not support this method here")
+                    .into())
+            }
+        }
+    }
+}
+
+/// Splits a path into the namespace, the resource, the name, and whether it ends in `scale`.
+fn split<'a>(segments: &[&'a str]) -> Result<(&'a str, &'a str, &'a str, bool)> {
+    let (namespace, rest) = match *segments {
+        ["namespaces", namespace, _, ..] if !is_dns_label(namespace) => {
+            return Err(Error::bad_request(format!("the namespace {} is not a DNS label", quoted(namespace))));
+        }
+        ["namespaces", namespace, _, ..] => (namespace, &segments[2..]),
+        _ => ("", segments),
+    };
+    match *rest {
+        [plural] => Ok((namespace, plural, "", false)),
+        [plural, name] | [plural, name, "scale"] if !name.is_empty() => Ok((namespace, plural, name, rest.len() == 3)),
+        _ => Err(Status::new(StatusCode::NOT_FOUND, "the only subresource in the shadow API is scale").into()),
+    }
+}
+
+async fn read_body(body: Body) -> Result<Bytes> {
+    if let Ok(Ok(body)) = tokio::time::timeout(BODY_TIMEOUT, to_bytes(body, BODY_BYTES_MAX)).await {
+        return Ok(body);
+    }
+    let message = format!(
+        "the body exceeds the limit of {} MiB, or did not arrive within {}",
+        BODY_BYTES_MAX >> 20,
+        span(BODY_TIMEOUT)
+    );
+    Err(Status::new(StatusCode::PAYLOAD_TOO_LARGE, message).into())
+}

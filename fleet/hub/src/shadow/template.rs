@@ -1,0 +1,116 @@
+//! Converts between objects and their Manifests. No I/O.
+
+use common_apiserver::status::{Status, quoted};
+use etcd_sync_fleet_api::apps::{Feed, Manifest};
+use etcd_sync_fleet_core::distribution::names::MAX_MANIFEST_BYTES;
+use etcd_sync_fleet_core::distribution::shadow::labels;
+use etcd_sync_fleet_core::names::is_label;
+use http::StatusCode;
+use kube::api::ObjectMeta;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::call::Call;
+use super::error::{Error, Result};
+
+/// The metadata that an object takes from its Manifest.
+const FROM_MANIFEST: [&str; 5] = ["uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp"];
+/// The other metadata that is meaningless in a child. An owner with a foreign UID would get the object deleted there.
+const DROPPED: [&str; 4] = ["managedFields", "ownerReferences", "selfLink", "deletionGracePeriodSeconds"];
+
+const NAME_BYTES_MAX: usize = 253;
+/// The JSON parser stops at 128 levels, and must still be able to read a list of Manifests.
+const DEPTH_MAX: usize = 100;
+
+/// The object in a Manifest, as clients see it.
+pub fn to_object(mut manifest: Value) -> Value {
+    let mut object = manifest["template"].take();
+    if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
+        let field = |name: &&str| Some(((*name).to_owned(), manifest["metadata"].get(name)?.clone()));
+        metadata.extend(FROM_MANIFEST.iter().filter_map(field));
+    }
+    object
+}
+
+/// Checks that an object is the one for which the request was authorized, and returns a new Manifest for it.
+pub fn to_manifest(call: &Call<'_>, mut object: Value) -> Result<Value> {
+    let (found, resource) = (Feed::of(&object), &call.resource);
+    if found.kind != resource.kind || found.group() != resource.group || found.version().is_empty() {
+        return Err(Error::bad_request(format!("the object must be a {} of {}", resource.kind, resource.api_version)));
+    }
+    check_name(call, &found)?;
+    let (Ok(typed), Some(Value::Object(metadata))) =
+        (ObjectMeta::deserialize(&object["metadata"]), object.get_mut("metadata"))
+    else {
+        return Err(Error::bad_request(
+            "the metadata has a value of the wrong type; labels and annotations must be strings",
+        ));
+    };
+    metadata.retain(|key, _| key != "namespace" && !FROM_MANIFEST.iter().chain(&DROPPED).any(|name| name == key));
+    metadata.extend(resource.is_namespaced.then(|| ("namespace".to_owned(), call.namespace.into())));
+    object.as_object_mut().and_then(|object| object.remove("status"));
+    check_size(&object)?;
+    let mut manifest = json!(Manifest::new(call.reserved_namespace, &resource.plural, object));
+    for (key, value) in typed.labels.unwrap_or_default() {
+        if !is_label(&key, &value) {
+            return Err(Error::bad_request(format!("the label {} has an invalid key or value", quoted(&key))));
+        }
+        manifest["metadata"]["labels"][labels::key(&key)] = value.into();
+    }
+    Ok(manifest)
+}
+
+/// Gives a new Manifest the version of the stored one, and the metadata that others have added to it.
+pub fn inherit_metadata(manifest: &mut Value, stored: &Value) {
+    let own = std::mem::replace(&mut manifest["metadata"], stored["metadata"].clone());
+    let merged = &mut manifest["metadata"]["labels"];
+    if let Value::Object(merged) = merged {
+        merged.retain(|key, _| !key.starts_with(labels::PREFIX));
+    }
+    json_patch::merge(merged, &own["labels"]);
+}
+
+/// Refuses an object that is too large or too deep.
+pub fn check_size(object: &Value) -> Result<()> {
+    check_depth(depth(object))?;
+    let size = object.to_string().len();
+    if size > MAX_MANIFEST_BYTES {
+        let message =
+            format!("the object has {size} bytes, and the limit of a Manifest is {} MiB", MAX_MANIFEST_BYTES >> 20);
+        return Err(Status::new(StatusCode::PAYLOAD_TOO_LARGE, message).into());
+    }
+    Ok(())
+}
+
+/// Refuses too many levels of nesting.
+pub fn check_depth(levels: usize) -> Result<()> {
+    if levels > DEPTH_MAX {
+        return Err(Error::bad_request(format!("the object is nested deeper than the limit of {DEPTH_MAX} levels")));
+    }
+    Ok(())
+}
+
+fn check_name(call: &Call<'_>, found: &Feed) -> Result<()> {
+    let name = found.name.as_str();
+    let is_forbidden = |character: char| character.is_control() || "/%".contains(character);
+    let problem = if name.is_empty() {
+        "set metadata.name; generateName is not supported, because feeds refer to names".to_owned()
+    } else if name.len() > NAME_BYTES_MAX || matches!(name, "." | "..") || name.contains(is_forbidden) {
+        format!("metadata.name must be a path segment of at most {NAME_BYTES_MAX} bytes")
+    } else if !call.name.is_empty() && name != call.name {
+        "metadata.name does not match the name in the URL".to_owned()
+    } else if call.resource.is_namespaced && !found.namespace.is_empty() && found.namespace != call.namespace {
+        "metadata.namespace does not match the namespace in the URL".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Error::bad_request(problem))
+}
+
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(members) => 1 + members.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
+}
