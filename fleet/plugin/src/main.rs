@@ -1,0 +1,5 @@
+//! The program `kubectl-clusternet`.
+
+fn main() -> std::process::ExitCode {
+    kubectl_clusternet::run()
+}

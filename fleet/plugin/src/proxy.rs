@@ -1,0 +1,96 @@
+//! The loopback proxy. Other local users can connect to it, so every path must begin with a secret.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::Result;
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Extension, Request, State};
+use axum::response::Response;
+use common_apiserver::status::{self, Status};
+use common_http::Peer;
+use etcd_sync_fleet_core::distribution::names::SHADOW_VERSION_HEADER;
+use http::header::LOCATION;
+use http::{HeaderMap, StatusCode};
+use hyper::client::conn::http1;
+use hyper::upgrade::{self, OnUpgrade};
+use hyper_util::rt::TokioIo;
+use tokio::net::UnixStream;
+
+/// The settings of the proxy.
+pub struct Proxy {
+    /// The secret, with a leading slash.
+    pub prefix: String,
+    /// The socket that leads to the parent.
+    pub socket: PathBuf,
+    /// A child's ID and the headers for it. Without them, requests go to the shadow API.
+    pub child: Option<(String, HeaderMap)>,
+}
+
+impl Proxy {
+    /// The handler of all paths.
+    pub fn router(self) -> Router {
+        Router::new().fallback(handle).with_state(Arc::new(self))
+    }
+
+    async fn forward(&self, path: &str, mut request: Request) -> Result<Response> {
+        let path = if let Some((id, headers)) = &self.child {
+            request.headers_mut().extend(headers.clone());
+            format!("/apis/proxies.clusternet.io/v1alpha1/sockets/{id}/proxy/direct{path}")
+        } else if let Some((api_version, rest)) = shadowed(path) {
+            request.headers_mut().insert(SHADOW_VERSION_HEADER, api_version.parse()?);
+            format!("/apis/shadow/v1alpha1/{rest}")
+        } else {
+            path.to_owned()
+        };
+        let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
+        *request.uri_mut() = format!("{path}{query}").parse()?;
+        let caller = upgrade::on(&mut request);
+        let (mut sender, connection) = http1::handshake(TokioIo::new(UnixStream::connect(&self.socket).await?)).await?;
+        tokio::spawn(connection.with_upgrades());
+        let mut response = sender.send_request(request).await?;
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+            tokio::spawn(relay(caller, upgrade::on(&mut response)));
+        }
+        // The API server redirects requests for an outdated OpenAPI document.
+        if let Some(location) = response.headers_mut().get_mut(LOCATION).filter(|it| it.as_bytes().starts_with(b"/")) {
+            *location = format!("{}{}", self.prefix, location.to_str()?).parse()?;
+        }
+        Ok(response.map(Body::new))
+    }
+}
+
+async fn handle(
+    State(proxy): State<Arc<Proxy>>,
+    Extension(peer): Extension<Peer>,
+    request: Request,
+) -> status::Result<Response> {
+    let uri = request.uri().clone();
+    let (prefix, path) = uri.path().split_at_checked(proxy.prefix.len()).unwrap_or_default();
+    if verify_slices_are_equal(prefix.as_bytes(), proxy.prefix.as_bytes()).is_err() || !path.starts_with('/') {
+        return Err(Status::forbidden("the path lacks the plugin's prefix; for --raw, use kubectl without the plugin"));
+    }
+    peer.mark_authenticated();
+    let failed = |error| Status::new(StatusCode::BAD_GATEWAY, format!("cannot forward to `kubectl proxy`: {error:#}"));
+    proxy.forward(path, request).await.map_err(failed)
+}
+
+/// The API version and the rest of a path, unless it is for discovery or for one of the hub's groups.
+fn shadowed(path: &str) -> Option<(String, String)> {
+    match Vec::from_iter(path.trim_matches('/').split('/'))[..] {
+        ["api", _] | ["apis", _, _] => None,
+        ["apis", group, ..] if group == "shadow" || group.ends_with(".clusternet.io") => None,
+        ["api", version, ref rest @ ..] => Some((version.to_owned(), rest.join("/"))),
+        ["apis", group, version, ref rest @ ..] => Some((format!("{group}/{version}"), rest.join("/"))),
+        _ => None,
+    }
+}
+
+async fn relay(caller: OnUpgrade, parent: OnUpgrade) {
+    if let Ok((caller, parent)) = tokio::try_join!(caller, parent) {
+        // kubectl reports a broken stream.
+        let _ = tokio::io::copy_bidirectional(&mut TokioIo::new(caller), &mut TokioIo::new(parent)).await;
+    }
+}

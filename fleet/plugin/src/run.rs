@@ -1,0 +1,70 @@
+//! Runs one command, and removes its processes and files afterwards.
+
+use std::fs::Permissions;
+use std::future::pending;
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use etcd_sync_fleet_core::names::fingerprint;
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::cli::Cli;
+use crate::proxy::Proxy;
+use crate::{child, kubectl};
+
+/// Runs the plugin with the arguments of the process.
+pub fn run() -> ExitCode {
+    let cli = Cli::read(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    until_signal(&cli).map(ExitCode::from).unwrap_or_else(|error| {
+        eprintln!("kubectl-clusternet: {error:#}");
+        ExitCode::FAILURE
+    })
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn until_signal(cli: &Cli) -> Result<u8> {
+    let ended_by = async |kind: SignalKind| {
+        signal(kind)?.recv().await;
+        Ok(128 + kind.as_raw_value() as u8)
+    };
+    tokio::select! {
+        biased;
+        code = ended_by(SignalKind::interrupt()) => code,
+        code = ended_by(SignalKind::terminate()) => code,
+        code = ended_by(SignalKind::hangup()) => code,
+        code = execute(cli) => code,
+    }
+}
+
+async fn execute(cli: &Cli) -> Result<u8> {
+    if cli.command == "version" && !cli.has_flag(&["-o", "--output"]) {
+        writeln!(std::io::stdout(), "Plugin Version: v{}", env!("CARGO_PKG_VERSION"))?;
+    }
+    let folder = tempfile::Builder::new().prefix("clusternet-").permissions(Permissions::from_mode(0o700)).tempdir();
+    let folder = folder.context("cannot create a temporary folder; check TMPDIR")?;
+    let (config, child) = match cli.cluster_id.clone().zip(cli.child_kubeconfig.as_ref()) {
+        Some((id, file)) => {
+            let config = kubectl::current_config(&["--flatten".into(), "--kubeconfig".into(), file.into()]).await?;
+            let config = config.context(
+                "cannot use --child-kubeconfig; check it with `kubectl config view --minify --kubeconfig FILE`",
+            )?;
+            let headers = child::headers(cli, file, &config["users"][0]["user"])?;
+            (config, Some((id, headers)))
+        }
+        // Flags or a pod's service account can replace the kubeconfig.
+        None => (kubectl::current_config(&cli.connection).await?.unwrap_or_default(), None),
+    };
+    let mut secret = [0; 32];
+    aws_lc_rs::rand::fill(&mut secret).ok().context("cannot get random bytes")?;
+    let proxy = Proxy { prefix: format!("/{}", fingerprint(&secret)), socket: folder.path().join("socket"), child };
+    let _parent = kubectl::connect(&cli.connection, &proxy.socket).await?;
+    let listener = TcpListener::bind("127.0.0.1:0").await.context("cannot listen on 127.0.0.1")?;
+    let server = format!("http://{}{}", listener.local_addr()?, proxy.prefix);
+    tokio::select! {
+        Err(error) = common_http::serve(listener, proxy.router(), None, pending()) => Err(error.into()),
+        code = kubectl::run(cli, &server, &config["contexts"][0]["context"]["namespace"], folder.path()) => code,
+    }
+}
