@@ -187,6 +187,11 @@ pub fn etcd_sync_agent() -> Result<PathBuf> {
     ours("etcd-sync-agent", "ETCD_SYNC_AGENT_BIN")
 }
 
+/// The `kubectl-clusternet` under test: `ETCD_SYNC_PLUGIN_BIN` when set, else found likewise.
+pub fn kubectl_clusternet() -> Result<PathBuf> {
+    ours("kubectl-clusternet", "ETCD_SYNC_PLUGIN_BIN")
+}
+
 fn ours(name: &str, variable: &str) -> Result<PathBuf> {
     if let Some(program) = std::env::var_os(variable) {
         let program = PathBuf::from(program);

@@ -231,5 +231,10 @@ fn config_documents() -> Vec<Value> {
             "apiVersion": "kwok.x-k8s.io/v1alpha1", "kind": "ClusterExec", "metadata": {"name": "all"},
             "spec": {"execs": [{"local": {}}]},
         }),
+        // Every forwarded port echoes its input.
+        json!({
+            "apiVersion": "kwok.x-k8s.io/v1alpha1", "kind": "ClusterPortForward", "metadata": {"name": "all"},
+            "spec": {"forwards": [{"command": ["/bin/cat"]}]},
+        }),
     ]
 }

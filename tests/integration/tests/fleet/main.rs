@@ -1,5 +1,6 @@
 //! The hub, the agent and the import policies against real control planes.
 
+mod distribution;
 mod failover;
 mod tunnel;
 mod links;

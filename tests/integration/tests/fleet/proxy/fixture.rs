@@ -181,7 +181,7 @@ async fn audited_site(folder: &TempDir) -> Result<Site> {
 }
 
 /// Starts a node with [`POD`], which has the command `greet`.
-async fn node_with_pod(site: &Site) -> Result<(Kubelet, Kwok)> {
+pub async fn node_with_pod(site: &Site) -> Result<(Kubelet, Kwok)> {
     let kwok = Kwok::start(&site.plane).await?;
     kwok.install("greet", "read -r name; echo \"hello, $name\"")?;
     let kubelet =

@@ -1,6 +1,6 @@
 //! The hub's aggregated API and proxy, and the catalog's request forwarding.
 
-mod client;
-mod fixture;
+pub mod client;
+pub mod fixture;
 mod planes;
 mod web;

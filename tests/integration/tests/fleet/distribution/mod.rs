@@ -1,0 +1,9 @@
+//! Distribution of objects and charts from a parent to its children.
+
+mod deployer;
+mod planning;
+mod repository;
+mod rollout;
+mod services;
+mod shadow;
+mod support;

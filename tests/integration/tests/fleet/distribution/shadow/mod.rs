@@ -1,0 +1,3 @@
+//! The shadow API and the kubectl plugin.
+
+mod planes;

@@ -1,0 +1,38 @@
+//! All steps share one control plane, which is both the parent and the child.
+
+mod commands;
+mod fixture;
+mod isolation;
+mod limits;
+mod patches;
+mod plugin;
+
+use anyhow::{Context, Result, ensure};
+
+use self::fixture::Fixture;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn kubectl_manages_shadow_objects_and_reaches_children() -> Result<()> {
+    let mut fixture = Fixture::start().await?;
+    let results = [
+        commands::the_examples_are_distributed(&fixture).await.context("examples"),
+        commands::objects_can_be_changed(&fixture).await.context("changes"),
+        commands::create_stores_only_the_users_fields(&fixture).await.context("create"),
+        commands::a_watch_follows_its_selector(&fixture).await.context("watch"),
+        patches::strategic_patches_match_the_api_servers(&fixture).await.context("strategic patches"),
+        patches::concurrent_changes_are_not_lost(&fixture).await.context("concurrency"),
+        plugin::commands_reach_a_child(&fixture).await.context("child"),
+        plugin::arguments_stay_text(&fixture).await.context("arguments"),
+        limits::bad_objects_are_refused(&fixture).await.context("bad objects"),
+        limits::users_stay_in_their_namespace(&fixture).await.context("permissions"),
+        limits::open_watches_are_limited(&fixture).await.context("watch limit"),
+        isolation::deleting_a_shadow_namespace_uninstalls_nothing(&fixture).await.context("shadow namespace"),
+        isolation::custom_resources_keep_their_group(&fixture).await.context("custom resources"),
+        isolation::the_parents_controllers_ignore_shadow_objects(&fixture).await.context("controllers"),
+        limits::each_user_has_a_rate_limit(&mut fixture).await.context("rate limit"),
+        limits::the_role_and_the_gate_are_obeyed(&mut fixture).await.context("role and gate"),
+    ];
+    let failures = Vec::from_iter(results.into_iter().filter_map(Result::err).map(|error| format!("{error:#}")));
+    ensure!(failures.is_empty(), "{}\n{}", failures.join("\n\n"), fixture.parent.hub.tail());
+    Ok(())
+}
