@@ -26,3 +26,14 @@ groups:
           description: >-
             The state of that cluster is unknown. Check the site, the agent's log and its path to the parent's API
             server.
+      - alert: EtcdSyncFleetRoleUnknown
+        expr: min by (namespace) (etcd_sync_fleet_role_known) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          runbook_url: docs/fleet.md#alerts
+          summary: The hub has not known its cluster's role for over 5 minutes.
+          description: >-
+            The hub neither renews tokens nor detects silent agents. Check that the catalog runs and updates the
+            ConfigMap etcd-sync-role.

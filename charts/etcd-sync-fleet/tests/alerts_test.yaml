@@ -47,3 +47,22 @@ tests:
                 The state of that cluster is unknown. Check the site, the agent's log and its path to the parent's API
                 server.
       - { alertname: EtcdSyncFleetAgentSilent, eval_time: 4m }
+
+  - name: an unknown role fires, but not a restart of the catalog
+    interval: 1m
+    input_series:
+      - { series: 'etcd_sync_fleet_role_known{namespace="stale"}', values: '0x5 1' }
+      - { series: 'etcd_sync_fleet_role_known{namespace="restarted"}', values: '1 0 0 1x3' }
+    alert_rule_test:
+      - { alertname: EtcdSyncFleetRoleUnknown, eval_time: 4m }
+      - alertname: EtcdSyncFleetRoleUnknown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: stale }
+            exp_annotations:
+              runbook_url: docs/fleet.md#alerts
+              summary: The hub has not known its cluster's role for over 5 minutes.
+              description: >-
+                The hub neither renews tokens nor detects silent agents. Check that the catalog runs and updates the
+                ConfigMap etcd-sync-role.
+      - { alertname: EtcdSyncFleetRoleUnknown, eval_time: 6m }

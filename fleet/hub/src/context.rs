@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 const LEADER: (&str, &str) = ("etcd_sync_fleet_leader", "1 if this replica is the leader");
 const WRITES: (&str, &str) = ("etcd_sync_fleet_writes_allowed", "1 if the cluster's role lets the hub write");
+const ROLE_KNOWN: (&str, &str) = ("etcd_sync_fleet_role_known", "0 if the role of a hub in a pair is missing or stale");
 const CLUSTERS: (&str, &str) = ("etcd_sync_fleet_clusters", "Registered clusters");
 
 /// A handle to the hub's state. Every replica keeps it current, whether or not it leads.
@@ -46,7 +47,7 @@ impl Hub {
             peer: peer.map(Arc::from),
             clusters,
             heartbeats: Arc::default(),
-            metrics: Arc::new(Registry::new("etcd_sync_fleet_build_info", &[LEADER, WRITES, CLUSTERS])),
+            metrics: Arc::new(Registry::new("etcd_sync_fleet_build_info", &[LEADER, WRITES, ROLE_KNOWN, CLUSTERS])),
         }
     }
 
@@ -106,6 +107,11 @@ impl Hub {
     /// Whether the role allows writes to the objects of this cluster.
     pub fn may_write(&self, id: &str) -> bool {
         *self.writable.borrow() || self.is_peer(id)
+    }
+
+    /// Records for the metrics whether the role is known.
+    pub fn set_role_known(&self, is_known: bool) {
+        self.metrics.gauge(ROLE_KNOWN.0, None, is_known.into());
     }
 
     /// The metrics of the process and of this state, in Prometheus' text format.

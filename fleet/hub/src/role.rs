@@ -78,7 +78,9 @@ pub async fn follow(hub: &Hub, args: &RoleArgs) {
             let seen = latest.borrow().clone();
             let allowed = seen.as_ref().is_some_and(|seen| seen.allows_writes(Timestamp::now()));
             hub.writable.send_if_modified(|writable| std::mem::replace(writable, allowed) != allowed);
-            let state = describe(seen.as_ref(), namespace).unwrap_or_else(|problem| problem);
+            let state = describe(seen.as_ref(), namespace);
+            hub.set_role_known(state.is_ok());
+            let state = state.unwrap_or_else(|problem| problem);
             if logged.as_ref() != Some(&state) {
                 info!("{state}; writing {}", if allowed { "all objects" } else { "only cluster-local objects" });
                 logged = Some(state);

@@ -29,6 +29,7 @@ async fn steps(pair: &mut Pair) -> Result<()> {
     pair.primary.api().create(&namespace("shop")).await?;
     faults::write(pair, "first").await?;
     pair.await_tunnel().await?;
+    a_missing_role_appears_in_the_metrics(pair).await?;
     bootstrap_fetches_its_credentials(pair).await.context("bootstrap")?;
     listener::only_the_certificate_of_the_cluster_is_accepted(pair).await.context("certificates")?;
     listener::requests_are_limited(pair).await.context("limits")?;
@@ -52,6 +53,14 @@ async fn steps(pair: &mut Pair) -> Result<()> {
         a_failover_needs_confirmation_but_no_hub(pair).await.context("failover")
     };
     replicating.await.with_context(|| daemon.tail())
+}
+
+/// No catalog runs yet, so the hub serves only its peer.
+async fn a_missing_role_appears_in_the_metrics(pair: &Pair) -> Result<()> {
+    pair.hub.process.wait_line("writing only cluster-local objects", PATIENCE).await?;
+    let (_, metrics) = pair.hub.process.http("/metrics").await?;
+    ensure!(metrics.contains("\netcd_sync_fleet_role_known 0\n"), "{metrics}");
+    Ok(())
 }
 
 /// As in the chart, the Job has only a token. It gets the CAs from the API server, and then checks etcd.
