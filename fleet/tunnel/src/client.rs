@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use common_net::Io;
-use etcd_sync_fleet_core::tunnel::{DIAL_TIMEOUT, STREAMS_MAX, Target};
+use etcd_sync_fleet_core::tunnel::{DIAL_TIMEOUT, STREAMS_MAX, STREAMS_RESERVED, Target};
 use h2::client::SendRequest;
 use http::{Request, StatusCode};
 use tokio::io::DuplexStream;
@@ -51,7 +51,24 @@ impl Client {
 
     /// Asks the agent to connect to a target.
     pub async fn connect(&self, target: &Target) -> Result<Stream, ConnectError> {
+        self.open(target, 0).await
+    }
+
+    /// Like [`connect`](Client::connect), but leaves the reserved streams free.
+    pub async fn connect_unreserved(&self, target: &Target) -> Result<Stream, ConnectError> {
+        self.open(target, STREAMS_RESERVED).await
+    }
+
+    /// Whether the agent answers a ping in time.
+    pub async fn answers_ping(&self) -> bool {
+        self.probe.answers().await
+    }
+
+    async fn open(&self, target: &Target, reserved: usize) -> Result<Stream, ConnectError> {
         let slot = Arc::clone(&self.slots).try_acquire_owned().map_err(|_| ConnectError::TooManyStreams)?;
+        if self.slots.available_permits() < reserved {
+            return Err(ConnectError::TooManyStreams);
+        }
         let request = Request::connect(target.to_string()).body(()).expect("a target is a valid authority");
         let exchange = async {
             let (response, send) = self.requests.clone().ready().await?.send_request(request, false)?;
@@ -71,11 +88,6 @@ impl Client {
                 Err(ConnectError::Unreachable(target.clone(), reason))
             }
         }
-    }
-
-    /// Whether the agent answers a ping in time.
-    pub async fn answers_ping(&self) -> bool {
-        self.probe.answers().await
     }
 }
 

@@ -1,6 +1,8 @@
 //! Failures of tunnels and of requests for streams.
 
-use etcd_sync_fleet_core::tunnel::{DIAL_TIMEOUT, MESSAGE_BYTES_MAX, SILENCE_TIMEOUT, STREAMS_MAX, Target};
+use etcd_sync_fleet_core::tunnel::{
+    DIAL_TIMEOUT, MESSAGE_BYTES_MAX, SILENCE_TIMEOUT, STREAMS_MAX, STREAMS_RESERVED, Target,
+};
 use http::StatusCode;
 use tokio_tungstenite::tungstenite::error::{Error as WebSocketError, ProtocolError};
 
@@ -43,7 +45,10 @@ impl From<WebSocketError> for Closed {
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     /// The tunnel has no free stream.
-    #[error("the tunnel has reached its limit of {STREAMS_MAX} streams; close some connections and try again")]
+    #[error(
+        "the tunnel has reached its limit of {STREAMS_MAX} streams, of which the last {STREAMS_RESERVED} are reserved for \
+         CONNECT; close some connections and try again"
+    )]
     TooManyStreams,
     /// The target is not on the allowlist.
     #[error("the agent does not allow connections to {0}; add it to the agent's --tunnel-allow")]

@@ -1,8 +1,8 @@
 //! The HTTP/2 settings of both ends.
 
 use etcd_sync_fleet_core::tunnel::{
-    BURST, CONNECTION_WINDOW_BYTES, MESSAGE_BYTES_MAX, REQUESTS_PER_SECOND, SILENCE_TIMEOUT, STREAM_WINDOW_BYTES,
-    STREAMS_MAX,
+    BURST_SECONDS, CONNECTION_WINDOW_BYTES, MESSAGE_BYTES_MAX, REQUESTS_PER_SECOND, SILENCE_TIMEOUT,
+    STREAM_WINDOW_BYTES, STREAMS_MAX,
 };
 
 /// The response header in which the agent explains a failed connection.
@@ -17,8 +17,9 @@ pub(crate) const SEND_BUFFER_BYTES: usize = MESSAGE_BYTES_MAX;
 const HEADER_BYTES_MAX: u32 = 4 << 10;
 
 /// Streams that callers can reset while frames are in flight. With its defaults, h2 would take that many for an attack and close
-/// the whole tunnel.
-const RESETS_MAX: usize = STREAMS_MAX + (BURST + REQUESTS_PER_SECOND * SILENCE_TIMEOUT.as_secs() as u32) as usize;
+/// the whole tunnel. The proxy and the CONNECT listener each have the full rate.
+const RESETS_MAX: usize =
+    STREAMS_MAX + 2 * (REQUESTS_PER_SECOND * (BURST_SECONDS + SILENCE_TIMEOUT.as_secs() as u32)) as usize;
 
 /// The two builders have the same methods, but no common trait.
 macro_rules! configure {

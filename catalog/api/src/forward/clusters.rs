@@ -24,6 +24,8 @@ use super::args::ForwardArgs;
 const REQUESTS_PER_SECOND: u32 = 200;
 const BURST: u32 = 400;
 const OPEN_REQUESTS_MAX: usize = 256;
+/// Requests through `--primary-proxy` take the tunnel's streams that are reserved for replication.
+const TUNNELLED_REQUESTS_MAX: usize = 16;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The clusters that the API server can contact.
@@ -61,8 +63,10 @@ impl Forwarder {
 
     /// Sends a request to this path of a feed's cluster.
     pub async fn send(&self, feed: &Feed, path: &str, credentials: Credentials, request: Request) -> Result<Response> {
-        let permit = self.admit(&feed.cluster)?;
         let LiveClusters { local, pedia_clusters, peer_proxy } = &self.clusters;
+        let is_tunnelled = feed.source != Source::Kubernetes && !feed.local && peer_proxy.is_some();
+        let permit =
+            self.admit(&feed.cluster, if is_tunnelled { TUNNELLED_REQUESTS_MAX } else { OPEN_REQUESTS_MAX })?;
         let no_cluster = || Status::unavailable("the catalog has no local cluster; start it with --kubeconfig");
         let (target, proxy) = if feed.source == Source::Kubernetes {
             let pedia_clusters = pedia_clusters.as_ref().ok_or_else(no_cluster)?;
@@ -87,15 +91,14 @@ impl Forwarder {
         }
     }
 
-    fn admit(&self, cluster: &str) -> Result<OwnedSemaphorePermit> {
+    fn admit(&self, cluster: &str, limit: usize) -> Result<OwnedSemaphorePermit> {
         self.rate_limiter.admit(cluster, Instant::now())?;
         let mut open = self.open_requests.lock().unwrap_or_else(PoisonError::into_inner);
-        open.retain(|_, slots| slots.available_permits() < OPEN_REQUESTS_MAX);
-        let slots = open.entry(cluster.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(OPEN_REQUESTS_MAX)));
+        // Each permit holds a reference.
+        open.retain(|_, slots| Arc::strong_count(slots) > 1);
+        let slots = open.entry(cluster.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(limit)));
         Arc::clone(slots).try_acquire_owned().map_err(|_| {
-            Status::unavailable(format!(
-                "this cluster has reached its limit of {OPEN_REQUESTS_MAX} open requests; close some"
-            ))
+            Status::unavailable(format!("this cluster has reached its limit of {limit} open requests; close some"))
         })
     }
 }
@@ -137,10 +140,10 @@ mod tests {
     fn each_cluster_may_have_256_open_requests() {
         let clusters = LiveClusters { local: None, pedia_clusters: None, peer_proxy: None };
         let forwarder = Forwarder::new(ForwardArgs::default(), clusters).unwrap();
-        let mut permits = Vec::from_iter((0..256).map(|_| forwarder.admit("a").unwrap()));
-        assert!(forwarder.admit("a").unwrap_err().to_string().contains("256 open requests"));
-        assert!(forwarder.admit("b").is_ok());
+        let mut permits = Vec::from_iter((0..256).map(|_| forwarder.admit("a", OPEN_REQUESTS_MAX).unwrap()));
+        assert!(forwarder.admit("a", OPEN_REQUESTS_MAX).unwrap_err().to_string().contains("256 open requests"));
+        assert!(forwarder.admit("b", OPEN_REQUESTS_MAX).is_ok());
         permits.pop();
-        assert!(forwarder.admit("a").is_ok());
+        assert!(forwarder.admit("a", OPEN_REQUESTS_MAX).is_ok());
     }
 }

@@ -7,13 +7,16 @@ mod unread;
 
 use std::time::Duration;
 
-pub use rate::{BURST, REQUESTS_PER_SECOND, RateLimit};
+pub use rate::{BURST_SECONDS, REQUESTS_PER_SECOND, RateLimit};
 pub use registry::{Refusal, Registry, TunnelId};
 pub use target::{InvalidTarget, Target};
 pub use unread::{FULL_WINDOW_TIMEOUT, Overflow, STALL_TIMEOUT, UNREAD_BYTES_MAX, Unread, UnreadPolicy};
 
 /// Open streams per tunnel.
 pub const STREAMS_MAX: usize = 256;
+
+/// The last free streams of a tunnel, which only [`Traffic::Connect`] may take.
+pub const STREAMS_RESERVED: usize = 64;
 
 /// The largest WebSocket message.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 10;
@@ -35,3 +38,12 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The time that the agent has to connect to a target.
 pub const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The origin of a request. Each has its own rate limit, so that users of the proxy cannot keep replication from connecting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Traffic {
+    /// The CONNECT listener, which carries replication.
+    Connect,
+    /// The subresource `sockets/proxy`.
+    Proxy,
+}

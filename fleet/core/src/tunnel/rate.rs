@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-/// Sustained proxy and CONNECT requests per cluster.
+/// The highest sustained rate for each cluster and kind of traffic.
 pub const REQUESTS_PER_SECOND: u32 = 200;
 
-/// Requests that an idle cluster may receive at once.
-pub const BURST: u32 = 400;
+/// An idle cluster may receive the requests of this many seconds at once.
+pub const BURST_SECONDS: u32 = 2;
 
 /// A token bucket, stored as the time at which it is full again.
 #[derive(Clone, Copy, Debug, Default)]
@@ -15,11 +15,11 @@ pub struct RateLimit {
 }
 
 impl RateLimit {
-    /// Takes a token if there is one.
-    pub fn admit(&mut self, now: Duration) -> bool {
-        let interval = Duration::from_secs(1) / REQUESTS_PER_SECOND;
+    /// Takes a token if there is one. `per_second` must be positive.
+    pub fn admit(&mut self, now: Duration, per_second: u32) -> bool {
+        let interval = Duration::from_secs(1) / per_second;
         let full_at = self.full_at.max(now) + interval;
-        let admitted = full_at <= now + interval * BURST;
+        let admitted = full_at <= now + interval * per_second * BURST_SECONDS;
         if admitted {
             self.full_at = full_at;
         }
@@ -40,7 +40,8 @@ mod tests {
     fn a_burst_of_400_is_followed_by_200_per_second() {
         let mut limit = RateLimit::default();
         for (second, expected) in [(0, 400), (0, 0), (1, 200), (2, 200), (60, 400)] {
-            assert_eq!((0..1_000).filter(|_| limit.admit(Duration::from_secs(second))).count(), expected);
+            let now = Duration::from_secs(second);
+            assert_eq!((0..1_000).filter(|_| limit.admit(now, REQUESTS_PER_SECOND)).count(), expected);
         }
         assert!(!limit.is_idle(Duration::from_secs(61)) && limit.is_idle(Duration::from_secs(62)));
     }

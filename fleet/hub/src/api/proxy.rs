@@ -6,6 +6,7 @@ use axum::response::Response;
 use common_apiserver::proxy::{Credentials, Outgoing, Target, path_below};
 use common_apiserver::status::{Result, Status, quoted};
 use etcd_sync_fleet_api::ManagedCluster;
+use etcd_sync_fleet_core::tunnel::Traffic;
 
 use super::sockets::Sockets;
 
@@ -21,7 +22,7 @@ pub async fn forward(
     request: Request,
 ) -> Result<Response> {
     let cluster = sockets.cluster(id)?;
-    sockets.tunnels.admit(id)?;
+    sockets.tunnels.admit(id, Traffic::Proxy)?;
     let (mut target, target_segments) = match *segments {
         ["direct", ..] => (api_server(&cluster)?, 1),
         [scheme @ ("https" | "http"), host, ..] => {

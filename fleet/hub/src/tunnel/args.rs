@@ -1,12 +1,13 @@
-//! The flags of the CONNECT listener.
+//! The flags of the tunnels and the CONNECT listener.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::{Result, bail};
-use common_runtime::flags::listen;
+use common_runtime::flags::{listen, number};
+use etcd_sync_fleet_core::tunnel::REQUESTS_PER_SECOND;
 
-/// The flags of the CONNECT listener.
+/// The flags of the tunnels and the CONNECT listener.
 #[derive(Clone, Debug, clap::Args)]
 #[group(skip)]
 #[command(next_help_heading = "Tunnel")]
@@ -33,6 +34,12 @@ pub struct Args {
     /// read again for every connection.
     #[arg(long, value_name = "FILE")]
     connect_client_ca_file: Option<PathBuf>,
+
+    /// Requests per second for each cluster.
+    ///
+    /// Proxy and CONNECT requests are counted separately. A burst may have twice as many.
+    #[arg(long, value_name = "N", default_value_t = REQUESTS_PER_SECOND.into(), value_parser = number(1, REQUESTS_PER_SECOND.into()))]
+    pub(super) max_request_rate: u64,
 }
 
 /// The validated flags.

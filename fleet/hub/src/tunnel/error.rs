@@ -1,6 +1,6 @@
 //! Refusals of tunnels and streams.
 
-use etcd_sync_fleet_core::tunnel::{BURST, InvalidTarget, REQUESTS_PER_SECOND, Refusal};
+use etcd_sync_fleet_core::tunnel::{BURST_SECONDS, InvalidTarget, Refusal};
 use etcd_sync_fleet_tunnel::ConnectError;
 use etcd_sync_fleet_tunnel::handshake::NotATunnel;
 use http::StatusCode;
@@ -20,9 +20,9 @@ pub enum TunnelError {
     /// The cluster with this ID has no tunnel to this replica.
     #[error("the cluster {0:?} has no tunnel; check that its agent runs with --feature-gates=SocketConnection=true")]
     NotConnected(String),
-    /// The cluster receives too many requests.
-    #[error("the cluster's limit of {REQUESTS_PER_SECOND} requests per second, in bursts of {BURST}, is exceeded")]
-    RateLimited,
+    /// The cluster receives more than this many requests per second.
+    #[error("the cluster's limit of {0} requests per second, in bursts of {burst}, is exceeded", burst = .0 * BURST_SECONDS)]
+    RateLimited(u32),
     /// The stream was not opened.
     #[error(transparent)]
     Connect(#[from] ConnectError),
@@ -35,13 +35,13 @@ impl TunnelError {
             TunnelError::Handshake(_) | TunnelError::Target(_) => StatusCode::BAD_REQUEST,
             TunnelError::Refused(Refusal::Occupied) => StatusCode::CONFLICT,
             TunnelError::Refused(Refusal::NotLeader) | TunnelError::NotConnected(_) => StatusCode::SERVICE_UNAVAILABLE,
-            TunnelError::RateLimited => StatusCode::TOO_MANY_REQUESTS,
+            TunnelError::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
             TunnelError::Connect(error) => error.status(),
         }
     }
 
     /// The seconds for the `Retry-After` header.
     pub fn retry_after(&self) -> Option<u64> {
-        matches!(self, TunnelError::RateLimited).then_some(1)
+        matches!(self, TunnelError::RateLimited(_)).then_some(1)
     }
 }

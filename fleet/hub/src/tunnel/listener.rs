@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
 use common_http::{ClientAuthorities, Handshake, Limits, Peer, ServerCertificate};
 use common_runtime::{Shutdown, pem};
+use etcd_sync_fleet_core::tunnel::Traffic;
 use http::header::{ALLOW, RETRY_AFTER};
 use http::{Method, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -71,9 +72,9 @@ async fn authenticate(peer: &Peer, client_ca: PathBuf) -> Result<String, (Status
 }
 
 async fn connect(tunnels: &Tunnels, cluster: String, request: Request) -> Result<(), TunnelError> {
-    tunnels.admit(&cluster)?;
+    tunnels.admit(&cluster, Traffic::Connect)?;
     let target = request.uri().to_string();
-    let stream = tunnels.connect(&cluster, &target).await?;
+    let stream = tunnels.connect_reserved(&cluster, &target).await?;
     let upgrade = hyper::upgrade::on(request);
     tokio::spawn(async move {
         let Ok(client) = upgrade.await else { return };

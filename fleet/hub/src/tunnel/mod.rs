@@ -15,6 +15,7 @@ use crate::context::Hub;
 
 /// Runs on every replica until the shutdown.
 pub async fn serve(args: Args, hub: Hub, tunnels: Tunnels, mut shutdown: Shutdown) -> Result<()> {
+    tunnels.set_request_rate(args.max_request_rate as u32);
     let listen = async {
         let Some(settings) = args.listener()? else {
             shutdown.requested().await;

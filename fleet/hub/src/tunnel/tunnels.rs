@@ -7,7 +7,7 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use etcd_sync_fleet_core::tunnel::{RateLimit, Registry, TunnelId};
+use etcd_sync_fleet_core::tunnel::{REQUESTS_PER_SECOND, RateLimit, Registry, Traffic, TunnelId};
 use etcd_sync_fleet_tunnel::{Buffers, Client, ConnectError, Connection, Stream, handshake};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
@@ -29,7 +29,8 @@ pub struct Tunnels {
 impl Tunnels {
     /// No tunnels. They are accepted while [`serve`](super::serve) runs and this replica leads.
     pub fn new(hub: Hub) -> Tunnels {
-        Tunnels { hub, started: Instant::now(), buffers: Buffers::start(), state: Arc::default() }
+        let state = State { registry: Registry::default(), rates: HashMap::new(), per_second: REQUESTS_PER_SECOND };
+        Tunnels { hub, started: Instant::now(), buffers: Buffers::start(), state: Arc::new(Mutex::new(state)) }
     }
 
     /// Answers an agent's upgrade request. The caller has checked that `user` is the cluster's service account, and the tunnel is
@@ -42,18 +43,20 @@ impl Tunnels {
         };
         let (client, connection) = Client::new(&self.buffers).await.map_err(|_| ConnectError::Closed)?;
         let (_open, removed) = oneshot::channel();
-        let id = self.state().registry.insert(cluster_id, silent, Tunnel { client, _open })?;
+        let id = self.state().registry.insert(cluster_id, silent, Tunnel { _open, client })?;
         let (tunnels, cluster, user) = (self.clone(), cluster_id.to_owned(), user.to_owned());
         let upgrade = hyper::upgrade::on(request);
         tokio::spawn(async move {
             info!(cluster, "tunnel opened");
             let reason = tokio::select! {
-                reason = run(connection, upgrade) => reason,
+                // A removal also ends an idle connection, which would hide the reason.
+                biased;
                 () = tunnels.hub.revoked(&cluster, &user) => "the cluster was deleted, or has a new key".into(),
                 _ = removed => match tunnels.hub.is_leader() {
                     true => "a new tunnel replaced it".into(),
                     false => "this replica is no longer the leader".into(),
                 },
+                reason = run(connection, upgrade) => reason,
             };
             tunnels.state().registry.remove(&cluster, id);
             info!(cluster, reason, "tunnel closed");
@@ -62,25 +65,34 @@ impl Tunnels {
     }
 
     /// Counts one request of an authenticated caller against the cluster's rate limit.
-    pub fn admit(&self, cluster_id: &str) -> Result<(), TunnelError> {
-        let rates = &mut self.state().rates;
-        let now = self.started.elapsed();
-        if !rates.contains_key(cluster_id) {
+    pub fn admit(&self, cluster_id: &str, traffic: Traffic) -> Result<(), TunnelError> {
+        let State { rates, per_second, .. } = &mut *self.state();
+        let (key, now) = ((cluster_id.to_owned(), traffic), self.started.elapsed());
+        if !rates.contains_key(&key) {
             rates.retain(|_, rate| !rate.is_idle(now));
         }
-        if rates.entry(cluster_id.to_owned()).or_default().admit(now) { Ok(()) } else { Err(TunnelError::RateLimited) }
+        rates.entry(key).or_default().admit(now, *per_second).then_some(()).ok_or(TunnelError::RateLimited(*per_second))
     }
 
-    /// Opens a stream to `host:port` in a cluster.
+    /// Opens a stream to `host:port` in a cluster, unless only the reserved streams are free.
     pub async fn connect(&self, cluster_id: &str, target: &str) -> Result<Stream, TunnelError> {
         let target = target.parse()?;
-        let (_, client) = self.current(cluster_id).ok_or_else(|| TunnelError::NotConnected(cluster_id.to_owned()))?;
-        Ok(client.connect(&target).await?)
+        Ok(self.client(cluster_id)?.connect_unreserved(&target).await?)
     }
 
     /// Whether a cluster has a tunnel to this replica.
     pub fn is_connected(&self, cluster_id: &str) -> bool {
         self.state().registry.get(cluster_id).is_some()
+    }
+
+    /// Opens a stream for the CONNECT listener, which may use the reserved streams.
+    pub(super) async fn connect_reserved(&self, cluster_id: &str, target: &str) -> Result<Stream, TunnelError> {
+        let target = target.parse()?;
+        Ok(self.client(cluster_id)?.connect(&target).await?)
+    }
+
+    pub(super) fn set_request_rate(&self, per_second: u32) {
+        self.state().per_second = per_second;
     }
 
     /// Closes all tunnels whenever this replica loses its Lease.
@@ -93,6 +105,11 @@ impl Tunnels {
         }
     }
 
+    fn client(&self, cluster_id: &str) -> Result<Client, TunnelError> {
+        let (_, client) = self.current(cluster_id).ok_or_else(|| TunnelError::NotConnected(cluster_id.to_owned()))?;
+        Ok(client)
+    }
+
     fn current(&self, cluster_id: &str) -> Option<(TunnelId, Client)> {
         self.state().registry.get(cluster_id).map(|(id, tunnel)| (id, tunnel.client.clone()))
     }
@@ -102,16 +119,16 @@ impl Tunnels {
     }
 }
 
-#[derive(Default)]
 struct State {
     registry: Registry<Tunnel>,
-    rates: HashMap<String, RateLimit>,
+    rates: HashMap<(String, Traffic), RateLimit>,
+    per_second: u32,
 }
 
 struct Tunnel {
-    client: Client,
-    /// Dropping this closes the WebSocket.
+    /// Dropping this closes the WebSocket. It must be dropped before the client.
     _open: oneshot::Sender<()>,
+    client: Client,
 }
 
 /// Runs a tunnel, and returns the reason for its end.

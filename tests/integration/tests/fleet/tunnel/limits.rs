@@ -25,6 +25,16 @@ async fn a_tunnel_has_256_streams() -> Result<()> {
 }
 
 #[tokio::test]
+async fn the_last_64_streams_are_reserved() -> Result<()> {
+    let ends = Ends::start().await?;
+    let _proxied = try_join_all((0..192).map(|_| ends.client.connect_unreserved(&ends.target))).await?;
+    let refusal = ends.client.connect_unreserved(&ends.target).await.err();
+    ensure!(refusal.is_some_and(|error| error.status() == 503 && error.to_string().contains("64 are reserved")));
+    try_join_all((0..64).map(|_| ends.client.connect(&ends.target))).await?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn cancelled_requests_keep_the_tunnel_open() -> Result<()> {
     let ends = Ends::start().await?;
     let (mut stream, mut server) = ends.open().await?;

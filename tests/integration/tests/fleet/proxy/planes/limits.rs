@@ -1,13 +1,12 @@
 //! Limits and bad input. Requests go to the hub's own port where the parent's API server would change or refuse them.
 
 use anyhow::{Context, Result, ensure};
+use common_net::Proxy;
 use etcd_sync_harness::exact::PATIENCE;
-use etcd_sync_harness::fleet::SOCKETS;
-use futures_util::{StreamExt, stream};
-use http_body_util::BodyExt;
+use etcd_sync_harness::fleet::{ConnectListener, SOCKETS};
 use serde_json::{Value, json};
 
-use crate::proxy::client::Client;
+use crate::proxy::client::{Client, expect};
 use crate::proxy::fixture::{Fixture, POD};
 use crate::proxy::web::Web;
 
@@ -51,7 +50,7 @@ pub async fn headers_may_have_64_kib(fixture: &Fixture) -> Result<()> {
     padded(&proxy, fitting + 1).expect(POD, 431, "has 65537 bytes").await.map(drop)
 }
 
-/// Requests without a target count too, and are cheap enough to exceed the rate on a busy machine.
+/// A second replica has a rate that any machine exceeds. Requests without a target count too.
 pub async fn each_cluster_has_its_own_rate_limit(fixture: &Fixture) -> Result<()> {
     const ID: &str = "00000000-0000-4000-8000-000000000001";
     let cluster = json!({
@@ -59,30 +58,36 @@ pub async fn each_cluster_has_its_own_rate_limit(fixture: &Fixture) -> Result<()
         "metadata": {"namespace": "default", "name": "busy"}, "spec": {"clusterId": ID, "syncMode": "Pull"},
     });
     fixture.site.api().create(&cluster).await?;
-    let busy = at_hub(fixture, ID)?;
+    let listener = ConnectListener::new([127, 0, 0, 1].into())?;
+    let flags = [listener.hub_flags(), vec!["--max-request-rate=1".into()]].concat();
+    let replica = fixture.site.start_hub(&Vec::from_iter(flags.iter().map(String::as_str))).await?;
+    replica.process.wait_line("serving CONNECT requests", PATIENCE).await?;
+    let client = Client::new(&format!("127.0.0.1:{}", replica.secure_port()), None)?.with_token(&fixture.operator);
+    let [busy, other] = [ID, &fixture.child.id].map(|id| client.below(&format!("{SOCKETS}/{id}/proxy")));
     let is_known = || async { busy.expect("/direct/api", 503, "status.apiserverURL").await.map(|_| None) };
-    fixture.hub.await_until("the hub knows the cluster", is_known).await?;
+    replica.await_until("the hub knows the cluster", is_known).await?;
 
-    let (mut admitted, mut refusal, start) = (1, None, std::time::Instant::now());
-    while refusal.is_none() {
+    let (mut admitted, start) = (1, std::time::Instant::now());
+    let refusal = loop {
         ensure!(start.elapsed() < PATIENCE, "{admitted} requests were admitted");
-        let requests = stream::iter(0..200).map(|_| async {
-            let (head, body) = busy.send("GET", "", "").await?.into_parts();
-            anyhow::Ok((head, body.collect().await?.to_bytes()))
-        });
-        for response in requests.buffer_unordered(16).collect::<Vec<_>>().await {
-            match response? {
-                (head, _) if head.status == 400 => admitted += 1,
-                other => refusal = Some(other),
-            }
+        match busy.send("GET", "", "").await? {
+            response if response.status() == 400 => admitted += 1,
+            response => break response,
         }
+    };
+    let retry_after = refusal.headers().get("retry-after").cloned();
+    expect(refusal, 429, "per second, in bursts of 2,").await?;
+    ensure!(admitted >= 2 && retry_after.is_some_and(|seconds| seconds == "1"), "{admitted} requests were admitted");
+
+    // Another cluster, and CONNECT requests for the busy one, still have their whole burst.
+    let url = format!("https://{}", listener.address).parse()?;
+    let connect = Proxy { url, cacert: Some(listener.ca_file()), identity: Some(listener.identity(ID)?) };
+    for _ in 0..2 {
+        other.expect("", 400, "HOST:PORT").await?;
+        let error = connect.connect("localhost", 1).await.err().context("the cluster has a tunnel")?;
+        ensure!(error.to_string().contains("has no tunnel"), "{error}");
     }
-    let (head, body) = refusal.context("no request was refused")?;
-    eprintln!("{admitted} requests were admitted in {:?}", start.elapsed());
-    ensure!(admitted >= 400, "only {admitted} requests were admitted");
-    ensure!(head.status == 429 && head.headers["retry-after"] == "1", "{head:?}");
-    ensure!(str::from_utf8(&body)?.contains("200 requests per second"), "{body:?}");
-    fixture.proxy("direct")?.with_child_token(&fixture.member).expect(POD, 200, "Running").await.map(drop)
+    replica.stop().await
 }
 
 fn at_hub(fixture: &Fixture, id: &str) -> Result<Client> {

@@ -6,6 +6,8 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use common_net::Proxy;
 use common_runtime::pem;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::fleet::ConnectListener;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, split};
 use tokio::net::TcpStream;
@@ -46,31 +48,38 @@ pub async fn requests_are_limited(pair: &Pair) -> Result<()> {
     };
     let no_port = "CONNECT localhost HTTP/1.1\r\nconnection: close\r\n\r\n".to_owned();
     for (request, status) in [(padded(64 << 10), 405), (padded((64 << 10) + 1), 431), (no_port, 400)] {
-        let response = exchange(pair, &pair.cluster_id, &request).await?;
+        let response = exchange(&pair.listener, &pair.cluster_id, &request).await?;
         ensure!(response.starts_with(&format!("HTTP/1.1 {status}")), "expected {status}: {response}");
     }
 
-    let (requests, began) = ("CONNECT localhost:1 HTTP/1.1\r\n\r\n".repeat(1_500) + &padded(100), Instant::now());
-    let responses = exchange(pair, "a-busy-cluster", &requests).await?;
-    let allowed = 400 + began.elapsed().as_millis() as usize / 5;
+    // A second replica has a low rate and no tunnels, so it answers the admitted requests with 503.
+    let listener = ConnectListener::new([127, 0, 0, 1].into())?;
+    let flags = [listener.hub_flags(), vec!["--max-request-rate=1".into(), "--role-from=configmap".into()]].concat();
+    let replica = pair.standby.start_hub(&Vec::from_iter(flags.iter().map(String::as_str))).await?;
+    replica.process.wait_line("serving CONNECT requests", PATIENCE).await?;
+    let requests = |count| "CONNECT localhost:1 HTTP/1.1\r\n\r\n".repeat(count) + &padded(100);
+    let began = Instant::now();
+    let responses = exchange(&listener, "a-busy-cluster", &requests(200)).await?;
+    let allowed = 2 + began.elapsed().as_secs() as usize;
     let [admitted, limited, delayed, explained] =
-        ["HTTP/1.1 503", "HTTP/1.1 429", "retry-after: 1", "200 requests per second"]
+        ["HTTP/1.1 503", "HTTP/1.1 429", "retry-after: 1", "per second, in bursts of 2,"]
             .map(|text| responses.matches(text).count());
-    println!("{admitted} requests were admitted, and {limited} limited");
-    ensure!((400..=allowed).contains(&admitted) && [limited, delayed, explained] == [1_500 - admitted; 3]);
-    pair.proxy()?.connect(&pair.vip.address().to_string(), 2379).await?;
-    Ok(())
+    ensure!((2..=allowed).contains(&admitted) && limited > 0, "{admitted} were admitted, and {limited} limited");
+    ensure!([limited, delayed, explained] == [200 - admitted; 3], "{responses}");
+    let responses = exchange(&listener, OTHER_CLUSTER, &requests(2)).await?;
+    ensure!(responses.matches("HTTP/1.1 503").count() == 2, "{responses}");
+    replica.stop().await
 }
 
 /// Sends raw requests with a cluster's certificate, and reads until the hub closes the connection.
-async fn exchange(pair: &Pair, cluster_id: &str, requests: &str) -> Result<String> {
-    let ((cert, key), mut roots) = (pair.listener.identity(cluster_id)?, RootCertStore::empty());
-    roots.add_parsable_certificates(pem::certificates(&pem::read(&pair.listener.ca_file())?)?);
+async fn exchange(listener: &ConnectListener, cluster_id: &str, requests: &str) -> Result<String> {
+    let ((cert, key), mut roots) = (listener.identity(cluster_id)?, RootCertStore::empty());
+    roots.add_parsable_certificates(pem::certificates(&pem::read(&listener.ca_file())?)?);
     let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_client_cert_resolver(pem::identity(pem::certificates(&pem::read(&cert)?)?, &pem::read(&key)?)?);
-    let address = pair.listener.address;
+    let address = listener.address;
     let stream = TlsConnector::from(Arc::new(config)).connect(address.ip().into(), TcpStream::connect(address).await?);
     let ((mut read, mut write), mut responses) = (split(stream.await?), Vec::new());
     let send = async {
