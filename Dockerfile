@@ -5,8 +5,6 @@ ARG TARGETARCH
 COPY target/static/$TARGETARCH/etcd-sync /usr/local/bin/
 COPY target/static/$TARGETARCH/etcd-sync-monitor /usr/local/bin/
 COPY target/static/$TARGETARCH/etcd-sync-catalog /usr/local/bin/
-COPY target/static/$TARGETARCH/etcd-sync-hub /usr/local/bin/
-COPY target/static/$TARGETARCH/etcd-sync-agent /usr/local/bin/
 COPY target/static/$TARGETARCH/ca-certificates.crt /etc/ssl/certs/
 ENV PATH=/usr/local/bin
 USER 65532:65532

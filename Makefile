@@ -42,12 +42,13 @@ build-catalog: require-rust
 	cargo build --locked --release -p etcd-sync-catalog
 
 .PHONY: static
-static: require-rust ## Build the files of the image into target/static, for scripts/publish
+static: require-rust ## Build the files of the images into target/static, for scripts/publish
 	@scripts/require musl-gcc
 	rustup target add $(MUSL)
 	cargo build --locked --release --target $(MUSL) $(PROGRAMS:%=-p %)
 	install -D -t $(STATIC) $(PROGRAMS:%="$${CARGO_TARGET_DIR:-target}"/$(MUSL)/release/%)
 	install -m 0644 /etc/ssl/certs/ca-certificates.crt $(STATIC)
+	scripts/dist/helm $(STATIC)
 
 # The generator of completions and man pages uses the profile and the target of `static`, to reuse its compiled crates.
 .PHONY: dist

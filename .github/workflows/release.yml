@@ -35,7 +35,9 @@ jobs:
         run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: make static
       - name: The programs start without any library, as in the image
-        run: xargs -I PROGRAM sudo chroot "$STATIC" /PROGRAM --version <packaging/programs.txt
+        run: |
+          xargs -I PROGRAM sudo chroot "$STATIC" /PROGRAM --version <packaging/programs.txt
+          sudo chroot "$STATIC" /helm version
       - name: Bills of materials
         run: |
           cargo install --locked cargo-cyclonedx@0.5.9
