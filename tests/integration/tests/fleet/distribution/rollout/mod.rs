@@ -1,0 +1,3 @@
+//! The shipped files that install the agent through Cluster API, and then the synchronizer through a Subscription.
+
+mod planes;

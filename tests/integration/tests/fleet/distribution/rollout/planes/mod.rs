@@ -1,0 +1,37 @@
+//! One parent is also the management cluster, and the primary of three standbys.
+
+mod cluster_api;
+mod example;
+mod node;
+mod primary;
+mod standby;
+
+use anyhow::{Context, Result};
+use futures_util::future::try_join_all;
+
+use self::node::Pods;
+use self::primary::Primary;
+use self::standby::Standby;
+
+/// Further flags of each standby's agent.
+const MODES: [&[&str]; 3] = [&[], &["--cluster-sync-mode=Push", "--feature-gates=AppPusher=true"], &[]];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_clusters_register_through_cluster_api_and_get_the_chart() -> Result<()> {
+    roll_out(Pods::AgentAndHook).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
+async fn three_standbys_replicate_after_the_installation_and_the_upgrade() -> Result<()> {
+    roll_out(Pods::All).await
+}
+
+async fn roll_out(pods: Pods) -> Result<()> {
+    let mut primary = Primary::start().await?;
+    let contents = cluster_api::the_set_appears_in_both_versions(&mut primary.parent).await?;
+    let standbys = (0..).zip(MODES).map(|(index, flags)| Standby::start(&primary, index, pods, &contents, flags));
+    let standbys = try_join_all(standbys).await?;
+    let logs = || standbys.iter().map(Standby::logs).collect::<String>();
+    example::installs_upgrades_and_uninstalls(&primary, &standbys, pods).await.with_context(logs)
+}
