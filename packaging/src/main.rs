@@ -15,6 +15,7 @@ fn main() -> std::io::Result<()> {
         ("etcd-sync-catalog", etcd_sync_catalog::command_line()),
         ("etcd-sync-hub", etcd_sync_hub::command_line()),
         ("etcd-sync-agent", etcd_sync_agent::command_line()),
+        ("kubectl-clusternet", kubectl_clusternet::command_line()),
     ];
     for (name, command) in programs {
         for shell in [Shell::Bash, Shell::Fish, Shell::Zsh] {

@@ -174,7 +174,10 @@ fn fleet_page() -> String {
     for command in hub.get_subcommands() {
         page += &command_text(&format!("etcd-sync-hub {}", command.get_name()), command, &rows(command), &[]);
     }
-    page + "\n## Agent\n" + &command_text("etcd-sync-agent", &agent, &rows(&agent), &[])
+    page += &format!("\n## Agent\n{}", command_text("etcd-sync-agent", &agent, &rows(&agent), &[]));
+    page += "\n## Plugin\n\nThe plugin reads its flags only from the command line, and passes all others to kubectl.\n";
+    let plugin = kubectl_clusternet::command_line();
+    page + &command_text("kubectl clusternet", &plugin, &rows(&plugin), &[])
 }
 
 /// The section of a command, or those of its subcommands. The rows of shared groups go to `shared`.
