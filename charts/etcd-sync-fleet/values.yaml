@@ -36,12 +36,17 @@ hub:
   tokenSecret: ""
   # Who may connect to the page and the metrics, as peers of a NetworkPolicy. Empty: everybody.
   allowFrom: []
-  featureGates: {SocketConnection: true}
+  # Secret whose key `kubeconfig` is for a Cluster API management cluster, which then installs the agent in its clusters.
+  clusterAPISecret: ""
+  # Deployer distributes Subscriptions, and lets the hub read and write all Secrets.
+  # ShadowAPI serves `kubectl clusternet`, and lets the hub create the objects that it validates, including any role.
+  featureGates: {SocketConnection: true, Deployer: true, ShadowAPI: true}
   # Any further flag, without the dashes. See etcd-sync-hub --help.
   config: {}
   resources:
     requests: {cpu: 50m, memory: 64Mi}
-    limits: {memory: 1Gi}
+    # The limit includes up to eight Helm processes and their files.
+    limits: {memory: 2Gi}
   priorityClassName: ""
 
 # Access to the children through the hub. Every caller also needs credentials for the child.
@@ -65,7 +70,28 @@ agent:
   # The name and labels of the ManagedCluster. Empty: a generated name.
   clusterName: ""
   clusterLabels: {}
+  # With Push or Dual and the feature gate AppPusher, the hub deploys to this cluster. Otherwise the agent does.
   syncMode: Pull
+  # The cluster-wide rights with which the parent's Subscriptions are deployed. The default installs the etcd-sync chart.
+  # WARNING: it can grant any right, so the parent fully controls this cluster. Set [] if the parent must deploy nothing.
+  deployerRules:
+    - apiGroups: [""]
+      resources: [namespaces, configmaps, secrets, services, serviceaccounts]
+      verbs: &manage [get, list, watch, create, update, patch, delete]
+    - {apiGroups: [apps], resources: [deployments], verbs: *manage}
+    - {apiGroups: [batch], resources: [jobs, cronjobs], verbs: *manage}
+    - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: *manage}
+    - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: *manage}
+    - {apiGroups: [cert-manager.io], resources: [certificates], verbs: *manage}
+    - {apiGroups: [monitoring.coreos.com], resources: [prometheusrules, servicemonitors], verbs: *manage}
+    - apiGroups: [rbac.authorization.k8s.io]
+      resources: [roles, rolebindings, clusterroles, clusterrolebindings]
+      verbs: *manage
+    - {apiGroups: [rbac.authorization.k8s.io], resources: [roles, clusterroles], verbs: [bind, escalate]}
+    # Helm reads these while it waits, and after a hook.
+    - {apiGroups: [""], resources: [pods/log], verbs: [get]}
+    - {apiGroups: [""], resources: [pods], verbs: [get, list, watch]}
+    - {apiGroups: [apps], resources: [replicasets], verbs: [get, list, watch]}
   # This cluster's etcd endpoints, which the hub may then reach through the tunnel.
   etcdEndpoints: []
   # In a standby: the monitor from which the agent reports the Link.
@@ -83,7 +109,8 @@ agent:
   config: {}
   resources:
     requests: {cpu: 20m, memory: 32Mi}
-    limits: {memory: 256Mi}
+    # The limit includes one Helm process and its files.
+    limits: {memory: 768Mi}
   priorityClassName: ""
 
 crds:
@@ -103,7 +130,8 @@ global:
     address: ""
   images:
     etcdSync:
-      repository: etcd-sync
+      # This image has the hub, the agent and Helm.
+      repository: etcd-sync-fleet
       tag: 0.1.0
       digest: ""
   imagePullSecrets: []

@@ -5,6 +5,8 @@ hub:
   pair: {namespace: cpaas-system, peerClusterID: 3f2b8c1e-5d4a-4e6f-9a7b-0c1d2e3f4a5b}
   connect: {enabled: true}
   tokenSecret: hub-token
+  clusterAPISecret: management-cluster
+  featureGates: {MultiClusterService: true}
   allowFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
   config: {allowed-host: [fleet.example.com, hub.example.com]}
   priorityClassName: system-cluster-critical
@@ -19,6 +21,7 @@ agent:
   clusterName: site-b
   clusterLabels: {region: north, tier: "1"}
   syncMode: Dual
+  featureGates: {AppPusher: true, MultiClusterService: true}
   etcdEndpoints: ["https://192.0.2.21:2379", "https://192.0.2.22:2379"]
   monitor:
     url: https://etcd-sync-monitor.cpaas-system.svc

@@ -3,7 +3,10 @@ The templates named etcd-sync.* are those of the synchronizer's chart: _synchron
 The templates below take a program: (dict "root" . "app" "etcd-sync-hub" "values" .Values.hub), with further keys where stated.
 */}}
 
-{{/* The metadata of an object. Further keys: name (default: the program's), namespace (default: the release's; "" for none). */}}
+{{/*
+The metadata of an object. Further keys: name (default: the program's), namespace (default: the release's; "" for none), and
+clusterLocal (true for an object in a synchronized namespace that must not be copied).
+*/}}
 {{- define "fleet.metadata" -}}
 metadata:
   name: {{ .name | default .app }}
@@ -12,6 +15,9 @@ metadata:
   {{- end }}
   labels:
     {{- include "etcd-sync.labels" . | nindent 4 }}
+    {{- if .clusterLocal }}
+    fleet.etcd-sync.io/cluster-local: "true"
+    {{- end }}
 {{- end }}
 
 {{/* A binding, and a role whose rules must follow. Further keys: those of fleet.metadata, and subjects (default: the program's account). */}}
@@ -130,10 +136,16 @@ spec:
           {{- end }}
           securityContext:
             {{- include "etcd-sync.containerSecurity" .root | nindent 12 }}
-      {{- with $files }}
           volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            {{- if $files }}
             - {name: files, mountPath: /etc/etcd-sync, readOnly: true}
+            {{- end }}
       volumes:
+        # Helm's files include credentials, so they stay in memory.
+        - name: tmp
+          emptyDir: {medium: Memory, sizeLimit: 512Mi}
+      {{- with $files }}
         - name: files
           projected:
             defaultMode: 288 # 0440

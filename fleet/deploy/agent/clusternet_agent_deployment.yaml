@@ -72,7 +72,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: etcd-sync-agent
-          image: "etcd-sync:0.1.0"
+          image: "etcd-sync-fleet:0.1.0"
           imagePullPolicy: IfNotPresent
           command: [/usr/local/bin/etcd-sync-agent]
           args:
@@ -98,7 +98,7 @@ spec:
             timeoutSeconds: 5
           resources:
             limits:
-              memory: 256Mi
+              memory: 768Mi
             requests:
               cpu: 20m
               memory: 32Mi
@@ -106,6 +106,12 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        # Helm's files include credentials, so they stay in memory.
+        - name: tmp
+          emptyDir: {medium: Memory, sizeLimit: 512Mi}
       tolerations:
         - key: node-role.kubernetes.io/control-plane
           operator: Exists

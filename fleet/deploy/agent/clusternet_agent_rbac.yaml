@@ -11,6 +11,18 @@ metadata:
     app.kubernetes.io/component: etcd-sync-agent
     app.kubernetes.io/version: "0.1.0"
 ---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: etcd-sync-deployer
+  namespace: "clusternet-system"
+  labels:
+    app: etcd-sync-deployer
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-deployer
+    app.kubernetes.io/version: "0.1.0"
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -26,6 +38,30 @@ rules:
   - {apiGroups: [networking.k8s.io], resources: [servicecidrs], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: etcd-sync-deployer-clusternet-system
+  labels:
+    app: etcd-sync-deployer
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-deployer
+    app.kubernetes.io/version: "0.1.0"
+rules:
+  - {"apiGroups":[""],"resources":["namespaces","configmaps","secrets","services","serviceaccounts"],"verbs":["get","list","watch","create","update","patch","delete"]}
+  - {"apiGroups":["apps"],"resources":["deployments"],"verbs":["get","list","watch","create","update","patch","delete"]}
+  - {"apiGroups":["batch"],"resources":["jobs","cronjobs"],"verbs":["get","list","watch","create","update","patch","delete"]}
+  - {"apiGroups":["networking.k8s.io"],"resources":["networkpolicies"],"verbs":["get","list","watch","create","update","patch","delete"]}
+  - {"apiGroups":["policy"],"resources":["poddisruptionbudgets"],"verbs":["get","list","watch","create","update","patch","delete"]}
+  - {"apiGroups":["cert-manager.io"],"resources":["certificates"],"verbs":["get","list","watch","create","update","patch","delete"]}
+  - {"apiGroups":["monitoring.coreos.com"],"resources":["prometheusrules","servicemonitors"],"verbs":["get","list","watch","create","update","patch","delete"]}
+  - {"apiGroups":["rbac.authorization.k8s.io"],"resources":["roles","rolebindings","clusterroles","clusterrolebindings"],"verbs":["get","list","watch","create","update","patch","delete"]}
+  - {"apiGroups":["rbac.authorization.k8s.io"],"resources":["roles","clusterroles"],"verbs":["bind","escalate"]}
+  - {"apiGroups":[""],"resources":["pods/log"],"verbs":["get"]}
+  - {"apiGroups":[""],"resources":["pods"],"verbs":["get","list","watch"]}
+  - {"apiGroups":["apps"],"resources":["replicasets"],"verbs":["get","list","watch"]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: etcd-sync-agent-clusternet-system
@@ -39,6 +75,22 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "etcd-sy
 subjects:
   - kind: ServiceAccount
     name: etcd-sync-agent
+    namespace: clusternet-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: etcd-sync-deployer-clusternet-system
+  labels:
+    app: etcd-sync-deployer
+    app.kubernetes.io/name: etcd-sync
+    app.kubernetes.io/instance: etcd-sync-fleet
+    app.kubernetes.io/component: etcd-sync-deployer
+    app.kubernetes.io/version: "0.1.0"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "etcd-sync-deployer-clusternet-system"}
+subjects:
+  - kind: ServiceAccount
+    name: etcd-sync-deployer
     namespace: clusternet-system
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -59,6 +111,7 @@ rules:
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [etcd-sync-agent-key, parent-cluster], verbs: [get, patch]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [clusternet-agent-cluster-registration], verbs: [get]}
+  - {apiGroups: [""], resources: [serviceaccounts/token], resourceNames: [etcd-sync-deployer], verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -73,12 +73,12 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: etcd-sync-hub
-          image: "etcd-sync:0.1.0"
+          image: "etcd-sync-fleet:0.1.0"
           imagePullPolicy: IfNotPresent
           command: [/usr/local/bin/etcd-sync-hub]
           args:
             - "--approval=auto"
-            - "--feature-gates=SocketConnection=true"
+            - "--feature-gates=Deployer=true,ShadowAPI=true,SocketConnection=true"
             - "--leader-elect-resource-namespace=clusternet-system"
             - "--role-from=none"
             - "--secure-port=8443"
@@ -102,7 +102,7 @@ spec:
             timeoutSeconds: 5
           resources:
             limits:
-              memory: 1Gi
+              memory: 2Gi
             requests:
               cpu: 50m
               memory: 64Mi
@@ -110,6 +110,12 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        # Helm's files include credentials, so they stay in memory.
+        - name: tmp
+          emptyDir: {medium: Memory, sizeLimit: 512Mi}
       tolerations:
         - key: node-role.kubernetes.io/control-plane
           operator: Exists

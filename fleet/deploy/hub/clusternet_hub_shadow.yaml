@@ -47,6 +47,7 @@ metadata:
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
     app.kubernetes.io/version: "0.1.0"
+    fleet.etcd-sync.io/cluster-local: "true"
 rules:
   - {apiGroups: [apps.clusternet.io], resources: [manifests], verbs: [get, list, watch, create, update, delete]}
   # Validation. A dry run needs the same permissions as a real request.
@@ -63,6 +64,7 @@ metadata:
     app.kubernetes.io/instance: etcd-sync-fleet
     app.kubernetes.io/component: etcd-sync-hub
     app.kubernetes.io/version: "0.1.0"
+    fleet.etcd-sync.io/cluster-local: "true"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "etcd-sync-hub-shadow"}
 subjects:
   - kind: ServiceAccount

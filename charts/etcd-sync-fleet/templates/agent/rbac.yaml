@@ -13,6 +13,7 @@ rules:
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [etcd-sync-agent-key, parent-cluster], verbs: [get, patch]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [clusternet-agent-cluster-registration], verbs: [get]}
+  - {apiGroups: [""], resources: [serviceaccounts/token], resourceNames: [etcd-sync-deployer], verbs: [create]}
 {{ include "fleet.role" (merge (dict "name" $name "namespace" "kube-system") $agent) }}
 rules:
   # The flags of the control plane's pods have the cluster's address ranges.
@@ -21,4 +22,26 @@ rules:
 rules:
   - {apiGroups: [""], resources: [nodes], verbs: [list]}
   - {apiGroups: [networking.k8s.io], resources: [servicecidrs], verbs: [get]}
+  {{- if .Values.agent.featureGates.MultiClusterService }}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports], verbs: [list, watch]}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports/status], verbs: [patch]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  - {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}
+  {{- end }}
+{{- $deployer := dict "root" . "app" "etcd-sync-deployer" }}
+---
+apiVersion: v1
+kind: ServiceAccount
+{{ include "fleet.metadata" $deployer }}
+{{- with .Values.agent.deployerRules }}
+{{ include "fleet.role" (merge (dict "name" (printf "etcd-sync-deployer-%s" $.Release.Namespace) "namespace" "") $deployer) }}
+rules:
+  {{- range . }}
+  - {{ toJson . }}
+  {{- end }}
+  {{- if $.Values.agent.featureGates.MultiClusterService }}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [get, create, patch, delete]}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceexports], verbs: [get, create, patch, delete]}
+  {{- end }}
+{{- end }}
 {{- end }}

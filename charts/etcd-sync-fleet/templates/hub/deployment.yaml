@@ -15,6 +15,7 @@
       (dict "flag" "connect-tls-cert-file" "secret" (and $connect $tls) "key" "tls.crt")
       (dict "flag" "connect-tls-key-file" "secret" (and $connect $tls) "key" "tls.key")
       (dict "flag" "connect-client-ca-file" "secret" (and $connect ($values.connect.clientCASecret | default $tls)) "key" "ca.crt")
+      (dict "flag" "cluster-api-kubeconfig" "secret" $values.clusterAPISecret "key" "kubeconfig")
       (dict "flag" "token-file" "secret" $values.tokenSecret "key" "token") }}
 {{- $ports := dict "https" 8443 }}
 {{- $env := list }}

@@ -34,6 +34,12 @@ rules:
   - {apiGroups: [proxies.clusternet.io], resources: [sockets], verbs: [get]}
   - {apiGroups: [apps.clusternet.io], resources: [descriptions, helmreleases], verbs: [get, list, watch]}
   - {apiGroups: [apps.clusternet.io], resources: [descriptions/status, helmreleases/status], verbs: [get, update, patch]}
+  {{- if .Values.hub.featureGates.MultiClusterService }}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [get, list, watch]}
+  - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports/status], verbs: [patch]}
+  - {apiGroups: [""], resources: [services], verbs: [list, watch, create, patch, delete]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [get, list, watch, create, update, patch, delete]}
+  {{- end }}
   {{- if .Values.hub.featureGates.Deployer }}
   # Distribution. The Secrets are the logins of chart repositories, and their copies for children.
   - {apiGroups: [apps.clusternet.io], resources: [subscriptions, bases, manifests, helmcharts, localizations, globalizations], verbs: [get, list, watch]}

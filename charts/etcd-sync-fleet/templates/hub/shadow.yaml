@@ -1,7 +1,7 @@
 {{- if and .Values.hub.enabled .Values.hub.featureGates.ShadowAPI }}
 {{- $role := dict "root" . "app" "etcd-sync-hub" "name" "etcd-sync-hub-shadow" }}
 {{- $reserved := get .Values.hub.config "reserved-namespace" | default "clusternet-reserved" }}
-{{ include "fleet.role" (merge (dict "namespace" $reserved) $role) }}
+{{ include "fleet.role" (merge (dict "namespace" $reserved "clusterLocal" true) $role) }}
 rules:
   - {apiGroups: [apps.clusternet.io], resources: [manifests], verbs: [get, list, watch, create, update, delete]}
   # Validation. A dry run needs the same permissions as a real request.

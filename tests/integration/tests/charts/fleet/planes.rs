@@ -77,6 +77,8 @@ impl Installation {
 
         self.live.uninstall(&self.helm).await?;
         self.site.managed_cluster(&id).await.context("uninstalling must keep the registrations")?;
+        let reserved = self.api().need("/api/v1/namespaces/clusternet-reserved").await?;
+        ensure!(reserved["status"]["phase"] == "Active", "upgrading and uninstalling must keep the Manifests");
         stored::ensure_the_crds_keep_every_field(&self.site).await
     }
 
@@ -93,6 +95,10 @@ impl Installation {
         let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": NAMESPACE}});
         self.site.create_missing(&[account]).await?;
         let mut objects = everything()?;
+        // A dry run needs an existing namespace, and the installation must create this one.
+        for object in objects.iter_mut().filter(|object| object["metadata"]["namespace"] == "clusternet-reserved") {
+            object["metadata"]["namespace"] = NAMESPACE.into();
+        }
         for name in PROGRAMS {
             let mut spec = template(object(&objects, "Deployment", name)?)["spec"].clone();
             spec["serviceAccountName"] = "default".into();

@@ -59,9 +59,11 @@ fn the_defaults_have_no_token_and_no_access_to_the_proxy() -> Result<()> {
     let objects = helm()?.render(NAMESPACE, &[BOTH])?;
     ensure!(objects.iter().all(|object| object["type"] != "bootstrap.kubernetes.io/token"));
     ensure!(object(&objects, "ClusterRoleBinding", "clusternet:system:socketsproxy").is_err());
-    let service = &object(&objects, "APIService", API_SERVICE)?["spec"];
-    ensure!(service["caBundle"] == object(&objects, "Secret", "etcd-sync-hub-tls")?["data"]["ca.crt"]);
-    ensure!(service["insecureSkipTLSVerify"].is_null());
+    for name in [API_SERVICE, "v1alpha1.shadow"] {
+        let service = &object(&objects, "APIService", name)?["spec"];
+        ensure!(service["caBundle"] == object(&objects, "Secret", "etcd-sync-hub-tls")?["data"]["ca.crt"]);
+        ensure!(service["insecureSkipTLSVerify"].is_null());
+    }
 
     let text =
         helm()?.text(NAMESPACE, &[BOTH, "--set=hub.publishCA=false,crds.install=false,hub.tls.selfSigned=true"])?;
@@ -98,6 +100,9 @@ fn the_programs_accept_every_flag_and_tokens_stay_in_secrets() -> Result<()> {
     // The synchronizer does not replicate roles with this label.
     for role in objects.iter().filter(|one| one["kind"] == "ClusterRole" || one["kind"] == "ClusterRoleBinding") {
         ensure!(role["metadata"]["labels"]["app.kubernetes.io/name"] == "etcd-sync", "{role}");
+    }
+    for object in objects.iter().filter(|object| object["metadata"]["namespace"] == "clusternet-reserved") {
+        ensure!(object["metadata"]["labels"]["fleet.etcd-sync.io/cluster-local"] == "true", "{object}");
     }
     let alert = &object(&objects, "PrometheusRule", "etcd-sync-hub")?["spec"]["groups"][0]["rules"][0];
     let runbook = alert["annotations"]["runbook_url"].as_str().context("an alert has no runbook")?;
