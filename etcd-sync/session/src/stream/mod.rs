@@ -236,6 +236,8 @@ impl Streaming {
         for event in events.iter().filter(|event| *event.key() == keys.role) {
             let role = match event {
                 Event::Put(kv) => Some(&kv.value[..]),
+                // The role was restored before this session's start or last commit, which both checked it.
+                Event::Delete { revision, .. } if *revision < shared.pipeline.last_commit_revision => continue,
                 Event::Delete { .. } => None,
             };
             if let Some(found) = other_role(role) {

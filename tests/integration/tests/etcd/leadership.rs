@@ -266,6 +266,26 @@ async fn a_daemon_started_against_a_promoted_standby_writes_nothing() -> Result<
 }
 
 #[tokio::test]
+async fn replication_resumes_after_a_deleted_role_is_restored() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    link.primary.put("/registry/configmaps/team-a/old", "1").await?;
+    let daemon = link.daemon(FLAGS)?;
+    link.await_equal(PATIENCE).await?;
+    daemon.terminate(PATIENCE).await?;
+    link.standby.delete(&link.keys.role).await?;
+    link.standby.put(&link.keys.role, "standby").await?;
+    // The repair of this deletion shows that the daemon has read the standby's history beyond the role's changes.
+    link.standby.delete("/registry/configmaps/team-a/old").await?;
+    let daemon = link.daemon(FLAGS)?;
+    await_until("the key is repaired", PATIENCE, || async {
+        Ok((!link.difference().await?.is_empty()).then(|| daemon.tail()))
+    })
+    .await?;
+    assert!(!daemon.lines().concat().contains("no role at all"), "{}", daemon.tail());
+    Ok(())
+}
+
+#[tokio::test]
 async fn nothing_is_read_from_a_standby() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     link.primary.put("/registry/configmaps/team-a/new", "1").await?;
