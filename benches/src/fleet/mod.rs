@@ -1,6 +1,7 @@
-//! The hub's memory, the reconnection of agents, and the tunnel.
+//! The hub's memory, the reconnection of agents, the tunnel and distribution.
 
 mod child;
+mod distribution;
 mod memory;
 mod reconnection;
 mod tunnel;
@@ -23,5 +24,7 @@ pub async fn measure(args: &Args) -> Result<Vec<Section>> {
     print!("{}", hub.text());
     let tunnel = tunnel::measure(args).await?;
     print!("{}", tunnel.text());
-    Ok(vec![hub, tunnel])
+    let distribution = distribution::measure(args).await?;
+    print!("{}", distribution.text());
+    Ok(vec![hub, tunnel, distribution])
 }
