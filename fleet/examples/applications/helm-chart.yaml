@@ -5,7 +5,7 @@ metadata:
   namespace: default
 spec:
   # If the status is NotFound, choose a repository and a version that the hub can reach.
-  repo: https://charts.bitnami.com/bitnami
+  repo: https://charts.example.com
   chart: mysql
   version: 8.6.2
   targetNamespace: abc

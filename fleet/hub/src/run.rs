@@ -15,7 +15,9 @@ use crate::registration::RegistrationArgs;
 use crate::role::RoleArgs;
 use crate::shadow::{self, Shadow};
 use crate::tunnel::Tunnels;
-use crate::{api, cache, cluster_api, distribution, heartbeat, links, pod_label, push, registration, role, services, tunnel};
+use crate::{
+    api, cache, cluster_api, distribution, heartbeat, links, pod_label, push, registration, role, services, tunnel,
+};
 
 /// The flags of a running hub.
 #[derive(Clone, Debug, clap::Args)]

@@ -2,8 +2,8 @@
 
 mod distribution;
 mod failover;
-mod tunnel;
 mod links;
+mod policies;
 mod proxy;
 mod registration;
-mod policies;
+mod tunnel;

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::daemon::run_program;
 use etcd_sync_harness::exact::PATIENCE;
-use etcd_sync_harness::fleet::{NAMESPACE, Program, Registered, Site};
-use etcd_sync_harness::kube::PlaneOptions;
+use etcd_sync_harness::fleet::{Program, Registered, Site};
 use etcd_sync_harness::tools::{self, HelmVersion};
 use serde_json::{Value, json};
 
@@ -41,12 +40,6 @@ impl Parent {
     pub async fn restart(&mut self) -> Result<()> {
         self.hub.restart().await?;
         self.route().await
-    }
-
-    /// Starts a control plane without a controller manager, and registers it.
-    pub async fn child(&self, flags: &[&str]) -> Result<Child> {
-        let site = Site::start("child", PlaneOptions { controllers: false, ..PlaneOptions::default() }).await?;
-        self.child_in(&Arc::new(site), NAMESPACE, flags).await
     }
 
     /// Registers an agent in a `clusternet-system*` namespace of a running control plane, which may be the parent's.
