@@ -18,10 +18,13 @@ pub struct NotATunnel;
 
 /// The agent's request to the parent's API server.
 ///
+/// kube-apiserver treats a subresource named `attach` as long-running. On the Socket's own path, every open tunnel would count
+/// against its limit of concurrent requests, and a few hundred would block other clients.
+///
 /// # Errors
 /// The ID is not valid in a path.
 pub fn request(cluster_id: &str) -> Result<Request<()>, http::Error> {
-    Request::get(format!("/apis/proxies.clusternet.io/v1alpha1/sockets/{cluster_id}"))
+    Request::get(format!("/apis/proxies.clusternet.io/v1alpha1/sockets/{cluster_id}/attach"))
         .header(CONNECTION, "Upgrade")
         .header(UPGRADE, "websocket")
         .header(SEC_WEBSOCKET_VERSION, "13")

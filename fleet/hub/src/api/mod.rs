@@ -113,7 +113,9 @@ async fn handle(server: &Server, peer: &Peer, request: Request) -> Result<Respon
         ["apis", shadow::GROUP, shadow::VERSION] => Ok(shadow::discovery()),
         ["apis", GROUP, VERSION] => Ok(sockets::resources()),
         ["apis", GROUP, VERSION, "sockets"] => sockets.list(&request),
-        ["apis", GROUP, VERSION, "sockets", id] => sockets.get(id, &user, request).await,
+        ["apis", GROUP, VERSION, "sockets", id] | ["apis", GROUP, VERSION, "sockets", id, "attach"] => {
+            sockets.get(id, &user, request).await
+        }
         _ => Err(Status::unknown_path()),
     }
 }

@@ -127,6 +127,6 @@ fn cluster_rules(id: &str, fingerprint: &str) -> Value {
     let requests = request_names(id, fingerprint);
     json!({"rules": [
         {"apiGroups": [CLUSTERS], "resources": ["clusterregistrationrequests"], "resourceNames": requests, "verbs": ["get"]},
-        {"apiGroups": ["proxies.clusternet.io"], "resources": ["sockets"], "resourceNames": [id], "verbs": ["get"]},
+        {"apiGroups": ["proxies.clusternet.io"], "resources": ["sockets", "sockets/attach"], "resourceNames": [id], "verbs": ["get"]},
     ]})
 }

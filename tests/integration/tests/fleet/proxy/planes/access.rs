@@ -25,7 +25,9 @@ pub async fn only_the_agent_opens_its_socket(fixture: &Fixture) -> Result<()> {
     administrator.expect(&format!("{SOCKETS}?labelSelector=a"), 400, "selectors").await?;
     let upgrade = administrator.with("Connection", "Upgrade").with("Upgrade", "websocket");
     let upgrade = upgrade.with("Sec-WebSocket-Version", "13").with("Sec-WebSocket-Key", &STANDARD.encode([0; 16]));
-    upgrade.expect(&fixture.socket(), 403, "only the service account of the cluster").await?;
+    for path in [fixture.socket(), fixture.socket() + "/attach"] {
+        upgrade.expect(&path, 403, "only the service account of the cluster").await?;
+    }
     fixture.site.api().need(&fixture.socket()).await.map(drop)
 }
 

@@ -3,6 +3,7 @@
 mod faults;
 mod listener;
 mod pair;
+mod slots;
 
 use std::fs::read_to_string;
 use std::time::Duration;

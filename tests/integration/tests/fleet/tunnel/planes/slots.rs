@@ -1,0 +1,27 @@
+//! Open tunnels do not count against the parent's limit of concurrent requests.
+
+use anyhow::Result;
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::fleet::Site;
+use etcd_sync_harness::kube::PlaneOptions;
+
+const GATE: &str = "--feature-gates=SocketConnection=true";
+const SLOTS: usize = 6;
+
+#[tokio::test]
+async fn a_parent_carries_more_tunnels_than_concurrent_requests() -> Result<()> {
+    let apiserver_args = vec![format!("--max-requests-inflight={SLOTS}")];
+    let options = PlaneOptions { controllers: false, apiserver_args, ..PlaneOptions::default() };
+    let site = Site::start("parent", options).await?;
+    site.install_hub().await?;
+    // The API server refuses some requests at this limit, which must not end the hub's term.
+    let hub = site.hub(&[GATE, "--leader-elect-lease-duration=10m", "--leader-elect-renew-deadline=9m"]).await?;
+    let mut agents = Vec::new();
+    for number in 0..=SLOTS {
+        let agent = site.agent(&format!("clusternet-system-{number}"), &site, &[GATE]).await?;
+        agent.process.wait_line("tunnel opened", PATIENCE).await?;
+        agents.push(agent);
+    }
+    assert!(!hub.lines().concat().contains("tunnel closed"), "{}", hub.tail());
+    Ok(())
+}
