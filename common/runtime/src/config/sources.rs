@@ -77,7 +77,8 @@ impl Sources {
         self.warn_of_unknown_variables(&command, environment);
         // Flags are appended below. A file whose name begins with a dash is given as ./-name.
         args.retain(|arg| arg != "--");
-        let file = self.file(&matches, environment);
+        let has_config = command.get_arguments().any(|arg| arg.get_id() == CONFIG);
+        let file = self.file(&matches, environment).filter(|_| has_config);
         let settings = file.as_deref().map(|file| self.read_file(file, &command)).transpose()?.unwrap_or_default();
         let (commands, all_matches) = selected_commands(&command, &matches);
         let subcommands: Vec<&str> = commands.iter().skip(1).map(|command| command.get_name()).collect();
