@@ -115,6 +115,8 @@ fn a_wrong_value_is_refused_by_name() -> Result<()> {
 
 /// What may be taken away (null, or a key with nothing behind it), because "none" is an answer too.
 const MAY_BE_NONE: &[&str] = &[
+    "primary.tunnel",
+    "primary.proxy",
     "drill.resources",
     "global.images.etcdSync.support_arm",
     "global.images.etcdSync.thirdparty",
