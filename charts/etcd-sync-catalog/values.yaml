@@ -79,7 +79,14 @@ standby_cluster_etcd_endpoints: ""
 link: default
 
 # The pods mount the Secrets that the synchronizer's chart creates.
-primary: {caSecret: remote-etcd-ca, clientSecret: remote-etcd-client, serverName: "", user: "", passwordSecret: "", tunnel: false, proxy: {}}
+primary:
+  caSecret: remote-etcd-ca
+  clientSecret: remote-etcd-client
+  serverName: ""
+  user: ""
+  passwordSecret: ""
+  tunnel: false
+  proxy: {url: "https://etcd-sync-hub.clusternet-system.svc:8123", secret: etcd-sync-tunnel-client}
 standby: {certificates: host, secret: etcd-sync-standby-etcd, serverName: "", user: "", passwordSecret: ""}
 encryption: {secret: "", hostFile: "", kmsFolder: ""}
 
