@@ -31,7 +31,7 @@ pub struct RoleArgs {
     role_namespace: Option<String>,
     /// ID of the other cluster of this pair.
     ///
-    /// It is served under every role, and its objects are not synchronized.
+    /// The hub serves that cluster even on a standby, and marks its objects as cluster-local.
     #[arg(long, value_name = "ID", value_parser = flags::cluster_id)]
     pub peer_cluster_id: Option<String>,
 }

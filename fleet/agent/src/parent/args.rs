@@ -59,7 +59,7 @@ pub struct ParentArgs {
     cluster_sync_mode: SyncMode,
     /// Labels of the ManagedCluster.
     ///
-    /// They are applied only when it is created.
+    /// Changing this flag after the registration has no effect.
     #[arg(long, value_name = "KEY=VALUE,...", value_delimiter = ',', value_parser = label)]
     cluster_labels: Vec<(String, String)>,
 }

@@ -22,7 +22,7 @@ pub struct RegistrationArgs {
     max_pending_requests: u64,
     /// Lifetime of the children's tokens.
     ///
-    /// They are renewed after two thirds of it.
+    /// The hub renews each token after two thirds of its lifetime.
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = flags::duration("10m", "24h"))]
     pub token_lifetime: Duration,
     /// Set Ready=Unknown after this time without a heartbeat

@@ -14,13 +14,13 @@ use etcd_sync_fleet_core::tunnel::REQUESTS_PER_SECOND;
 pub struct Args {
     /// Address of an HTTP CONNECT proxy into the tunnels, such as `[::]:8123`.
     ///
-    /// The synchronizer uses it with --primary-proxy. It is off by default, and requires the other --connect flags.
+    /// Point the synchronizer's --primary-proxy here. Off by default. Requires the other --connect flags.
     #[arg(long, value_name = "ADDRESS", value_parser = listen)]
     connect_listen: Option<SocketAddr>,
 
     /// PEM file with the server certificate of --connect-listen.
     ///
-    /// It is read again when it changes.
+    /// The hub reloads the file when it changes.
     #[arg(long, value_name = "FILE")]
     connect_tls_cert_file: Option<PathBuf>,
 
