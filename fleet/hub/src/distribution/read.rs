@@ -106,7 +106,7 @@ impl Reader<'_> {
     }
 
     /// The oldest ManagedCluster of each namespace that is not being deleted.
-    async fn clusters(&self) -> Result<BTreeMap<String, planner::Cluster>> {
+    pub async fn clusters(&self) -> Result<BTreeMap<String, planner::Cluster>> {
         let mut found = Vec::new();
         let add = |cluster: ManagedCluster| {
             found.push((cluster.creation_timestamp(), (cluster.namespace().unwrap_or_default(), summary(&cluster))));

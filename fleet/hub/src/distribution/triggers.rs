@@ -27,10 +27,11 @@ use crate::cache::{WatchBackoff, log_watch_error};
 pub enum Trigger {
     /// One Subscription, which may be missing.
     Subscription(Reference),
-    /// Those with a feed whose name has this label value.
+    /// Subscriptions with a feed whose name has this label value.
     Feed(String),
-    /// Those that list a ServiceImport.
+    /// Subscriptions that list a ServiceImport.
     Services,
+    /// Every Subscription.
     All,
 }
 

@@ -112,15 +112,23 @@ async fn read_and_plan(
     name: &Reference,
     subscription: Option<Subscription>,
 ) -> Result<Option<Plan>> {
+    let clusters = reader.clusters().await?;
     let mut input = reader.input(name, subscription).await?;
     if input.subscription.is_none() && input.installed.is_empty() {
         return Ok(None);
     }
     loop {
-        let planned;
+        let mut planned;
         // Rendering for many clusters must not delay the renewal of the Lease.
         (planned, input) = spawn_blocking(move || (plan(&input), input)).await?;
         if planned.unread_secrets.is_empty() {
+            // The reads are not a snapshot. For example, an old selector with new labels would uninstall although the
+            // cluster matched at all times. Each such change triggers another plan.
+            planned.clusters.retain(|namespace, _| clusters.get(namespace) == input.clusters.get(namespace));
+            if !planned.clusters.is_empty() && version(reader.subscription(name).await?) != version(input.subscription)
+            {
+                planned.clusters.clear();
+            }
             return Ok(Some(planned));
         }
         for secret in planned.unread_secrets {
@@ -128,4 +136,9 @@ async fn read_and_plan(
             input.secrets.insert(secret, data);
         }
     }
+}
+
+/// The UID and the generation, which a deletion also increases.
+fn version(subscription: Option<Subscription>) -> Option<(String, i64)> {
+    subscription.map(|Subscription { metadata, .. }| (metadata.uid, metadata.generation))
 }

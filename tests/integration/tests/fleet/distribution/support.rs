@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_fleet_core::names::{AGENT_LEASE, HUB_LEASE};
 use etcd_sync_harness::daemon::run_program;
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::fleet::{Program, Registered, Site};
@@ -38,6 +39,7 @@ impl Parent {
 
     /// Kills the hub and starts it again.
     pub async fn restart(&mut self) -> Result<()> {
+        kill_leader(&self.hub, &self.site, HUB_LEASE).await?;
         self.hub.restart().await?;
         self.route().await
     }
@@ -66,8 +68,15 @@ impl Child {
         format!("/apis/{APPS}/namespaces/{}/{plural}/{name}", self.cluster.namespace)
     }
 
+    /// Kills the agent and starts it again.
+    pub async fn restart(&mut self) -> Result<()> {
+        kill_leader(&self.agent, &self.site, AGENT_LEASE).await?;
+        self.agent.restart().await
+    }
+
     /// Kills the agent and starts it with other flags.
     pub async fn restart_with(&mut self, flags: &[&str]) -> Result<()> {
+        kill_leader(&self.agent, &self.site, AGENT_LEASE).await?;
         self.agent.restart_with(&as_strs(&with_defaults(flags)?)).await
     }
 
@@ -95,6 +104,13 @@ pub async fn helm(args: &[&str]) -> Result<String> {
     let output = run_program(&tools::helm(HelmVersion::V4_3)?, &args, &[("HOME", &home)], PATIENCE).await?;
     ensure!(output.code == Some(0), "helm {args:?}: {}", output.stderr);
     Ok(output.stdout)
+}
+
+/// Kills a program and releases its Lease, so that the next process leads at once. A short Lease would expire under load.
+async fn kill_leader(program: &Program, site: &Site, lease: &str) -> Result<()> {
+    program.kill()?;
+    let lease = format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases/{lease}", program.namespace());
+    site.api().patch(&lease, &json!({"spec": {"holderIdentity": null}})).await.map(drop)
 }
 
 async fn await_object(program: &Program, site: &Site, path: &str, test: impl Fn(&Value) -> bool) -> Result<Value> {

@@ -11,9 +11,7 @@ use crate::distribution::support::{Child, Parent, object};
 
 /// A value that must appear in no status, event or log.
 pub const SECRET: &str = "Tr0ub4dor";
-/// A restarted agent waits for the end of its old Lease.
-pub const AGENT_FLAGS: [&str; 3] =
-    ["--cluster-sync-mode=Dual", "--leader-elect-lease-duration=3s", "--leader-elect-renew-deadline=2s"];
+pub const SYNC_MODE: &str = "--cluster-sync-mode=Dual";
 
 /// No controller finishes the Job, so Helm waits in the hooks that the ConfigMap `hold` lists.
 const TEMPLATE: &str = r#"
@@ -51,7 +49,7 @@ impl Fixture {
         let files =
             [("templates/all.yaml", TEMPLATE), ("templates/NOTES.txt", "{{ .Values.text }}"), ("crds/gear.yaml", &crd)];
         repository.add_files("app", "1.0.0", &files).await?;
-        let child = parent.child_in(&parent.site, NAMESPACE, &AGENT_FLAGS).await?;
+        let child = parent.child_in(&parent.site, NAMESPACE, &[SYNC_MODE]).await?;
         // The shipped rights do not include custom resources.
         let binding = json!({
             "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding", "metadata": {"name": "deploy-all"},

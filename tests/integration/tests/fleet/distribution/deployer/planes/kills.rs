@@ -8,7 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 
-use super::fixture::{AGENT_FLAGS, Fixture};
+use super::fixture::{Fixture, SYNC_MODE};
 
 pub async fn during_installation(it: &mut Fixture, name: &str) -> Result<()> {
     let release = it.release(name, json!({"text": "one"}));
@@ -67,7 +67,7 @@ pub async fn handover(it: &mut Fixture, hub_pushes: bool) -> Result<()> {
 
     it.hub_pushes = hub_pushes;
     let gates = format!("--feature-gates=SocketConnection=true,AppPusher={hub_pushes}");
-    it.child.restart_with(&[&AGENT_FLAGS[..], &[&gates]].concat()).await?;
+    it.child.restart_with(&[SYNC_MODE, &gates]).await?;
     let token = format!("/api/v1/namespaces/{}/secrets/child-cluster-deployer", it.child.cluster.namespace);
     it.child.await_object(&token, |secret| secret.is_object() == hub_pushes).await?;
 
@@ -103,7 +103,7 @@ fn kill_deployer(it: &Fixture) -> Result<()> {
 }
 
 async fn restart(it: &mut Fixture) -> Result<()> {
-    if it.hub_pushes { it.parent.restart().await } else { it.child.agent.restart().await }
+    if it.hub_pushes { it.parent.restart().await } else { it.child.restart().await }
 }
 
 /// The deployer's child processes.

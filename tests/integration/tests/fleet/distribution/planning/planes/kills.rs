@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::kube::path;
 use etcd_sync_harness::soak;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::fixture::{CONFIG_MAPS, Fixture, SUBSCRIPTION};
 use crate::distribution::planning::objects::{change, config_map, feeds, layer};
@@ -43,16 +43,11 @@ async fn run_round(f: &mut Fixture, delay: Duration) -> Result<()> {
     f.ensure_nothing_is_left().await
 }
 
-/// Kills the hub and then the agent, which acts later. Their Leases are released, so that the new processes lead at once.
+/// Kills the hub and then the agent, which acts later.
 async fn kill_both(f: &mut Fixture, delay: Duration) -> Result<()> {
-    for (program, lease, delay) in
-        [(&f.parent.hub, "clusternet-hub", delay / 2), (&f.child.agent, "clusternet-agent", delay)]
-    {
-        tokio::time::sleep(delay).await;
-        program.kill()?;
-        let lease = format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases/{lease}", program.namespace());
-        f.api().patch(&lease, &json!({"spec": {"holderIdentity": null}})).await?;
-    }
-    f.parent.hub.restart().await?;
-    f.child.agent.restart().await
+    tokio::time::sleep(delay / 2).await;
+    f.parent.hub.kill()?;
+    tokio::time::sleep(delay).await;
+    f.child.restart().await?;
+    f.parent.restart().await
 }

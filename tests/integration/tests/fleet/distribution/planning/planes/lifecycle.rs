@@ -131,7 +131,8 @@ async fn requests_remove_only_their_objects(f: &Fixture) -> Result<()> {
     f.label(None).await?;
     f.parent.await_object(&f.child.path("bases", ""), |list| list["items"] == json!([])).await?;
     f.ensure_nothing_is_left().await?;
-    f.api().delete(&second).await.map(drop)
+    f.api().delete(&second).await?;
+    f.parent.await_object(&second, Value::is_null).await.map(drop)
 }
 
 /// The namespace controller can delete a Localization before the Description that it changes.

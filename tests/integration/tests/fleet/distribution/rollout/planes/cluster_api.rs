@@ -56,6 +56,12 @@ pub async fn the_set_appears_in_both_versions(parent: &mut Parent) -> Result<Vec
     site.create_missing(&crds("v1beta2")).await?;
     let later = cluster("v1beta2", "later", "Provisioned");
     site.api().patch(&path(&later)?, &later).await?;
+    // The hub may have read the settings before their change, and the Cluster after its own.
+    let is_current = || async {
+        let text = json!(contents(parent, "v1beta2", "later").await?).to_string();
+        Ok((!text.contains(BOOTSTRAP_TOKEN)).then(String::new))
+    };
+    parent.hub.await_until("the second set has the new token", is_current).await?;
     let second = contents(parent, "v1beta2", "later").await?;
     let is_renewed = || async { Ok((contents(parent, "v1beta2", "ready").await? != second).then(String::new)) };
     parent.hub.await_until("the first set has the new token", is_renewed).await?;

@@ -17,6 +17,14 @@ pub async fn custom_resources_keep_their_group(fixture: &Fixture) -> Result<()> 
         let is_published = |index: &Value| index["paths"][format!("apis/{group}/v1")].is_object();
         fixture.parent.await_object("/openapi/v3", is_published).await?;
     }
+    // kubectl and the hub read the aggregated discovery, which a separate controller updates.
+    let client = fixture.admin("discoverer", &fixture.parent.site.plane.address())?;
+    let client = client.with("Accept", "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList");
+    let is_discovered = || async {
+        let groups = client.expect("/apis", 200, "").await?;
+        Ok((groups.matches("\"gadgets\"").count() < 2 || groups.contains("\"Stale\"")).then_some(groups))
+    };
+    fixture.parent.hub.await_until("discovery is current", is_discovered).await?;
     fixture.api().create(&gadget("y.test", "real")).await?;
     fixture.write("gadgets.json", format!("{}\n{}", gadget("y.test", "a"), gadget("z.test", "a")))?;
     fixture.prints("apply -f gadgets.json", &["gadget.y.test/a created gadget.z.test/a created"]).await?;
