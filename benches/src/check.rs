@@ -1,24 +1,26 @@
-//! What a verdict costs: from the changes, and by comparing everything, beside reading both sides once.
+//! The monitor's full comparisons beside reading both clusters once, and its incremental checks under load.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use etcd_sync_benches::data::{self, Items, Layout};
+use etcd_sync_benches::data::{self, Items};
 use etcd_sync_benches::measure::{percentile, usage};
+use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::link::{Link, await_ready};
 use serde_json::Value;
 
-use crate::first_sync::{Run, timed};
+use crate::fixtures::{Fixtures, Pair};
 use crate::report::Section;
 use crate::report::Target::AtMost;
-use crate::{Args, WAIT, peers, real, steady};
+use crate::run::{Run, timed};
+use crate::{Args, WAIT, peers, steady};
 
 const CHECKS: usize = 300;
-const PLANTED: usize = 1_000;
+const SURPLUS: usize = 1_000;
 
-/// Without limits of the pace, and only when it is asked.
-pub const MONITOR: [&str; 6] = [
+/// Flags for a monitor without rate limits and scheduled checks.
+const MONITOR: [&str; 6] = [
     "--check-keys-per-second=0",
     "--check-bytes-per-second=0",
     "--check-timeout=10m",
@@ -27,69 +29,30 @@ pub const MONITOR: [&str; 6] = [
     "--members-check-interval=0",
 ];
 
-/// With a synchronizer that streams.
-pub async fn measure(args: &Args) -> Result<Section> {
-    let (title, keys) =
-        if args.full { ("`/check`, 1,000,000 keys", 1_000_000) } else { ("`/check`, 200,000 keys", 200_000) };
-    let mut section = Section::new(title, "loopback");
-    let (link, items) = (Link::start(real(), real()).await?, data::items(keys, 256, Layout::USUAL));
-    peers::fill(&link.primary, &items).await?;
-    let daemon = args.daemon(&link.primary.endpoint(0), &link.standby, &[])?;
-    daemon.wait_line("Start Sync update", WAIT).await?;
-    let monitor = link.monitor(&MONITOR)?;
-    await_ready(&monitor, 200, "answering", WAIT).await?;
-    check(&monitor, "", 0).await?;
-
-    let (primary, standby) = (link.primary.process_id(0)?, link.standby.process_id(0)?);
-    for (what, parameter, most) in [("all keys, `?full=1`", "&full=1", 1.1), ("all values, `?deep=1`", "&deep=1", 1.3)]
-    {
-        let (pages, mut ours, mut raw) = (peers::pages(&items, parameter == "&full=1"), Vec::new(), Vec::new());
-        for _ in 0..args.rounds {
-            let read = async {
-                tokio::try_join!(peers::raw_read(&link.primary, &pages), peers::raw_read(&link.standby, &pages))
-                    .map(drop)
-            };
-            raw.push(timed([primary, standby, std::process::id()], read).await?);
-            ours.push(
-                timed([primary, standby, monitor.id()], async { check(&monitor, parameter, 0).await.map(drop) })
-                    .await?,
-            );
-        }
-        let (ours, raw) = (Run::median(ours), Run::median(raw));
-        let bound = format!("{}; the reads {}", ours.profile(), raw.profile());
-        section.add(what, ours.wall, "s", bound).beside("raw reads", raw.wall).target(AtMost(most));
-    }
-
-    let planted: Items =
-        (0..PLANTED).map(|number| (format!("/registry/configmaps/own/{number}").into(), "own".into())).collect();
-    peers::fill(&link.standby, &planted).await?;
-    let first = check(&monitor, "", PLANTED).await?;
-    section
-        .add("1,000 planted differences are reported after", first / 1e3, "s", "one read of each")
-        .target(AtMost(2.0));
-    let checks = async {
-        let (mut times, mut turn) = (Vec::new(), tokio::time::interval(Duration::from_millis(50)));
-        for _ in 0..CHECKS {
-            turn.tick().await;
-            times.push(check(&monitor, "", PLANTED).await?);
-        }
-        Ok(times)
-    };
-    let changes: Items = items.windows(2).take(CHECKS * 50).map(|two| (two[0].0.clone(), two[1].1.clone())).collect();
-    let (mut times, _) = tokio::try_join!(checks, steady::paced(&link.primary, &changes, 1_000))?;
-    let bound = "a read of the standby's record, and the JSON";
-    section.add(
-        "300 checks with these at 1,000 changes/s, no false alarm: p50",
-        percentile(&mut times, 50.0),
-        "ms",
-        bound,
-    );
-    section.add("… p99", percentile(&mut times, 99.0), "ms", bound).target(AtMost(50.0));
+/// Measures the largest pair while its synchronizer streams.
+pub async fn measure(args: &Args, fixtures: &mut Fixtures) -> Result<Section> {
+    let [_, keys] = args.size_limits();
+    let mut section = Section::new(format!("The monitor's `/check` with {} keys", thousands(keys as f64)));
+    let pair = fixtures.take_pair(keys).await?;
+    let daemon = pair.synchronize(args).await?;
+    let monitor = start_monitor(&pair.link.flags(&[])).await?;
+    full_checks(&mut section, args, &pair, &monitor).await?;
+    incremental_checks(&mut section, &pair, &monitor).await?;
     section.add_memory("monitor", usage(monitor.id())?.rss_bytes);
+    daemon.terminate(WAIT).await?;
+    fixtures.keep_pair(pair);
     Ok(section)
 }
 
-/// One verdict, in milliseconds; it must have so many surplus keys, and no other difference.
+/// Starts a monitor, and waits for its first comparison.
+pub async fn start_monitor(flags: &[String]) -> Result<Daemon> {
+    let monitor = Daemon::start_monitor("127.0.0.1", &[flags, &MONITOR.map(str::to_owned)].concat(), &[])?;
+    await_ready(&monitor, 200, "answering", WAIT).await?;
+    check(&monitor, "", 0).await?;
+    Ok(monitor)
+}
+
+/// Returns the milliseconds of one check, which must find this many surplus keys and no other difference.
 pub async fn check(monitor: &Daemon, parameters: &str, surplus: usize) -> Result<f64> {
     let began = Instant::now();
     let (status, body) = monitor.http_with(&format!("/check?format=json{parameters}"), &[], WAIT).await?;
@@ -98,4 +61,49 @@ pub async fn check(monitor: &Daemon, parameters: &str, surplus: usize) -> Result
     let report: Value = serde_json::from_str(&body)?;
     ensure!(report["complete"] == true && report["surplus"] == surplus, "{report:#}");
     Ok(took.as_secs_f64() * 1e3)
+}
+
+async fn full_checks(section: &mut Section, args: &Args, pair: &Pair, monitor: &Daemon) -> Result<()> {
+    let Link { primary, standby, .. } = &pair.link;
+    for (what, parameter, most) in
+        [("All keys (`?full=1`)", "&full=1", 1.1), ("All values (`?deep=1`)", "&deep=1", 1.3)]
+    {
+        let (pages, mut ours, mut raw) = (peers::pages(&pair.items, parameter == "&full=1"), Vec::new(), Vec::new());
+        for _ in 0..args.rounds {
+            let read = async { tokio::try_join!(peers::raw_read(primary, &pages), peers::raw_read(standby, &pages)) };
+            raw.push(timed(primary, standby, std::process::id(), read).await?.0);
+            ours.push(timed(primary, standby, monitor.id(), check(monitor, parameter, 0)).await?.0);
+        }
+        let [ours, raw] = [ours, raw].map(Run::median);
+        section.add(what, ours.wall, "s", ours.profile_beside(&raw)).beside("raw reads", raw.wall).target(AtMost(most));
+    }
+    Ok(())
+}
+
+/// Adds surplus keys to the standby, checks under load, and deletes them again.
+async fn incremental_checks(section: &mut Section, Pair { link, items }: &Pair, monitor: &Daemon) -> Result<()> {
+    let surplus: Items =
+        (0..SURPLUS).map(|number| (format!("/registry/configmaps/own/{number}").into(), "own".into())).collect();
+    peers::fill(&link.standby, &surplus).await?;
+    let first = check(monitor, "", SURPLUS).await?;
+    section.add("Time to report 1,000 new differences", first / 1e3, "s", "").target(AtMost(2.0)).detail();
+    let checks = async {
+        let (mut times, mut turn) = (Vec::new(), tokio::time::interval(Duration::from_millis(50)));
+        for _ in 0..CHECKS {
+            turn.tick().await;
+            times.push(check(monitor, "", SURPLUS).await?);
+        }
+        Ok(times)
+    };
+    let changes = data::updates(items, CHECKS * 50, u8::MAX);
+    let (mut times, _) = tokio::try_join!(checks, steady::paced(&link.primary, &changes, 1_000))?;
+    let note = "300 checks with 1,000 surplus keys, and no false alarm";
+    section.add("Incremental check at 1,000 changes/s, p50", percentile(&mut times, 50.0), "ms", note).detail();
+    section
+        .add("Incremental check at 1,000 changes/s, p99", percentile(&mut times, 99.0), "ms", note)
+        .target(AtMost(50.0));
+    for (key, _) in &surplus {
+        link.standby.delete(key).await?;
+    }
+    check(monitor, "", 0).await.map(drop)
 }

@@ -7,6 +7,7 @@ use prost::encoding::bytes::encode;
 /// Keys with their values.
 pub type Items = Vec<(Bytes, Bytes)>;
 
+const NAMESPACES: &str = "/registry/namespaces/";
 const KINDS: [&str; 5] =
     ["configmaps", "secrets", "services/specs", "deployments", "platform.tkestack.io/machineconfigs"];
 
@@ -29,20 +30,47 @@ pub fn items(keys: usize, value_bytes: usize, layout: Layout) -> Items {
     let mut random = Random::new(20_240_229);
     let item = |number: usize| {
         let (kind, namespace) =
-            (KINDS[number % layout.kinds], format!("team-{:03}", number / layout.kinds % layout.namespaces));
+            (KINDS[number % layout.kinds], namespace_name(number / layout.kinds % layout.namespaces));
         let name = format!("{}-{number:07}", random.suffix(10));
         let metadata = message(&[(1, name.as_bytes()), (3, namespace.as_bytes()), (5, random.suffix(36).as_bytes())]);
         let data = Bytes::from(random.text(value_bytes.saturating_sub(metadata.len() + 29)));
-        let (kind_of, object) = (message(&[(1, b"v1"), (2, b"ConfigMap")]), message(&[(1, &metadata), (2, &data)]));
-        let value = [&b"k8s\0"[..], &message(&[(1, &kind_of), (2, &object)])].concat();
-        (format!("/registry/{kind}/{namespace}/{name}").into(), value.into())
+        (format!("/registry/{kind}/{namespace}/{name}").into(), object("ConfigMap", &[(1, &metadata), (2, &data)]))
     };
     (0..keys).map(item).collect()
+}
+
+/// [`items`] and their Namespace objects, `keys` in total.
+pub fn with_namespaces(keys: usize, value_bytes: usize, layout: Layout) -> Items {
+    let mut random = Random::new(20_240_301);
+    let namespaces = (0..layout.namespaces).map(namespace_name).map(|name| {
+        let metadata = message(&[(1, name.as_bytes()), (5, random.suffix(36).as_bytes())]);
+        (format!("{NAMESPACES}{name}").into(), object("Namespace", &[(1, &metadata)]))
+    });
+    namespaces.chain(items(keys - layout.namespaces, value_bytes, layout)).collect()
+}
+
+/// Up to `count` of these generated items, with other data for each `version`. Their metadata stays the same.
+pub fn updates(items: &[(Bytes, Bytes)], count: usize, version: u8) -> Items {
+    let end = format!("#{version:03}");
+    let objects = items.iter().filter(|(key, _)| !key.starts_with(NAMESPACES.as_bytes())).take(count);
+    objects
+        .map(|(key, value)| (key.clone(), [&value[..value.len() - end.len()], end.as_bytes()].concat().into()))
+        .collect()
 }
 
 /// Bytes of all keys and values.
 pub fn bytes(items: &[(Bytes, Bytes)]) -> usize {
     items.iter().map(|(key, value)| key.len() + value.len()).sum()
+}
+
+fn namespace_name(number: usize) -> String {
+    format!("team-{number:03}")
+}
+
+/// A core object in the API server's protobuf envelope.
+fn object(kind: &str, fields: &[(u32, &[u8])]) -> Bytes {
+    let type_meta = message(&[(1, b"v1"), (2, kind.as_bytes())]);
+    [&b"k8s\0"[..], &message(&[(1, &type_meta), (2, &message(fields))])].concat().into()
 }
 
 fn message(fields: &[(u32, &[u8])]) -> Vec<u8> {

@@ -20,7 +20,7 @@ const LAST_KEY: &str = "/registry/zzz-end-of-set";
 
 /// Copies the same families into two live control planes, and counts the deletions in their audit logs.
 pub async fn measure(args: &Args) -> Result<Section> {
-    let mut section = Section::new("First sync of 200 owners and 600 dependents into a live standby", "loopback");
+    let mut section = Section::new("First sync of 200 owners and 600 dependents into a live standby");
     let pair = KubePair::start(PairOptions::new()).await?;
     let api = pair.primary.api();
     create_crds(api).await?;
@@ -34,7 +34,7 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let daemon = args.daemon(&pair.link.primary.endpoint(0), &pair.link.standby, &[])?;
     daemon.wait_line("Start Sync update", WAIT).await?;
     section
-        .add("dependents collected", collected(&pair.standby).await?, "objects", "the order of the writes")
+        .add("Dependents deleted by the garbage collector", collected(&pair.standby).await?, "objects", "")
         .beside("make-mirror", peer);
     Ok(section)
 }

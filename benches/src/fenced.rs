@@ -4,16 +4,17 @@ use anyhow::{Result, ensure};
 use bytes::Bytes;
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{Event, KeyRange};
-use etcd_sync_core::etcd::request::{Op, ReadRange};
+use etcd_sync_core::etcd::request::{Op, Page, ReadRange};
 use etcd_sync_core::link::fence::{Fence, mark};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_harness::client::Client;
+use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::link::registry;
 use etcd_sync_session::init_role;
 use etcd_sync_store::Side;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
-use crate::peers::{IN_FLIGHT, PAGES_AT_ONCE, TXN_PUTS};
+use crate::peers::{FAR_PAGES_AT_ONCE, IN_FLIGHT, PAGES_AT_ONCE, TXN_PUTS, gzip_client};
 
 /// About as long as one with its witness.
 const CHECKPOINT: Bytes = Bytes::from_static(&[b'c'; 320]);
@@ -41,15 +42,15 @@ impl Standby<'_> {
 }
 
 /// The raw pipe, which also looks at what it would overwrite, fences its writes, and then reads the standby's keys (`sweep`).
-pub async fn pipe(primary: &Client, standby: &Client, pages: &[ReadRange], sweep: &[ReadRange]) -> Result<()> {
-    let fenced = Standby::new(standby).await?;
-    let both = async |page: &ReadRange| tokio::try_join!(primary.read(page.clone()), standby.read(page.clone()));
-    let read = stream::iter(pages).map(both).buffered(PAGES_AT_ONCE);
-    let ops = read.map_ok(|(page, _)| stream::iter(page.kvs).map(|kv| anyhow::Ok(put(kv.key, kv.value))));
-    let txns = ops.try_flatten().try_chunks(TXN_PUTS).map_err(|failed| failed.1);
-    txns.try_for_each_concurrent(IN_FLIGHT, |ops| fenced.commit(ops, mark(&fenced.fence.keys))).await?;
-    let read_keys = async |page: &ReadRange| standby.read(page.clone()).await.map(drop);
-    stream::iter(sweep).map(Ok).try_for_each_concurrent(PAGES_AT_ONCE, read_keys).await
+pub async fn pipe(primary: &Cluster, standby: &Cluster, pages: &[ReadRange], sweep: &[ReadRange]) -> Result<()> {
+    let from = primary.client();
+    copy(async |page| from.read(page).await, PAGES_AT_ONCE, &standby.client(), pages, sweep).await
+}
+
+/// The fenced pipe for a slow link, which reads like the raw gzip pipe. `primary` is a URL.
+pub async fn far_pipe(primary: &str, standby: &Cluster, pages: &[ReadRange], sweep: &[ReadRange]) -> Result<()> {
+    let from = gzip_client(primary)?;
+    copy(async |page| Ok(from.read(page).await?), FAR_PAGES_AT_ONCE, &standby.client(), pages, sweep).await
 }
 
 /// Mirrors with a fence and a checkpoint, one commit at a time, and watches the standby, where it would see what others do. Ends only by an error.
@@ -73,6 +74,23 @@ pub async fn mirror(primary: Client, standby_url: String) -> Result<()> {
             fenced.commit(events.iter().cloned().map(op).collect(), checkpoint.clone()).await?;
         }
     }
+}
+
+async fn copy(
+    read_primary: impl AsyncFn(ReadRange) -> Result<Page>,
+    pages_at_once: usize,
+    standby: &Client,
+    pages: &[ReadRange],
+    sweep: &[ReadRange],
+) -> Result<()> {
+    let fenced = Standby::new(standby).await?;
+    let both = async |page: &ReadRange| tokio::try_join!(read_primary(page.clone()), standby.read(page.clone()));
+    let read = stream::iter(pages).map(both).buffered(pages_at_once);
+    let ops = read.map_ok(|(page, _)| stream::iter(page.kvs).map(|kv| anyhow::Ok(put(kv.key, kv.value))));
+    let txns = ops.try_flatten().try_chunks(TXN_PUTS).map_err(|failed| failed.1);
+    txns.try_for_each_concurrent(IN_FLIGHT, |ops| fenced.commit(ops, mark(&fenced.fence.keys))).await?;
+    let read_keys = async |page: &ReadRange| standby.read(page.clone()).await.map(drop);
+    stream::iter(sweep).map(Ok).try_for_each_concurrent(PAGES_AT_ONCE, read_keys).await
 }
 
 fn op(event: Event) -> Op {

@@ -26,7 +26,9 @@ pub fn usage(id: u32) -> Result<Usage> {
     // The name in brackets may hold spaces; what follows it begins with field 3, and the times are 14 and 15.
     let (_, fields) = stat.rsplit_once(") ").context("no name in the times")?;
     let ticks: u64 = fields.split(' ').skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
-    Ok(Usage { rss_bytes: kib * 1024, cpu: Duration::from_millis(ticks * 1_000 / TICKS_PER_SECOND) })
+    // Both are lower bounds: ticks are rounded down, and the scheduler's clock omits threads that have ended.
+    let cpu = Duration::from_millis(ticks * 1_000 / TICKS_PER_SECOND).max(thread_cpu(id)?);
+    Ok(Usage { rss_bytes: kib * 1024, cpu })
 }
 
 /// Memory of a process that is no file, now, in bytes.
@@ -64,9 +66,7 @@ pub fn machine() -> Result<String> {
         times.push(since.elapsed().as_secs_f64() * 1e3);
     }
     let (half, most) = (percentile(&mut times, 50.0), percentile(&mut times, 99.0));
-    Ok(format!(
-        "{cores} cores; the disk takes {half:.2} ms for fdatasync of 2 KiB (p99 {most:.2} ms); etcds sync as by default"
-    ))
+    Ok(format!("{cores} cores; fdatasync of 2 KiB takes {half:.2} ms (p99 {most:.2} ms)"))
 }
 
 /// The middle one; the mean of the two in the middle.
@@ -91,4 +91,14 @@ pub fn percentile(values: &mut [f64], percent: f64) -> f64 {
     values.sort_by(f64::total_cmp);
     let rank = (values.len() as f64 * percent / 100.0).ceil() as usize;
     values.get(rank.saturating_sub(1)).copied().unwrap_or(0.0)
+}
+
+/// CPU time of a process's current threads, from the scheduler's nanosecond clock.
+fn thread_cpu(id: u32) -> Result<Duration> {
+    let threads = std::fs::read_dir(format!("/proc/{id}/task")).context("list a process's threads")?;
+    let nanos = threads.filter_map(|thread| {
+        let counters = std::fs::read_to_string(thread.ok()?.path().join("schedstat")).ok()?;
+        counters.split(' ').next()?.parse::<u64>().ok()
+    });
+    Ok(Duration::from_nanos(nanos.sum()))
 }

@@ -15,6 +15,9 @@ use serde_json::{Value, json};
 
 use crate::WAIT;
 
+/// Number of real objects in a standard run.
+pub const KEYS: usize = 100_000;
+
 const NAMESPACE: &str = "team-0000";
 
 /// A kind's objects of one namespace are longer than the 32 KiB that gzip looks back, so its copies in other namespaces make nothing smaller.

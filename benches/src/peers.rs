@@ -21,7 +21,7 @@ pub const IN_FLIGHT: usize = 8;
 
 /// Enough that the standby does not wait for a page, on loopback and over a link.
 pub const PAGES_AT_ONCE: usize = 3;
-const FAR_PAGES_AT_ONCE: usize = 12;
+pub const FAR_PAGES_AT_ONCE: usize = 12;
 
 /// Starts it; it never ends by itself.
 pub fn make_mirror(primary: &str, standby: &Cluster) -> Result<Process> {
@@ -68,12 +68,15 @@ pub async fn raw_pipe(primary: &Cluster, standby: &Cluster, pages: &[ReadRange])
 
 /// The same over a link, with gzip, which the client of the tests does not have.
 pub async fn far_pipe(primary: &str, standby: &Cluster, pages: &[ReadRange]) -> Result<()> {
-    let from = Etcd::new(Options {
-        compression: Compression::Gzip,
-        ..etcd_sync_store::options(Side::Primary, vec![primary.to_owned()])
-    })?;
+    let from = gzip_client(primary)?;
     write_pages(standby, stream::iter(pages).map(|page| from.read(page.clone())).buffered(FAR_PAGES_AT_ONCE).err_into())
         .await
+}
+
+/// A client of the primary that asks for compressed responses.
+pub fn gzip_client(primary: &str) -> Result<Etcd> {
+    let options = etcd_sync_store::options(Side::Primary, vec![primary.to_owned()]);
+    Ok(Etcd::new(Options { compression: Compression::Gzip, ..options })?)
 }
 
 async fn write_pages(standby: &Cluster, read: impl Stream<Item = Result<Page>>) -> Result<()> {

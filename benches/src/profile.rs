@@ -1,9 +1,9 @@
-//! Where the cycles of a first sync go, by `perf`, beside those of the raw pipe.
+//! CPU profiles of first syncs and their baselines, by `perf`.
 
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use etcd_sync_benches::data::{self, Layout};
+use etcd_sync_benches::data::{self, Items, Layout};
 use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::Cluster;
@@ -11,13 +11,19 @@ use etcd_sync_harness::process::Process;
 use nix::sys::signal::Signal;
 use tempfile::NamedTempFile;
 
+use crate::fixtures::{Pair, VALUE_BYTES};
+use crate::load::under_load;
 use crate::report::Section;
-use crate::{Args, WAIT, distance, objects, peers, real};
+use crate::run::collect_garbage;
+use crate::{Args, WAIT, distance, fenced, peers, real};
 
 const SAMPLES_A_SECOND: u32 = 499;
 
 /// A sample counts for the first of these that its stack has a function of. Rust keeps no frame pointers: there it is the innermost one.
 type Groups = &'static [(&'static str, &'static [&'static str])];
+
+/// Sample counts by process and group.
+type Samples = [Vec<u32>; 3];
 
 const GARBAGE: &[&str] = &["runtime.gcBgMarkWorker", "runtime.gcAssistAlloc", "runtime.bgsweep"];
 const PROCESSES: [(&str, Groups); 3] = [
@@ -39,7 +45,7 @@ const PROCESSES: [(&str, Groups); 3] = [
         ],
     ),
     (
-        "what copies",
+        "the client",
         &[
             ("kernel", &["entry_SYSCALL", "page_fault", "el0_"]),
             ("memory", &["alloc", "free", "unlink_chunk", "memmove", "memcpy"]),
@@ -49,56 +55,70 @@ const PROCESSES: [(&str, Groups); 3] = [
     ),
 ];
 
-/// On loopback and over a link. Without `perf` the section stays empty.
-pub async fn measure(args: &Args) -> Result<Section> {
-    let mut section = Section::new("Profile of a first sync: CPU time a key, in brackets the pipe's", "links");
-    if !Command::new("perf")
-        .args(["stat", "--event=cpu-clock:k", "true"])
-        .output()
-        .is_ok_and(|ran| ran.status.success())
-    {
-        eprintln!("no profile: it needs the package linux-perf, and root or kernel.perf_event_paranoid=1");
-        return Ok(section);
-    }
-    for (keys, is_far) in
-        [(100_000, false)].into_iter().chain(args.full.then_some((1_000_000, false))).chain([(100_000, true)])
-    {
-        let items = if is_far { objects::real(keys).await? } else { data::items(keys, 256, Layout::USUAL) };
-        let (primary, pages) = (Cluster::start(real()).await?, peers::pages(&items, false));
-        peers::fill(&primary, &items).await?;
-        let way = distance::way_to(&primary).await?;
-        let url = if is_far { distance::url(&way) } else { primary.endpoint(0) };
-        let raw = sample(&primary, async |standby| {
-            match is_far {
-                true => peers::far_pipe(&url, standby, &pages).await?,
-                false => peers::raw_pipe(&primary, standby, &pages).await?,
-            }
-            Ok(std::process::id())
+/// Profiles one first sync of each size on loopback, and one over the slow link under load.
+pub async fn measure(args: &Args, real_objects: &Items) -> Result<Section> {
+    let mut section = Section::new("Profile of a first sync: CPU time per key, with the baseline's in parentheses");
+    let probe = Command::new("perf").args(["stat", "--event=cpu-clock:k", "true"]).output();
+    ensure!(
+        probe.is_ok_and(|probe| probe.status.success()),
+        "the profile needs the package linux-perf, and root or kernel.perf_event_paranoid=1"
+    );
+    for keys in args.sizes() {
+        let Pair { link, items } = Pair::start(real(), data::with_namespaces(keys, VALUE_BYTES, Layout::USUAL)).await?;
+        let (primary, pages) = (&link.primary, peers::pages(&items, false));
+        let pipe = sample(primary, async |standby| {
+            peers::raw_pipe(primary, standby, &pages).await.map(|()| std::process::id())
         })
         .await?;
-        let ours = sample(&primary, async |standby| {
-            let daemon = args.daemon(&url, standby, &[])?;
-            daemon.wait_line("Start Sync update", WAIT).await.map(|_| daemon.id())
-        })
-        .await?;
-        let case = format!("{} {}", thousands(keys as f64), if is_far { "objects at 100 ms" } else { "× 256 B" });
-        let micros = |samples: u32| f64::from(samples) * 1e6 / f64::from(SAMPLES_A_SECOND) / keys as f64;
-        for (((process, groups), ours), raw) in PROCESSES.iter().zip(ours).zip(raw) {
-            let names = groups.iter().map(|(name, _)| *name).chain(["other"]);
-            let used = names.zip(ours.iter().zip(&raw)).filter(|(_, (ours, raw))| *ours + *raw > 0);
-            let parts: Vec<String> =
-                used.map(|(name, (&ours, &raw))| format!("{name} {:.1} ({:.1})", micros(ours), micros(raw))).collect();
-            section
-                .add(format!("{case}: {process}"), micros(ours.iter().sum()), "µs", parts.join(", "))
-                .beside("raw pipe", micros(raw.iter().sum()));
-        }
+        let ours = sample(primary, async |standby| first_sync(args, &primary.endpoint(0), standby).await).await?;
+        add(&mut section, keys, "keys", ours, ("raw pipe", pipe));
     }
+
+    let primary = Pair::start(real(), real_objects.clone()).await?.link.primary;
+    let proxy = distance::way_to(&primary).await?;
+    let (url, pages, sweep) =
+        (distance::url(&proxy), peers::pages(real_objects, false), peers::pages(real_objects, true));
+    let pipe = sample(&primary, async |standby| {
+        under_load(&primary, real_objects, fenced::far_pipe(&url, standby, &pages, &sweep)).await?;
+        Ok(std::process::id())
+    })
+    .await?;
+    let ours =
+        sample(&primary, async |standby| under_load(&primary, real_objects, first_sync(args, &url, standby)).await)
+            .await?;
+    add(
+        &mut section,
+        real_objects.len(),
+        "real objects over the slow link under load",
+        ours,
+        ("gzip pipe (fenced)", pipe),
+    );
     Ok(section)
 }
 
+/// Adds one figure for each of [`PROCESSES`].
+fn add(section: &mut Section, keys: usize, case: &str, ours: Samples, (peer, pipe): (&str, Samples)) {
+    let micros = |samples: u32| f64::from(samples) * 1e6 / f64::from(SAMPLES_A_SECOND) / keys as f64;
+    for (((process, groups), ours), pipe) in PROCESSES.iter().zip(ours).zip(pipe) {
+        let names = groups.iter().map(|(name, _)| *name).chain(["other"]);
+        let used = names.zip(ours.iter().zip(&pipe)).filter(|(_, (ours, pipe))| *ours + *pipe > 0);
+        let parts: Vec<String> =
+            used.map(|(name, (&ours, &pipe))| format!("{name} {:.1} ({:.1})", micros(ours), micros(pipe))).collect();
+        let what = format!("{} {case}: {process}", thousands(keys as f64));
+        section.add(what, micros(ours.iter().sum()), "µs", parts.join(", ")).beside(peer, micros(pipe.iter().sum()));
+    }
+}
+
+/// Runs a first sync, and returns the synchronizer's process ID.
+async fn first_sync(args: &Args, url: &str, standby: &Cluster) -> Result<u32> {
+    let daemon = args.daemon(url, standby, &[])?;
+    daemon.wait_line("Start Sync update", WAIT).await.map(|_| daemon.id())
+}
+
 /// The samples of each of [`PROCESSES`] by group, the rest last, while `work` fills a new standby. It gives the id of the process that did.
-async fn sample(primary: &Cluster, work: impl AsyncFnOnce(&Cluster) -> Result<u32>) -> Result<[Vec<u32>; 3]> {
+async fn sample(primary: &Cluster, work: impl AsyncFnOnce(&Cluster) -> Result<u32>) -> Result<Samples> {
     let (standby, file) = (Cluster::start(real()).await?, NamedTempFile::new()?);
+    collect_garbage(primary).await?;
     let etcds = [primary.process_id(0)?, standby.process_id(0)?];
     let mut record = Command::new("perf");
     record.args(["record", "-g", "--event=cpu-clock", "--no-buildid-cache", "--output"]).arg(file.path());

@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use etcd_sync_benches::data::{self, Layout};
 use etcd_sync_benches::measure::{median, percentile, usage};
+use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
@@ -33,7 +34,7 @@ enum Mirror {
 
 /// Beside make-mirror, with one member and with three; also at a rate that make-mirror can keep on any machine.
 pub async fn measure(args: &Args) -> Result<Section> {
-    let mut section = Section::new("Steady state: from the put until the standby shows it", "loopback");
+    let mut section = Section::new("Lag from a put on the primary until the standby shows it");
     let mut rss_bytes = 0;
     // Six members take long to start.
     for (members, rate, times) in [(1, 1_000, args.rounds), (3, 1_000, 1), (1, 200, args.rounds)] {
@@ -59,30 +60,37 @@ pub async fn measure(args: &Args) -> Result<Section> {
             rss_bytes =
                 rss_bytes.max(daemon.map(|daemon| usage(daemon.id())).transpose()?.map_or(0, |used| used.rss_bytes));
         }
+        let cluster = if members == 1 { String::new() } else { format!(" with {members} members") };
         for percent in [50.0, 99.0] {
             let [ours, mirror, fenced] = rounds
                 .each_mut()
                 .map(|all| median(all.iter_mut().map(|lags| percentile(lags, percent))).unwrap_or_default());
             let figure = section.add(
-                format!("p{percent} at {rate} changes/s; members {members}"),
+                format!("{} changes/s{cluster}, p{percent}", thousands(rate as f64)),
                 ours,
                 "ms",
-                format!("a commit on each side; a fenced mirror takes {fenced:.2} ms"),
+                format!("the fenced mirror takes {fenced:.2} ms"),
             );
             figure.beside("make-mirror", mirror).target(AtMost(1.0));
+            if members > 1 {
+                figure.detail();
+            }
         }
     }
     let (pipelined, single) = (slow_standby(&[]).await?, slow_standby(&["--transactions-in-flight=1"]).await?);
     section
-        .add("p50 at 200 changes/s, the standby 10 ms away", pipelined, "ms", "5 ms on the way")
-        .beside("one commit at a time", single);
-    section.add(
-        "writes to the standby, while only Leases change",
-        at_rest(args).await?,
-        "a minute",
-        "`--checkpoint-interval`",
-    );
-    section.add_memory("synchronizer", rss_bytes);
+        .add("200 changes/s with a 10 ms round trip to the standby, p50", pipelined, "ms", "")
+        .beside("one commit at a time", single)
+        .detail();
+    section
+        .add(
+            "Writes to the standby while only Leases change",
+            at_rest(args).await?,
+            "per minute",
+            "set by `--checkpoint-interval`",
+        )
+        .detail();
+    section.add_memory("synchronizer", rss_bytes).detail();
     Ok(section)
 }
 

@@ -8,9 +8,9 @@ use etcd_sync_store::Side;
 
 use super::server::{Engine, Storage};
 use super::workload;
-use crate::first_sync::{Run, copy};
 use crate::report::Section;
 use crate::report::Target::AtMost;
+use crate::run::{Run, copy};
 use crate::{Args, WAIT, peers, real};
 
 const KEYS: usize = 100_000;

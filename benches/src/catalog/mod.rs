@@ -28,7 +28,7 @@ pub async fn measure(args: &Args) -> Result<Vec<Section>> {
     let mut sections = Vec::new();
     for (engine, title) in [(Engine::Sqlite, "The catalog on SQLite"), (Engine::Postgres, "The catalog on PostgreSQL")]
     {
-        let mut section = Section::new(title, "catalog");
+        let mut section = Section::new(title);
         let baseline_rate = filled_catalog(&mut section, engine, objects).await?;
         if engine == Engine::Sqlite {
             let (etcd, storage) = (loaded_etcd(&Workload::new(objects, false)).await?, Storage::new(engine).await?);

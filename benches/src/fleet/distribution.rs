@@ -22,7 +22,7 @@ const ROUNDS_MIN: u8 = 3;
 
 /// The hub pushes to one child through its tunnel.
 pub async fn measure(args: &Args) -> Result<Section> {
-    let mut section = Section::new("Distribution", "fleet");
+    let mut section = Section::new("Distribution");
     let options = PlaneOptions { controllers: false, ..PlaneOptions::default() };
     let (parent, child) = tokio::try_join!(Site::parent(), Site::start("child", options))?;
     let helm = format!("--helm-path={}", tools::helm(HelmVersion::V4_3)?.display());

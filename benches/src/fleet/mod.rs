@@ -11,14 +11,11 @@ use anyhow::Result;
 use crate::Args;
 use crate::report::Section;
 
-/// The number of clusters for which the targets are set.
-pub const CLUSTERS: u16 = 50;
-
 const TUNNEL_GATE: &str = "--feature-gates=SocketConnection=true";
 
 /// Each section is printed when it is complete.
 pub async fn measure(args: &Args) -> Result<Vec<Section>> {
-    let mut hub = Section::new("The hub", "fleet");
+    let mut hub = Section::new("The hub");
     memory::measure(&mut hub, args.clusters.into()).await?;
     reconnection::measure(&mut hub, args.clusters.into()).await?;
     print!("{}", hub.text());

@@ -4,22 +4,24 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::Result;
 use etcd_sync_benches::measure::usage;
+use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::fleet::{BOOTSTRAP_TOKEN, ConnectListener, NAMESPACE, Site};
 use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
 
-use super::{CLUSTERS, TUNNEL_GATE};
-use crate::distance::{BYTES_PER_SECOND, KEYS, PLAIN, ROUND_TRIP, url, way_to};
-use crate::first_sync::{Run, etcd_sync};
+use super::TUNNEL_GATE;
+use crate::args::CLUSTERS;
+use crate::distance::{BYTES_PER_SECOND, PLAIN, ROUND_TRIP, url, way_to};
 use crate::report::Section;
 use crate::report::Target::AtLeast;
+use crate::run::{Run, etcd_sync};
 use crate::{Args, WAIT, objects, peers, real};
 
 /// The slow link lies between the agent and the parent's API server.
 pub async fn measure(args: &Args) -> Result<Section> {
-    let mut section = Section::new("First sync through the tunnel, at 100 ms and 100 Mbit/s", "fleet");
+    let mut section = Section::new("First sync through the tunnel, at 100 ms and 100 Mbit/s");
     // A trial run with fewer clusters also has fewer keys.
-    let keys = KEYS * usize::from(args.clusters.min(CLUSTERS)) / usize::from(CLUSTERS);
+    let keys = objects::KEYS * usize::from(args.clusters.min(CLUSTERS)) / usize::from(CLUSTERS);
     let primary = Cluster::start(real()).await?;
     peers::fill(&primary, &objects::real(keys).await?).await?;
     let (direct_path, endpoint) = (way_to(&primary).await?, primary.endpoint(0));
@@ -47,7 +49,12 @@ pub async fn measure(args: &Args) -> Result<Section> {
         let cpu = (tunnel_cpu()? - cpu_before).as_secs_f64() / f64::from(args.rounds);
         let bound = format!("{}; hub and agent {cpu:.1} s of CPU", tunneled.profile());
         section
-            .add(format!("first sync of {keys} real objects{how}"), keys as f64 / tunneled.wall, "keys/s", bound)
+            .add(
+                format!("First sync of {} real objects{how}", thousands(keys as f64)),
+                keys as f64 / tunneled.wall,
+                "keys/s",
+                bound,
+            )
             .beside("direct", keys as f64 / direct.wall)
             .target(AtLeast(0.8));
     }

@@ -1,0 +1,161 @@
+//! The settings of a run, and the parts that it can measure.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use clap::builder::{FalseyValueParser, RangedU64ValueParser};
+use clap::{Parser, ValueEnum, value_parser};
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_store::Side;
+use serde::{Deserialize, Serialize};
+
+/// The number of clusters for which the fleet's targets are set.
+pub const CLUSTERS: u16 = 50;
+
+const KEYS_MIN: u64 = 1_000;
+const KEYS_MAX: u64 = 5_000_000;
+
+/// Measures etcd-sync. A missed target is not an error.
+#[derive(Clone, Debug, Parser)]
+pub struct Args {
+    /// Also measure with a million keys
+    #[arg(long, env = "BENCH_FULL", value_parser = FalseyValueParser::new())]
+    pub full: bool,
+    /// Interleaved rounds of each figure and its baseline; the median counts
+    #[arg(long, env = "BENCH_ROUNDS", default_value_t = 3, value_parser = value_parser!(u8).range(1..))]
+    pub rounds: u8,
+    /// Parts to measure, separated by commas
+    #[arg(long, env = "BENCH_ONLY", value_delimiter = ',')]
+    pub only: Vec<Part>,
+    /// Numbers of keys for a trial run, separated by commas
+    #[arg(
+        long, env = "BENCH_KEYS", value_delimiter = ',',
+        value_parser = RangedU64ValueParser::<usize>::new().range(KEYS_MIN..=KEYS_MAX)
+    )]
+    keys: Vec<usize>,
+    /// More flags for `etcd-sync run` in a trial run, separated by spaces
+    #[arg(long, env = "BENCH_RUN_FLAGS", default_value = "", allow_hyphen_values = true)]
+    run_flags: String,
+    /// Clusters in the fleet; any other number than the default makes a trial run
+    #[arg(long, env = "BENCH_CLUSTERS", default_value_t = CLUSTERS, value_parser = value_parser!(u16).range(1..=200))]
+    pub clusters: u16,
+    /// Rewrite the pages from benchmarks.json, and measure nothing
+    #[arg(long, env = "BENCH_RENDER", value_parser = FalseyValueParser::new())]
+    pub render: bool,
+    /// Store the results in this copy of the docs directory, even those of a trial run
+    #[arg(long, env = "BENCH_DOCS")]
+    docs: Option<PathBuf>,
+    /// Environment of the measured program.
+    #[arg(skip)]
+    pub env: Vec<(&'static str, &'static str)>,
+}
+
+/// A group of measurements that can run alone. Parts run in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Part {
+    Peers,
+    FirstSync,
+    Check,
+    Switch,
+    Load,
+    Links,
+    RangeStream,
+    Steady,
+    Backlog,
+    Shapes,
+    Ingest,
+    Profile,
+    Dependents,
+    Catalog,
+    Fleet,
+}
+
+impl Args {
+    /// The selected parts, in the order in which they run.
+    pub fn parts(&self) -> impl Iterator<Item = Part> {
+        let is_selected = |part: &Part| if self.only.is_empty() { part.is_default() } else { self.only.contains(part) };
+        Part::value_variants().iter().copied().filter(is_selected)
+    }
+
+    /// Numbers of keys for the parts that show how a figure grows, in ascending order.
+    pub fn sizes(&self) -> Vec<usize> {
+        if self.keys.is_empty() {
+            return [10_000, 100_000].into_iter().chain(self.full.then_some(1_000_000)).collect();
+        }
+        let mut sizes = self.keys.clone();
+        sizes.sort_unstable();
+        sizes
+    }
+
+    /// The smallest and the largest of [`Args::sizes`].
+    pub fn size_limits(&self) -> [usize; 2] {
+        let sizes = self.sizes();
+        [sizes[0], sizes[sizes.len() - 1]]
+    }
+
+    /// Number of keys for a part with one size: the smallest of a trial run, or `standard`.
+    pub fn keys_or(&self, standard: usize) -> usize {
+        self.keys.iter().copied().min().unwrap_or(standard)
+    }
+
+    /// Whether the results are stored as well as printed.
+    pub fn stores_results(&self) -> bool {
+        let is_standard = self.keys.is_empty() && self.run_flags.is_empty() && self.clusters == CLUSTERS;
+        self.docs.is_some() || (is_standard && !cfg!(debug_assertions))
+    }
+
+    /// The directory with benchmarks.json and the pages.
+    pub fn docs(&self) -> PathBuf {
+        self.docs.clone().unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs"))
+    }
+
+    /// The command that repeats this run.
+    pub fn command(&self) -> String {
+        let settings = [
+            (!self.only.is_empty()).then(|| format!("BENCH_ONLY={} ", list(&self.only))),
+            (!self.keys.is_empty()).then(|| format!("BENCH_KEYS={} ", list(&self.keys))),
+            (!self.run_flags.is_empty()).then(|| format!("BENCH_RUN_FLAGS='{}' ", self.run_flags)),
+            (self.clusters != CLUSTERS).then(|| format!("BENCH_CLUSTERS={} ", self.clusters)),
+            self.full.then(|| "BENCH_FULL=1 ".to_owned()),
+        ];
+        format!("{}BENCH_ROUNDS={} make bench", settings.into_iter().flatten().collect::<String>(), self.rounds)
+    }
+
+    /// The same settings, with a variable for the measured program.
+    pub fn with_env(&self, name: &'static str, value: &'static str) -> Args {
+        Args { env: vec![(name, value)], ..self.clone() }
+    }
+
+    /// Starts a synchronizer that reads from this URL.
+    pub fn daemon(&self, primary: &str, standby: &Cluster, more: &[&str]) -> Result<Daemon> {
+        let mut flags = vec![format!("--primary-endpoints={primary}")];
+        flags.extend(standby.flags(Side::Standby));
+        flags.extend(self.run_flags.split_whitespace().chain(more.iter().copied()).map(str::to_owned));
+        Daemon::start(&flags, &self.env)
+    }
+}
+
+impl Part {
+    /// Whether the part runs without `BENCH_ONLY`, and appears in benchmarks.md.
+    pub fn is_default(self) -> bool {
+        !self.is_diagnostic() && !matches!(self, Part::Catalog | Part::Fleet)
+    }
+
+    /// Whether the part only explains the default parts' results, and appears on no page.
+    pub fn is_diagnostic(self) -> bool {
+        matches!(self, Part::Shapes | Part::Ingest | Part::Profile | Part::Dependents)
+    }
+}
+
+impl fmt::Display for Part {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
+}
+
+fn list(values: &[impl ToString]) -> String {
+    values.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+}

@@ -1,0 +1,161 @@
+//! The write pause of a switchover and the time of a failover, at the largest size beside the smallest.
+
+use std::fs;
+use std::path::Path;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use etcd_sync_benches::data;
+use etcd_sync_benches::measure::median;
+use etcd_sync_benches::table::thousands;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::link::Link;
+use serde::Deserialize;
+
+use crate::check::start_monitor;
+use crate::fixtures::{Fixtures, Pair};
+use crate::report::Target::AtMost;
+use crate::report::{Figure, Section};
+use crate::run::collect_garbage;
+use crate::{Args, WAIT, peers};
+
+/// Keys that change between the preflight and the stop of the writers.
+const CHANGES: usize = 100;
+
+/// Switches each pair in every round. `undo` restores the roles in between.
+pub async fn measure(args: &Args, fixtures: &mut Fixtures) -> Result<Section> {
+    let [small, large] = args.size_limits();
+    let mut section = Section::new(format!("Switchover and failover with {} keys", thousands(large as f64)));
+    let pairs = [fixtures.take_pair(large).await?, fixtures.take_pair(small).await?];
+    let (mut switchovers, mut failovers) = ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()]);
+    for round in 0..args.rounds {
+        for (pair, times) in pairs.iter().zip(&mut switchovers) {
+            times.push(switchover(args, pair, round).await?);
+            undo(&pair.link).await?;
+        }
+    }
+    for round in 0..args.rounds {
+        for (pair, times) in pairs.iter().zip(&mut failovers) {
+            if round > 0 {
+                pair.link.primary.restart_all().await?;
+                undo(&pair.link).await?;
+            }
+            times.push(failover(args, pair).await?);
+        }
+    }
+
+    let steps = |first, last, units_per_second: f64| {
+        let time = |journal: &Journal| Ok(journal.seconds(first, last)? * units_per_second);
+        let [large, small] = switchovers.each_ref().map(|rounds| rounds.iter().map(time).collect::<Result<Vec<_>>>());
+        anyhow::Ok([large?, small?])
+    };
+    add(&mut section, "Switchover: the step `compare`", "ms", small, steps("compare", "compare", 1e3)?)
+        .value_target(AtMost(2_000.0))
+        .target(AtMost(2.0));
+    add(&mut section, "Switchover: the whole write pause", "s", small, steps("stop-writers", "promote", 1.0)?);
+    for step in ["stop-writers", "drain", "promote"] {
+        add(&mut section, &format!("Switchover: the step `{step}`"), "ms", small, steps(step, step, 1e3)?).detail();
+    }
+    add(&mut section, "Failover with `--silent-for=1s` (default: 30s)", "s", small, failovers);
+    Ok(section)
+}
+
+/// The times in a command's journal file.
+#[derive(Deserialize)]
+struct Journal {
+    steps: Vec<Step>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Step {
+    step: String,
+    begun_ms: f64,
+    ended_ms: f64,
+}
+
+impl Journal {
+    /// Reads the only journal in this folder.
+    fn read(folder: &Path) -> Result<Journal> {
+        let file = fs::read_dir(folder)?.next().context("the command wrote no journal")??;
+        serde_json::from_slice(&fs::read(file.path())?).context("parse the journal")
+    }
+
+    /// Time from the start of one step to the end of another.
+    fn seconds(&self, first: &str, last: &str) -> Result<f64> {
+        let find = |name: &str| {
+            self.steps.iter().find(|step| step.step == name).with_context(|| format!("the journal has no step {name}"))
+        };
+        Ok((find(last)?.ended_ms - find(first)?.begun_ms) / 1e3)
+    }
+}
+
+/// Adds the median of the large pair's rounds beside that of the small pair's.
+fn add<'a>(
+    section: &'a mut Section,
+    what: &str,
+    unit: &str,
+    small_keys: usize,
+    rounds: [Vec<f64>; 2],
+) -> &'a mut Figure {
+    let note = format!("rounds: {:.2?}; baseline: {:.2?}", rounds[0], rounds[1]);
+    let [large, small] = rounds.map(|times| median(times.into_iter()).unwrap_or_default());
+    section.add(what, large, unit, note).beside(format!("{} keys", thousands(small_keys as f64)), small)
+}
+
+async fn switchover(args: &Args, pair: &Pair, round: u8) -> Result<Journal> {
+    let (link, daemon, folder) = (&pair.link, pair.synchronize(args).await?, tempfile::tempdir()?);
+    let (stopped, journal) = (folder.path().join("stopped"), folder.path().join("journal"));
+    let changes = data::updates(&pair.items, CHANGES, round);
+    tokio::try_join!(collect_garbage(&link.primary), collect_garbage(&link.standby))?;
+    let write_last_changes = async {
+        // The command marks the primary after its preflight.
+        await_true("the primary is marked as demoted", WAIT, || async {
+            Ok(link.primary.get(&link.keys.role).await?.is_some_and(|role| role.value.starts_with(b"demoted")))
+        })
+        .await?;
+        peers::fill(&link.primary, &changes).await?;
+        Ok(fs::write(&stopped, "")?)
+    };
+    // The folder's removal ends the loop if the benchmark fails.
+    let stop = format!(
+        "--stop-writers-command=while [ -d '{}' ] && [ ! -e '{}' ]; do sleep 0.01; done",
+        folder.path().display(),
+        stopped.display()
+    );
+    let flags = [&stop[..], &format!("--journal-folder={}", journal.display())];
+    tokio::try_join!(complete(link, "switchover", &flags), write_last_changes)?;
+    daemon.terminate(WAIT).await?;
+    for (key, value) in &changes {
+        ensure!(link.standby.get(key).await?.is_some_and(|kv| kv.value == value), "the switchover lost a change");
+    }
+    Journal::read(&journal)
+}
+
+/// Kills the primary, and returns the seconds that the whole command takes.
+async fn failover(args: &Args, pair: &Pair) -> Result<f64> {
+    let (link, daemon) = (&pair.link, pair.synchronize(args).await?);
+    let (before, _monitor) = (link.standby.revision().await?, start_monitor(&link.flags(&[])).await?);
+    await_true("the monitor has stored its result", WAIT, || async {
+        Ok(link.standby.get(&link.keys.verdict).await?.is_some_and(|verdict| verdict.mod_revision > before))
+    })
+    .await?;
+    collect_garbage(&link.standby).await?;
+    link.primary.kill_all()?;
+    let began = Instant::now();
+    complete(link, "failover", &["--silent-for=1s"]).await?;
+    let seconds = began.elapsed().as_secs_f64();
+    daemon.terminate(WAIT).await?;
+    Ok(seconds)
+}
+
+async fn undo(link: &Link) -> Result<()> {
+    complete(link, "undo", &[]).await
+}
+
+/// Runs a command without a confirmation, and fails unless it completes.
+async fn complete(link: &Link, command: &str, flags: &[&str]) -> Result<()> {
+    let output = link.run(command, &[&["--yes"], flags].concat()).await?;
+    ensure!(output.is_complete(), "etcd-sync {command} failed:\n{}{}", output.stdout, output.stderr);
+    Ok(())
+}
