@@ -151,6 +151,9 @@ async fn sample(primary: &Cluster, work: impl AsyncFnOnce(&Cluster) -> Result<u3
         let group = groups.iter().position(|(_, functions)| functions.iter().any(|function| stack.contains(function)));
         samples[process][group.unwrap_or(groups.len())] += 1;
     }
-    ensure!(samples.iter().all(|groups| groups.iter().any(|&count| count > 0)), "perf has missed a process");
+    ensure!(
+        samples.iter().all(|groups| groups.iter().any(|&count| count > 0)),
+        "perf has no sample of one process; use more keys"
+    );
     Ok(samples)
 }

@@ -19,7 +19,7 @@ use crate::report::{MEMORY_TARGET, MIB, Section};
 use crate::run::{Run, etcd_sync_into, timed};
 use crate::{Args, WAIT, real};
 
-const KEYS: usize = 200_000;
+const KEYS: usize = 100_000;
 /// Interval between two samples of a command's memory and CPU time.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 

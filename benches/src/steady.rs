@@ -40,7 +40,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
     for (members, rate, times) in [(1, 1_000, args.rounds), (3, 1_000, 1), (1, 200, args.rounds)] {
         let items = data::items(SECONDS * rate, 1_024, Layout::USUAL);
         let mut rounds = [Vec::new(), Vec::new(), Vec::new()];
-        for mirror in (0..times).flat_map(|_| [Mirror::Ours, Mirror::Etcdctl, Mirror::Fenced]) {
+        // The fenced mirror appears only in the notes, so it has one round.
+        for mirror in (0..times).flat_map(|_| [Mirror::Ours, Mirror::Etcdctl]).chain([Mirror::Fenced]) {
             let link = started(ClusterOptions { members, ..real() }).await?;
             let url = link.primary.endpoint(0);
             let daemon = (mirror == Mirror::Ours).then(|| args.daemon(&url, &link.standby, &[])).transpose()?;
