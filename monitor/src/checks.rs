@@ -288,7 +288,6 @@ impl Lane {
             scope: &self.config.shared.scope,
             encryption: &encryption,
             deep,
-            since: None,
             limit,
             patience: (limit / 2).min(PATIENCE_MAX),
             pace: Some(Paced { pace: &self.pace, urgent: !deep, awaited: &|| self.turns.borrow().awaited >= number }),
@@ -306,7 +305,7 @@ impl Lane {
         loop {
             tokio::select! {
                 compared = &mut compared => return match compared {
-                    Ok(compared) => compared.map_err(|error| error.to_string()),
+                    Ok(compared) => compared.map(|(report, base)| (report, base.ok())).map_err(|error| error.to_string()),
                     Err(_) => Err(format!(
                         "the comparison did not end within {}: raise --check-timeout, --check-keys-per-second or --check-bytes-per-second",
                         humantime::format_duration(limit)

@@ -13,13 +13,9 @@ use etcd_sync_store::link::compare::Base;
 use etcd_sync_store::link::follow::Follower;
 use etcd_sync_store::link::pair::Pair;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{MissedTickBehavior, interval, timeout};
 use tracing::info;
 
 use crate::flags::MonitorConfig;
-
-/// So often the changes are judged although nobody asks: then little is left for who does.
-const INTERVAL: Duration = Duration::from_secs(1);
 
 /// A verdict that takes longer is left to a comparison of all keys, which can tell why.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -85,30 +81,20 @@ impl Task {
     async fn follow(&mut self, base: Base) -> Result<()> {
         let mut follower = self.begin(base).await?;
         let mut encryption = self.config.shared.encryption()?;
-        let mut ticks = interval(INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let caller = tokio::select! {
-                            received = follower.receive() => {
-                                received?;
-                                continue;
-                            }
-                            _ = ticks.tick() => None,
-                            call = self.calls.recv() => match call.context("the monitor ends")? {
-                                Call::Report(caller) => Some(caller),
-                                Call::Begin(None) => return Ok(()),
-            Call::Begin(Some(base)) => {
-                                    follower = self.begin(*base).await?;
-                                    continue;
-                                }
-                            },
-                        };
+            let call = follower.receive_until(self.calls.recv()).await?;
+            let caller = match call.map(|call| call.context("the monitor ends")).transpose()? {
+                None => None,
+                Some(Call::Report(caller)) => Some(caller),
+                Some(Call::Begin(None)) => return Ok(()),
+                Some(Call::Begin(Some(base))) => {
+                    follower = self.begin(*base).await?;
+                    continue;
+                }
+            };
             let began = Instant::now();
             encryption = encryption.renewed(self.config.shared.encryption_config.as_deref())?.unwrap_or(encryption);
-            let patience = PATIENCE.min(self.config.check_timeout);
-            timeout(patience, follower.advance(&encryption))
-                .await
-                .context("a cluster is slow or does not answer")??;
+            follower.advance(&encryption, PATIENCE.min(self.config.check_timeout)).await?;
             let report = follower.report(began);
             self.mismatched.send_replace(mismatched(&report).collect());
             // Who has gone away needs none.

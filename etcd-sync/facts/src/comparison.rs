@@ -5,18 +5,16 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use common_kms::Encryption;
 use etcd_sync_compare::check::Report;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_store::link::compare::CompareOptions;
 use etcd_sync_store::link::pair::Pair;
 
-/// The exact comparison, within `timeout` and as fast as both clusters answer. With `since`, all values were equal at these revisions. `cannot` says what stays unknown without it.
+/// The exact comparison, within `timeout` and as fast as both clusters answer. `cannot` says what stays unknown without it.
 pub async fn compare(
     pair: &Pair,
     scope: &Scope,
     encryption: &Encryption,
     deep: bool,
-    since: Option<(Revision, Revision)>,
     timeout: Duration,
     cannot: &'static str,
 ) -> Result<Report> {
@@ -24,7 +22,6 @@ pub async fn compare(
         scope,
         encryption,
         deep,
-        since,
         limit: timeout,
         // So that a reason is told before the time is up.
         patience: timeout / 2,

@@ -138,8 +138,8 @@ pub struct Suspect {
 #[derive(Debug, Default)]
 pub struct Comparison {
     deep: bool,
-    /// See [`Comparison::since`].
-    since: Option<(Revision, Revision)>,
+    /// See [`Comparison::applied_until`].
+    applied: Option<Revision>,
     compared: u64,
     unproved: u64,
     undecryptable: u64,
@@ -162,22 +162,13 @@ impl Comparison {
         Comparison { deep, ..Self::default() }
     }
 
-    /// All values were equal at these revisions of the primary and the standby. The chunks come without values, and what was written since is
-    /// suspected.
-    pub fn since(revisions: (Revision, Revision)) -> Self {
-        Comparison { deep: true, since: Some(revisions), ..Self::default() }
-    }
-
     /// For the next chunks: what the primary has changed behind this revision was not applied, which shows without values too.
     pub fn applied_until(&mut self, revision: Option<Revision>) {
-        if !self.deep {
-            self.since = revision.map(|revision| (revision, Revision::MAX));
-        }
+        self.applied = revision.filter(|_| !self.deep);
     }
 
-    fn is_written_since(&self, primary: Option<&KeyValue>, standby: Option<&KeyValue>) -> bool {
-        let (Some((there, here)), Some(primary), Some(standby)) = (self.since, primary, standby) else { return false };
-        primary.mod_revision > there || standby.mod_revision > here
+    fn is_unapplied(&self, primary: Option<&KeyValue>) -> bool {
+        self.applied.zip(primary).is_some_and(|(applied, kv)| kv.mod_revision > applied)
     }
 
     /// Takes a chunk whose leading side is [`Comparison::LEAD`]; `is_local` reads the record, and `waiting` is what waits on the standby
@@ -220,7 +211,7 @@ impl Comparison {
                         difference: Difference::Mismatched(Drift::Unknown),
                     }),
                 }
-            } else if self.is_written_since(primary.as_ref(), standby.as_ref()) {
+            } else if standby.is_some() && self.is_unapplied(primary.as_ref()) {
                 let difference = Difference::Mismatched(Drift::Unknown);
                 suspects.push(Suspect { key: Bytes::copy_from_slice(key), difference });
             } else if let Some(difference) = difference(primary.as_ref(), standby.as_ref(), self.deep, &is_local) {

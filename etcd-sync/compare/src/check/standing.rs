@@ -73,9 +73,10 @@ impl Standing {
     /// What is known of a key now; `None`: both sides have the same.
     pub fn set(&mut self, key: Bytes, judged: Option<Judged>) {
         let is_plain = |judged: &Judged| {
-            let differs =
-                matches!(judged.verdict, Verdict::Differs(how, _) if how != Difference::Mismatched(Drift::Status));
-            judged.on_primary == judged.is_live && !judged.waits && !differs
+            // A filtered key is kept, because a change of the CRDs can bring it into scope.
+            let is_equal =
+                matches!(judged.verdict, Verdict::Same | Verdict::Differs(Difference::Mismatched(Drift::Status), _));
+            judged.on_primary == judged.is_live && !judged.waits && is_equal
         };
         match judged.filter(|judged| !is_plain(judged)) {
             Some(judged) => self.others.insert(key, judged),
@@ -88,11 +89,24 @@ impl Standing {
         self.others.keys()
     }
 
-    /// What a comparison of all keys would find, and the values that are known to differ.
-    pub fn comparison(&self, scope: &Scope) -> Comparison {
-        let mut comparison = Comparison { counts: self.live.clone(), ..Comparison::default() };
+    /// The primary's keys that are missing or different on the standby. `with_filtered` adds those that are out of scope by their content.
+    pub fn differing(&self, with_filtered: bool) -> impl Iterator<Item = &Bytes> {
+        let differs = move |judged: &Judged| match judged.verdict {
+            Verdict::Same => false,
+            Verdict::OutOfScope => with_filtered,
+            Verdict::Differs(..) => true,
+        };
+        self.others.iter().filter(move |(_, judged)| judged.on_primary && differs(judged)).map(|(key, _)| key)
+    }
+
+    /// The result of a comparison of all keys, with the values that are known to differ. With `deep`, keys are counted as in a
+    /// comparison of values. Differences in status only are not listed.
+    pub fn comparison(&self, scope: &Scope, deep: bool) -> Comparison {
+        let mut comparison = Comparison { deep, counts: self.live.clone(), ..Comparison::default() };
         for (key, Judged { on_primary, is_live, waits, verdict }) in &self.others {
-            let counts = !matches!(verdict, Verdict::OutOfScope);
+            // A comparison of keys never reads the content of a key that both sides have.
+            let is_unread = !deep && on_primary == is_live && !waits;
+            let counts = is_unread || !matches!(verdict, Verdict::OutOfScope);
             let beyond = |has: bool| i64::from(has && counts) - i64::from(*is_live);
             comparison.counts.of(scope, key).add(beyond(*on_primary), beyond(*is_live || *waits));
             match verdict {

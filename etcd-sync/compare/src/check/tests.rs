@@ -315,8 +315,9 @@ fn what_waits_is_no_difference_and_is_told_apart() {
 }
 
 #[test]
-fn only_what_was_written_since_is_suspected() {
-    let mut comparison = Comparison::since((5, 9));
+fn a_change_after_the_checkpoint_is_suspected_without_its_value() {
+    let mut comparison = Comparison::new(false);
+    comparison.applied_until(Some(5));
     let at = |key: &str, mod_revision| KeyValue { mod_revision, ..kv(&format!("/registry/configmaps/ns/{key}"), "") };
     let chunk = Chunk {
         range: KeyRange::prefix(b"/registry/"),
@@ -327,5 +328,5 @@ fn only_what_was_written_since_is_suspected() {
     };
     let suspects = comparison.chunk(chunk, &scope(), |_| false, &Waiting::default());
     let keys: Vec<Bytes> = suspects.into_iter().map(|suspect| suspect.key).collect();
-    assert_eq!(keys, ["/registry/configmaps/ns/here", "/registry/configmaps/ns/there"]);
+    assert_eq!(keys, ["/registry/configmaps/ns/there"]);
 }

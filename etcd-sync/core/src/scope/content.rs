@@ -57,12 +57,12 @@ const OWNING_RESOURCES: [&str; 7] =
     ["cronjobs", "daemonsets", "deployments", "jobs", "replicasets", "replicationcontrollers", "statefulsets"];
 
 /// The kinds that CRDs define, as far as they were seen.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kinds {
     by_kind: HashMap<(String, String), Resource>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Resource {
     plural: String,
     namespaced: bool,
@@ -92,6 +92,12 @@ impl Kinds {
         let Ok(Crd { spec }) = serde_json::from_slice::<Crd>(plain) else { return };
         let resource = Resource { plural: spec.names.plural, namespaced: spec.scope == "Namespaced" };
         self.by_kind.insert((spec.group, spec.names.kind), resource);
+    }
+
+    /// Removes the kind that the CRD with this name defines, such as `widgets.example.com`.
+    pub fn forget(&mut self, crd_name: &str) {
+        let name = crd_name.split_once('.');
+        self.by_kind.retain(|(group, _), resource| name != Some((resource.plural.as_str(), group.as_str())));
     }
 
     /// Where the API server may keep an owner: an owner lies in its dependent's namespace or in none. Empty when the

@@ -24,7 +24,7 @@ pub async fn run(config: Config, check: CheckConfig) -> Result<Outcome> {
     let pair = config.pair()?;
     let encryption = config.encryption()?;
     let cannot = "cannot compare the clusters";
-    let report = compare(&pair, &config.scope, &encryption, check.deep, None, check.timeout, cannot).await?;
+    let report = compare(&pair, &config.scope, &encryption, check.deep, check.timeout, cannot).await?;
     let source = source_role(&pair).await;
     let limit = check.limit.unwrap_or(usize::MAX);
     match check.output {

@@ -53,7 +53,7 @@ pub async fn run(config: Config, options: PruneConfig) -> Result<Outcome> {
     let checkpoint = record.checkpoint()?;
     may_begin(&config.link, &record, checkpoint.as_ref(), None)?;
     let cannot = "could not tell which keys are surplus";
-    let report = compare(&pair, &config.scope, &encryption, false, None, options.timeout, cannot).await?;
+    let report = compare(&pair, &config.scope, &encryption, false, options.timeout, cannot).await?;
     // The comparison took its time: it may have been promoted or paused meanwhile.
     let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     may_begin(&config.link, &record, checkpoint.as_ref(), report.at.paused.as_deref())?;

@@ -137,8 +137,7 @@ impl Rejoin<'_> {
             tries += 1;
             let cannot = "cannot verify that the standby has all keys";
             let report =
-                compare(&self.pair, &self.config.scope, &self.encryption, true, None, self.options.timeout, cannot)
-                    .await?;
+                compare(&self.pair, &self.config.scope, &self.encryption, true, self.options.timeout, cannot).await?;
             let revision = report.at.primary_revision;
             if report.complete() {
                 return Ok(Proof::Complete { revision, compared: report.compared });

@@ -3,15 +3,19 @@
 mod direction;
 pub mod flags;
 
+use std::collections::BTreeSet;
+use std::mem;
+
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_planner::preflight::Check;
-use etcd_sync_planner::preflight::switch::Compared;
+use etcd_sync_planner::preflight::switch::{Compared, FilteredFact};
 use etcd_sync_planner::procedure::{
     Command, Intent, Outcome as Ended, Run, Step, WritersHow, decide, plan, readiness_text,
 };
 
 use self::flags::SwitchoverConfig;
+use crate::executor::procedure::incremental::IncrementalComparison;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::look::look;
 use crate::executor::procedure::steps::{self, SwitchSteps};
@@ -40,14 +44,14 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Outcom
     };
     begun.run.without_platform = !context.has_platform;
     let is_promoted = steps::is_promoted(&context, &begun.run).await?;
-    let mut looked = None;
+    let (mut findings, mut streaming, mut incremental) = (None, BTreeSet::new(), IncrementalComparison::default());
     if !is_promoted {
         if let Err(error) = facts::is_outside(&context).await.and(facts::may_promote(&context).await) {
             return or_refused(error, |refusal| refused_as(procedure.output, &refusal.to_string()));
         }
-        let found = looked.insert(look(&context, For::Switchover).await?);
+        let found = look(&context, For::Switchover).await?;
         executor.show(&format!("{}\n", readiness_text(Command::Switchover, &found.findings, &procedure.accept)));
-        if let Err(error) = accept(&context, &options, found, &mut begun.run) {
+        if let Err(error) = accept(&context, &options, &found, &mut begun.run) {
             return or_refused(error, |refusal| {
                 let refusal = refusal.to_string();
                 if executor.output == TableOutput::Json {
@@ -56,13 +60,23 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Outcom
                 begun.refused(&refusal)
             });
         }
+        findings = Some(found.findings);
+        streaming.extend(found.facts.filtered.iter().flat_map(FilteredFact::streaming_links));
+        if !procedure.dry_run {
+            incremental = IncrementalComparison::start(&context, found.base);
+        }
     }
-    let findings = looked.as_ref().map(|looked| &looked.findings[..]);
-    let equal = looked.as_ref().and_then(|looked| looked.facts.compared.equal_at());
     let take = async |step: Step, journal: &mut Journal| -> Result<Ended> {
         match step {
-            Step::Preflight => Ok(decide::preflight_outcome(findings)),
-            Step::Compare => steps::compare(&context, options.accept_mismatched, equal, journal).await,
+            Step::Preflight => {
+                // The operator may have confirmed the plan long after the checks.
+                incremental.restart_if_lost(&context).await;
+                Ok(decide::preflight_outcome(findings.as_deref()))
+            }
+            Step::Drain => steps::drain(&context, &streaming, options.drain_timeout).await,
+            Step::Compare => {
+                steps::compare(&context, options.accept_mismatched, mem::take(&mut incremental), journal).await
+            }
             other => hand_over(&context, &options, other, journal).await,
         }
     };
@@ -98,7 +112,6 @@ async fn hand_over(
         }
         Step::MarkPrimaryDemoted => steps::mark_primary_demoted(context.pair, journal).await,
         Step::StopWriters => steps::stop_writers(context, command, options.writers_timeout, journal).await,
-        Step::Drain => steps::drain(context, options.drain_timeout).await,
         Step::Promote => steps::promote_drained(context, journal).await,
         other => steps::tail(context, other, journal).await,
     }

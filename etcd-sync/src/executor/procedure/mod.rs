@@ -3,6 +3,7 @@
 pub mod cut;
 mod execute;
 pub mod facts;
+pub mod incremental;
 pub mod journal;
 pub mod life;
 pub mod look;

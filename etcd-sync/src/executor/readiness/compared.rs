@@ -1,5 +1,6 @@
 //! The exact comparison, or the monitor's last one: told by itself, or by the record that it keeps in the standby's etcd.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
@@ -7,8 +8,11 @@ use axum::http::{Request, StatusCode};
 use common_kms::Encryption;
 use common_kube::ApiServer;
 use etcd_sync_compare::check::Report;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::preflight::switch::{Compared, Comparison, Last};
-use etcd_sync_store::link::compare::CompareOptions;
+use etcd_sync_store::link::compare::{Base, CompareOptions};
+use etcd_sync_store::link::cuts::Cuts;
+use etcd_sync_store::link::follow::Lost;
 use etcd_sync_store::link::pair::Pair;
 use kube::client::Body;
 use serde_json::Value;
@@ -29,7 +33,7 @@ pub async fn compared(
     pair: &Pair,
     encryption: &Encryption,
     etcds: &Etcds,
-) -> (Compared, Option<Report>) {
+) -> (Compared, Option<Report>, Result<Base, Lost>) {
     let silent = match (&etcds.primary, &etcds.standby) {
         (Err(why), _) => Some(format!("the primary does not answer: {why}")),
         (_, Err(why)) => Some(format!("the standby does not answer: {why}")),
@@ -37,8 +41,8 @@ pub async fn compared(
     };
     let why = match silent {
         Some(why) => why,
-        None => match compare(context, pair, encryption).await {
-            Ok(report) => return (Compared::Now(Comparison::of(&report)), Some(report)),
+        None => match compare_values(pair, &context.config.scope, encryption, context.readiness.timeout).await {
+            Ok((report, base)) => return (Compared::Now(Comparison::of(&report)), Some(report), base),
             Err(why) => why,
         },
     };
@@ -51,23 +55,26 @@ pub async fn compared(
         (Last::NotAsked | Last::Unknown(_), Some(on_record)) => Last::Known(on_record),
         (last, _) => last,
     };
-    (Compared::Not { why, last }, None)
+    (Compared::Not { why, last }, None, Err(Lost::Unclear("the preflight could not compare the clusters")))
 }
 
 /// Keys and values: a difference that is found before the primary's writers are stopped costs nobody anything.
-async fn compare(context: &Context<'_>, pair: &Pair, encryption: &Encryption) -> Result<Report, String> {
-    let limit = context.readiness.timeout;
+pub async fn compare_values(
+    pair: &Pair,
+    scope: &Scope,
+    encryption: &Encryption,
+    limit: Duration,
+) -> Result<(Report, Result<Base, Lost>), String> {
     let options = CompareOptions {
-        scope: &context.config.scope,
+        scope,
         encryption,
         deep: true,
-        since: None,
         limit,
         patience: (limit / 2).min(PATIENCE_MAX),
         pace: None,
         progress: &|_, _| {},
     };
-    match tokio::time::timeout(limit, pair.compare(&options)).await {
+    match tokio::time::timeout(limit, pair.compare_to_follow(&options, &mut Cuts::default(), &BTreeSet::new())).await {
         Ok(compared) => compared.map_err(|error| error.to_string()),
         Err(_) => Err(format!("the comparison did not finish within {limit:?}; use a longer --timeout")),
     }
@@ -106,7 +113,6 @@ fn comparison(document: &Value) -> Option<Comparison> {
     Some(Comparison {
         keys: number("keysCompared")?,
         revision: document["primaryRevision"].as_i64()?,
-        standby_revision: document["standbyRevision"].as_i64()?,
         synchronizer: document["synchronizer"].as_bool()?,
         missed: number("missed")?,
         missed_keys: keys("localMissedKeys")?,

@@ -23,13 +23,15 @@ use etcd_sync_config::Config;
 use etcd_sync_planner::preflight::switch::{self, Compared, Comparison, Facts, FilteredFact, Last, Sides};
 use etcd_sync_planner::preflight::{Check, Finding, Level, apply_reviews, text, worst};
 use etcd_sync_planner::procedure::Run;
+use etcd_sync_store::link::compare::Base;
+use etcd_sync_store::link::follow::Lost;
 use serde_json::{Value, json};
 
 use crate::flags::readiness::ReadinessConfig;
 
 pub use etcd_sync_planner::preflight::switch::For;
 
-pub use self::compared::monitor_knows;
+pub use self::compared::{compare_values, monitor_knows};
 pub use self::server::answering;
 
 use self::etcds::{Etcds, Fit};
@@ -65,6 +67,8 @@ pub struct Readiness {
     pub findings: Vec<Finding>,
     /// The whole comparison, when one could be made.
     pub report: Option<Report>,
+    /// The state from which that comparison can be kept up to date.
+    pub base: Result<Base, Lost>,
     /// Everything the findings rest on, lag and the monitor's last comparison included.
     pub facts: Facts,
 }
@@ -103,7 +107,7 @@ pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
     );
     let (
         etcds,
-        (compared, report),
+        (compared, report, base),
         lag,
         history,
         members,
@@ -142,7 +146,7 @@ pub async fn look(context: &Context<'_>, purpose: For) -> Result<Readiness> {
     apply_reviews(&mut findings, &config.reviewed);
     // Stable: the findings of one check stay in their order.
     findings.sort_by_key(|finding| finding.check);
-    Ok(Readiness { findings, report, facts })
+    Ok(Readiness { findings, report, base, facts })
 }
 
 impl Readiness {

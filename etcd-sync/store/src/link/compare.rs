@@ -9,7 +9,6 @@ use common_kms::Encryption;
 use etcd_sync_compare::check::{
     Basis, ComparedAt, Comparison, Difference, KEPT_MAX, Report, Standing, Suspect, Verdict,
 };
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
@@ -17,6 +16,7 @@ use futures_util::stream::{self, StreamExt};
 
 use super::cuts::Cuts;
 use super::judge::{AT_ONCE, Judge, Known};
+use super::lost::{Lost, lost_if};
 use super::moment::Moment;
 use crate::link::pace::Paced;
 use crate::link::pair::Pair;
@@ -38,8 +38,6 @@ pub struct CompareOptions<'a> {
     pub encryption: &'a Encryption,
     /// Compare values too.
     pub deep: bool,
-    /// All values were equal at these revisions of the primary and the standby: only those written since are read.
-    pub since: Option<(Revision, Revision)>,
     /// How long the comparison may take. The caller ends it then; what is not checked shortly before is only counted.
     pub limit: Duration,
     /// How long to wait for a moment at which the two can be compared.
@@ -55,6 +53,8 @@ pub struct Base {
     pub(super) standing: Standing,
     pub(super) moment: Moment,
     pub(super) known: Known,
+    /// Whether all values were compared.
+    pub(super) deep: bool,
 }
 
 /// One comparison under way.
@@ -89,7 +89,7 @@ impl Pair {
         options: &CompareOptions<'_>,
         cuts: &mut Cuts,
         mismatched: &BTreeSet<Bytes>,
-    ) -> Result<(Report, Option<Base>), CheckError> {
+    ) -> Result<(Report, Result<Base, Lost>), CheckError> {
         let began = Instant::now();
         let check_until = began + options.limit * 3 / 4;
         loop {
@@ -102,8 +102,11 @@ impl Pair {
             }
             let Run { moment, moments, known, .. } = run;
             let report = comparison.report(ComparedAt { moments, ..moment.compared_at(known.changed, began) });
-            let is_whole = moments == 1 && report.unproved == 0 && standing.others().len() < FOLLOWED_MAX;
-            let base = (is_whole && moment.basis == Basis::Checkpoint).then_some(Base { standing, moment, known });
+            let is_whole = report.unproved == 0 && standing.others().len() < FOLLOWED_MAX;
+            let base = lost_if(moment.basis != Basis::Checkpoint, "no synchronizer was streaming")
+                .and(lost_if(moments > 1, "a compaction or a copy interrupted the previous comparison"))
+                .and(lost_if(!is_whole, "too many keys differ, wait or are filtered"))
+                .map(|()| Base { standing, moment, known, deep: options.deep });
             return Ok((report, base));
         }
     }
@@ -122,9 +125,9 @@ impl Pair {
 
 impl Run<'_> {
     async fn compare(&mut self, standing: &mut Standing, cuts: &mut Cuts) -> Result<Comparison, CheckError> {
-        let CompareOptions { scope, deep, since, pace, progress, .. } = *self.options;
-        let mut comparison = since.map_or_else(|| Comparison::new(deep), Comparison::since);
-        let (keys_only, mut found) = (!deep || since.is_some(), Cuts::default());
+        let CompareOptions { scope, deep, pace, progress, .. } = *self.options;
+        let mut comparison = Comparison::new(deep);
+        let (keys_only, mut found) = (!deep, Cuts::default());
         let mut walk = Walk::new(
             &cuts.of(scope.ranges(), keys_only),
             WalkOptions {

@@ -1,12 +1,13 @@
 //! A verdict without reading all keys: after one comparison both sides are watched. What neither has changed is as it was; what both have changed
 //! into the same bytes is equal; every other key is read and judged as in a comparison. See docs/design.md.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use common_etcd::{Error, Watch, WatchError, WatchMessage};
+use common_etcd::{Error, Watch, WatchMessage};
 use common_kms::Encryption;
 use etcd_sync_compare::check::{Changes, ComparedAt, Report};
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
@@ -17,13 +18,19 @@ use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{NAMESPACES, crd_name, namespace_key};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+use tokio::time::{sleep, timeout};
 
 use super::compare::{Base, FOLLOWED_MAX};
 use super::judge::{AT_ONCE, Judge};
+use super::lost::{COMPACTED, lost_if};
 use super::moment::Moment;
 use super::pair::Pair;
 use super::record::Record;
-use super::waiting::waiting;
+
+pub use super::lost::Lost;
+
+/// The interval at which changes are compared without a request, so that few are left for a request.
+const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Changes that wait for the checkpoint, at most: about 150 bytes each.
 const PENDING_MAX: usize = 100_000;
@@ -37,19 +44,8 @@ const SILENCE: Duration = Duration::from_millis(1_500);
 /// A checkpoint that stays behind for so long may have been compacted on the primary, which no watch tells.
 const STUCK: Duration = Duration::from_secs(10);
 
-/// Why changes are not followed any more. A comparison of all keys finds out what is the matter.
-#[derive(Debug, thiserror::Error)]
-pub enum Lost {
-    /// A read failed.
-    #[error(transparent)]
-    Read(#[from] Error),
-    /// A watch ended.
-    #[error(transparent)]
-    Watch(#[from] WatchError),
-    /// Changes alone do not tell.
-    #[error("{0}")]
-    Unclear(&'static str),
-}
+const TOO_SLOW: &str = "a cluster is slow or does not answer";
+const COPYING: &str = "a copy has begun";
 
 /// Keeps the result of a comparison up to date.
 pub struct Follower {
@@ -68,8 +64,10 @@ pub struct Follower {
     notes: VecDeque<(Revision, Bytes, Note)>,
     /// Keys to read at the next moment.
     doubtful: BTreeSet<Bytes>,
-    /// CRDs that the primary has made since the last moment.
-    definitions: Vec<KeyValue>,
+    /// CRDs that the primary has written or deleted since the last moment, by name.
+    definitions: BTreeMap<String, Option<KeyValue>>,
+    /// Whether the CRDs have defined other kinds at any time since the comparison.
+    kinds_changed: bool,
 }
 
 /// Of one key.
@@ -79,7 +77,8 @@ enum Note {
     Counted(i64),
     /// It is on record as made on the standby since, or no longer.
     Local(bool),
-    Waiting,
+    /// Its waiting entry was written (true) or deleted.
+    Waiting(bool),
     Edited,
     /// It is a namespace that is there since, or no longer.
     Namespace(bool),
@@ -96,7 +95,7 @@ impl Follower {
         let received = Sides { primary: base.moment.primary, standby: base.moment.standby };
         let ranges = scope.standby_ranges();
         let (primary, standby) = tokio::try_join!(
-            pair.primary.watch(scope.covering_range(), received.primary + 1),
+            pair.primary.watch_ranges(scope.ranges(), received.primary + 1),
             pair.standby.watch_ranges_with_previous(&ranges, received.standby + 1)
         )?;
         let (watches, received_at) = (Sides { primary, standby }, Instant::now());
@@ -114,14 +113,57 @@ impl Follower {
             notes,
             doubtful,
             definitions,
+            kinds_changed: false,
         })
     }
 
-    /// Takes the next message of either watch. Nothing is lost when it is cancelled.
+    /// Receives changes until `request` completes, or until the next [`Follower::advance`] is due (`None`).
     ///
     /// # Errors
-    /// It is of no more use.
-    pub async fn receive(&mut self) -> Result<(), Lost> {
+    /// All keys must be compared again.
+    pub async fn receive_until<T>(&mut self, request: impl Future<Output = T>) -> Result<Option<T>, Lost> {
+        let (mut request, mut due) = (pin!(request), pin!(sleep(INTERVAL)));
+        loop {
+            tokio::select! {
+                received = self.receive() => received?,
+                () = &mut due => return Ok(None),
+                request = &mut request => return Ok(Some(request)),
+            }
+        }
+    }
+
+    /// Compares the changes up to the standby's current revision, and the primary's revision in its checkpoint. Not cancel safe.
+    ///
+    /// # Errors
+    /// All keys must be compared again.
+    pub async fn advance(&mut self, encryption: &Encryption, limit: Duration) -> Result<(), Lost> {
+        timeout(limit, self.compare_changes(encryption)).await.unwrap_or(Err(Lost::Unclear(TOO_SLOW)))
+    }
+
+    /// The verdict as of the last [`Follower::advance`], which was asked for at `began`.
+    pub fn report(&self, began: Instant) -> Report {
+        self.build_report(false, began)
+    }
+
+    /// Advances once more, for a result that replaces a full comparison. Like that one, it checks the scope and the primary's identity
+    /// and history. It also reads the earlier differences again.
+    ///
+    /// # Errors
+    /// All keys must be compared again.
+    pub async fn finish(mut self, encryption: &Encryption, limit: Duration) -> Result<Report, Lost> {
+        let began = Instant::now();
+        let verify = async {
+            self.compare_changes(encryption).await?;
+            self.pair.moment(&self.scope, Duration::ZERO).await?;
+            self.doubtful.extend(self.base.standing.differing(self.kinds_changed).cloned());
+            self.judge_doubtful(encryption).await
+        };
+        timeout(limit, verify).await.unwrap_or(Err(Lost::Unclear(TOO_SLOW)))?;
+        Ok(self.build_report(self.base.deep, began))
+    }
+
+    /// Takes the next message of either watch. Cancel safe.
+    async fn receive(&mut self) -> Result<(), Lost> {
         let (side, message) = tokio::select! {
             message = self.watches.primary.next() => (Side::Primary, message?),
             message = self.watches.standby.next() => (Side::Standby, message?),
@@ -142,11 +184,7 @@ impl Follower {
         lost_if(self.changes.waiting() + self.notes.len() > PENDING_MAX, "the standby is too far behind")
     }
 
-    /// Goes on to the standby's present revision, and the primary's that it is consistent with. Waits for both watches, as long as they take.
-    ///
-    /// # Errors
-    /// It is of no more use; nor after it was cancelled.
-    pub async fn advance(&mut self, encryption: &Encryption) -> Result<(), Lost> {
+    async fn compare_changes(&mut self, encryption: &Encryption) -> Result<(), Lost> {
         let moment = self.moment().await?;
         while self.received.standby < moment.standby
             || self.received.primary < moment.primary
@@ -158,29 +196,26 @@ impl Follower {
         if moment.primary > self.base.moment.primary || moment.primary == self.received.primary {
             self.moved_at = Instant::now();
         } else if self.moved_at.elapsed() > STUCK {
-            lost_if(
-                !self.pair.readable(Side::Primary, &self.scope, moment.primary).await?,
-                "the checkpoint was compacted",
-            )?;
+            lost_if(!self.pair.readable(Side::Primary, &self.scope, moment.primary).await?, COMPACTED)?;
         }
         self.base.moment = Moment { head: self.received.primary, ..moment };
         self.take_notes().await?;
-        let Base { standing, moment, known } = &mut self.base;
+        let Base { standing, moment, known, .. } = &mut self.base;
         for (key, is_same) in self.changes.until(Sides { primary: moment.primary, standby: moment.standby }) {
             match is_same && !known.waiting.holds(&key) {
                 true => standing.set(key, None),
                 false => drop(self.doubtful.insert(key)),
             }
         }
-        lost_if(self.doubtful.len() > DOUBTFUL_MAX || standing.others().len() > FOLLOWED_MAX, "too many keys differ")?;
+        lost_if(standing.others().len() > FOLLOWED_MAX, "too many keys differ, wait or are filtered")?;
+        self.update_kinds(encryption).await;
         self.judge_doubtful(encryption).await
     }
 
-    /// The verdict as of the last [`Follower::advance`], which was asked for at `began`.
-    pub fn report(&self, began: Instant) -> Report {
-        let Base { standing, moment, known } = &self.base;
+    fn build_report(&self, deep: bool, began: Instant) -> Report {
+        let Base { standing, moment, known, .. } = &self.base;
         standing
-            .comparison(&self.scope)
+            .comparison(&self.scope, deep)
             .report(ComparedAt { followed_since_ms: Some(self.since_ms), ..moment.compared_at(known.changed, began) })
     }
 
@@ -190,9 +225,9 @@ impl Follower {
             let streams = Role::of_key(record.role.as_ref()) == Role::Standby
                 && !record.candidates.is_empty()
                 && record.condition.is_none();
-            let checkpoint =
-                record.checkpoint().ok().flatten().filter(|checkpoint| streams && checkpoint.phase == Phase::Streaming);
-            let checkpoint = checkpoint.ok_or(Lost::Unclear("no synchronizer streams"))?;
+            let checkpoint = record.checkpoint().ok().flatten().filter(|_| streams);
+            let checkpoint = checkpoint.ok_or(Lost::Unclear("no synchronizer was streaming"))?;
+            lost_if(checkpoint.phase != Phase::Streaming, COPYING)?;
             lost_if(
                 checkpoint.revision < self.base.moment.primary || record.revision < self.base.moment.standby,
                 "a revision went back",
@@ -220,10 +255,10 @@ impl Follower {
         }
         let is_new = now.is_some_and(|kv| kv.create_revision == kv.mod_revision);
         if side == Side::Primary {
-            self.definitions.extend(now.filter(|_| is_new && crd_name(&self.scope, key).is_some()).cloned());
+            self.definitions.extend(crd_name(&self.scope, key).map(|name| (name.to_owned(), now.cloned())));
             return Ok(());
         }
-        lost_if(!is_new && previous.is_none(), "the standby's history was compacted")?;
+        lost_if(!is_new && previous.is_none(), COMPACTED)?;
         let keys = &self.pair.keys;
         let mut note = |key: &[u8], note| self.notes.push_back((event.revision(), Bytes::copy_from_slice(key), note));
         if in_scope {
@@ -239,11 +274,11 @@ impl Follower {
         } else if *key == keys.checkpoint {
             // Another primary and another scope begin with a copy.
             let checkpoint = now.and_then(|kv| Checkpoint::decode(&kv.value).ok());
-            lost_if(checkpoint.is_none_or(|checkpoint| checkpoint.phase != Phase::Streaming), "a copy has begun")?;
+            lost_if(checkpoint.is_none_or(|checkpoint| checkpoint.phase != Phase::Streaming), COPYING)?;
         } else if let Some(key) = keys.local_key(key) {
             note(&key, Note::Local(now.is_some_and(|entry| entry.value != UNKNOWN_ORIGIN)));
         } else if let Some(key) = keys.waiting_key(key) {
-            note(&key, Note::Waiting);
+            note(&key, Note::Waiting(now.is_some()));
         } else if let Some(key) = key.strip_prefix(&keys.edited_prefix[..]) {
             // An empty entry stands for a status.
             if now.into_iter().chain(previous).any(|entry| !entry.value.is_empty()) {
@@ -261,9 +296,9 @@ impl Follower {
 
     /// Brings what is known of the standby up to the moment.
     async fn take_notes(&mut self) -> Result<(), Error> {
-        let Base { standing, moment, known } = &mut self.base;
-        let (mut waiting_changed, mut edited_changed) = (false, false);
-        while let Some((_, key, note)) = self.notes.pop_front_if(|(revision, ..)| *revision <= moment.standby) {
+        let Base { standing, moment, known, .. } = &mut self.base;
+        let mut edited_changed = false;
+        while let Some((revision, key, note)) = self.notes.pop_front_if(|(revision, ..)| *revision <= moment.standby) {
             match note {
                 Note::Counted(change) => standing.count(&self.scope, &key, change),
                 Note::Namespace(is_there) => {
@@ -279,16 +314,15 @@ impl Follower {
                 }
                 Note::Local(true) => drop(known.local.insert(key.clone())),
                 Note::Local(false) => drop(known.local.remove(&key)),
-                Note::Waiting => waiting_changed = true,
+                // Only the key is needed, because the judge reads the value from the standby.
+                Note::Waiting(true) => known.waiting.put(&key, &[], revision),
+                Note::Waiting(false) => known.waiting.remove(&key),
                 Note::Edited => edited_changed = true,
                 Note::Own => self.doubtful.extend(known.namespaces.absent(&self.scope, &key).map(|_| key.clone())),
             }
-            if matches!(note, Note::Local(_) | Note::Waiting | Note::Edited) && self.scope.in_scope(&key) {
+            if matches!(note, Note::Local(_) | Note::Waiting(_) | Note::Edited) && self.scope.in_scope(&key) {
                 self.doubtful.insert(key);
             }
-        }
-        if waiting_changed {
-            known.waiting = waiting(&self.pair.standby, &self.pair.keys, moment.standby).await?;
         }
         if edited_changed {
             known.read_edited(&self.pair).await?;
@@ -296,20 +330,30 @@ impl Follower {
         Ok(())
     }
 
+    async fn update_kinds(&mut self, encryption: &Encryption) {
+        if self.definitions.is_empty() {
+            return;
+        }
+        let kinds = &mut self.base.known.kinds;
+        let before = kinds.clone();
+        for (name, definition) in std::mem::take(&mut self.definitions) {
+            kinds.forget(&name);
+            encryption.unwrap_keys(definition.as_slice()).await;
+            if let Some(plain) = definition.and_then(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok()) {
+                kinds.learn(&plain);
+            }
+        }
+        self.kinds_changed |= *kinds != before;
+    }
+
     async fn judge_doubtful(&mut self, encryption: &Encryption) -> Result<(), Lost> {
+        lost_if(self.doubtful.len() > DOUBTFUL_MAX, "too many keys differ")?;
         let keys = std::mem::take(&mut self.doubtful);
-        let Base { standing, moment, known } = &mut self.base;
-        encryption.unwrap_keys(&self.definitions).await;
-        let plain = self.definitions.drain(..).filter_map(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok());
-        plain.for_each(|plain| known.kinds.learn(&plain));
+        let Base { standing, moment, known, .. } = &mut self.base;
         let judge = &Judge { pair: &self.pair, scope: &self.scope, encryption, deep: true, pace: None, moment, known };
         let read = stream::iter(keys).map(|key| async move { judge.key(&key).await.map(|judged| (key, judged)) });
         let judged: Vec<_> = read.buffer_unordered(AT_ONCE).try_collect().await?;
         judged.into_iter().for_each(|(key, judged)| standing.set(key, Some(judged)));
         Ok(())
     }
-}
-
-fn lost_if(is_so: bool, why: &'static str) -> Result<(), Lost> {
-    if is_so { Err(Lost::Unclear(why)) } else { Ok(()) }
 }

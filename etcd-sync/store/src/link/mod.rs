@@ -11,6 +11,7 @@ pub mod identity;
 mod judge;
 pub mod lag;
 pub mod live_kinds;
+mod lost;
 mod moment;
 mod namespaces;
 pub mod pace;

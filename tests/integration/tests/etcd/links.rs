@@ -10,6 +10,7 @@ use etcd_sync_harness::daemon::{Daemon, Output, run_command, run_command_with};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::link::{Link, config_keys};
+use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_store::Side;
 
 const SECOND: [&str; 2] = ["--link=second", "--prefix=/other/"];
@@ -219,5 +220,22 @@ async fn a_switchover_names_a_stopped_link_that_is_behind() -> Result<()> {
     let switched = command(&link, "switchover", folder.path(), &["--stop-writers-command=true"]).await?;
     ensure!(switched.says("the link second is not streaming and is behind"), "{switched:?}");
     ensure!(!switched.says("nothing was lost"), "{switched:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_switchover_waits_for_a_link_that_stops_after_the_preflight() -> Result<()> {
+    let (link, [_first, second]) = two().await?;
+    let folder = tempfile::tempdir()?;
+    let mut args = vec!["switchover".to_owned(), format!("--journal-folder={}", folder.path().display())];
+    args.extend(link.flags(&["--stop-writers-command=true", "--drain-timeout=5s"]));
+    let mut terminal = Terminal::start(&args)?;
+    terminal.wait_for("Type switchover to continue", PATIENCE).await?;
+    second.terminate(PATIENCE).await?;
+    link.primary.put(KEY, "last").await?;
+    terminal.type_line("switchover")?;
+    let (status, shown) = terminal.wait(PATIENCE).await?;
+    ensure!(status.code() == Some(1) && shown.contains("the link second has not reached"), "{shown}");
+    ensure!(link.standby.get(&link.keys.role).await?.is_some_and(|kv| kv.value == ROLE_STANDBY));
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! Whether the standby has all keys: the one finding that must stop everything.
 
 use common_text::{count, first};
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::too_large;
 
 use super::{Compared, Comparison, Facts, For, Last};
@@ -13,24 +12,6 @@ const NAMED_MAX: usize = 5;
 
 /// Where Machine objects lie, whatever the prefix.
 pub(crate) const MACHINES: &str = "/platform.tkestack.io/machines/";
-
-impl Compared {
-    /// The revisions of the primary and the standby at which all keys and values were equal, if they were just now.
-    pub fn equal_at(&self) -> Option<(Revision, Revision)> {
-        match self {
-            Compared::Now(Comparison {
-                mismatched: 0,
-                unproved: 0,
-                missed: 0,
-                moments: 1,
-                revision,
-                standby_revision,
-                ..
-            }) => Some((*revision, *standby_revision)),
-            Compared::Now(_) | Compared::Not { .. } => None,
-        }
-    }
-}
 
 pub fn judge(facts: &Facts) -> Vec<Finding> {
     match &facts.compared {

@@ -130,8 +130,6 @@ pub struct Comparison {
     pub keys: u64,
     /// Revision of the primary compared with.
     pub revision: Revision,
-    /// Revision of the standby compared.
-    pub standby_revision: Revision,
     /// A synchronizer was running.
     pub synchronizer: bool,
     /// Keys that only the primary has: how many.
@@ -150,8 +148,6 @@ pub struct Comparison {
     pub mismatched_keys: Vec<String>,
     /// Differences that nobody looked into.
     pub unproved: u64,
-    /// At so many moments keys were compared, where history was compacted meanwhile.
-    pub moments: u32,
     /// When it ended, in Unix milliseconds by the monitor's clock; `None`: just now.
     pub ended_ms: Option<u64>,
 }

@@ -18,6 +18,11 @@ pub struct FilteredFact {
 }
 
 impl FilteredFact {
+    /// The names of the other links that are streaming.
+    pub fn streaming_links(&self) -> impl Iterator<Item = String> {
+        self.other_links.iter().filter(|(_, streams)| **streams).map(|(name, _)| name.clone())
+    }
+
     /// The data that a switchover does not compare, one phrase for each cause.
     pub fn exceptions(&self) -> Vec<String> {
         exceptions(self).into_iter().map(|finding| finding.evidence).collect()
@@ -93,7 +98,7 @@ fn exceptions(fact: &FilteredFact) -> Vec<Finding> {
         findings.push(Finding::pass(check, "keys outside the prefixes were not counted: this user may not read them"));
     }
     findings.extend(fact.other_links.iter().map(|(link, streams)| match streams {
-        true => Finding::pass(check, format!("not compared: the keys of the link {link}, which is streaming")),
+        true => Finding::pass(check, format!("not compared: the keys of the link {link}")),
         false => Finding::warn(
             check,
             format!("the link {link} is not streaming, so its keys may be out of date"),

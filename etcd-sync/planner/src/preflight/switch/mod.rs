@@ -72,7 +72,6 @@ impl Comparison {
         Comparison {
             keys: report.compared,
             revision: report.at.primary_revision,
-            standby_revision: report.at.standby_revision,
             synchronizer: report.at.synchronizer,
             missed: report.missed.count,
             missed_keys: keys(&report.missed),
@@ -84,7 +83,6 @@ impl Comparison {
             mismatched: report.mismatched.count,
             mismatched_keys: keys(&report.mismatched),
             unproved: report.unproved,
-            moments: report.at.moments,
             ended_ms: None,
         }
     }

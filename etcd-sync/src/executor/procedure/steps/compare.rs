@@ -1,6 +1,6 @@
 //! Every key and every value, exactly.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use etcd_sync_compare::check::{Finding, Report};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_facts::comparison::compare as compare_pair;
@@ -9,28 +9,37 @@ use serde::{Deserialize, Serialize};
 
 use super::since::written_since;
 use crate::executor::procedure::Context;
+use crate::executor::procedure::incremental::IncrementalComparison;
 use crate::executor::procedure::journal::Journal;
 
 /// Keys named in a refusal.
 const NAMED_MAX: usize = 5;
 
-/// Compares both clusters; `accepted` values may differ. What was compared is noted for the promotion. `equal`: the revisions at which all values were
-/// equal, so that only what was written since is read while nobody may write.
+/// Compares both clusters, incrementally if possible, and notes the revisions for the promotion. `accepted` values may differ.
 pub async fn compare(
     context: &Context<'_>,
     accepted: Option<u64>,
-    equal: Option<(Revision, Revision)>,
+    incremental: IncrementalComparison,
     journal: &mut Journal,
 ) -> Result<Outcome> {
     let Context { pair, scope, encryption, procedure, .. } = context;
     let cannot = "cannot check whether keys are missing";
-    let report = compare_pair(pair, scope, encryption, true, equal, procedure.timeout, cannot).await?;
+    let (report, method) = match incremental.finish().await {
+        Ok(report) => {
+            (report, "incremental comparison, because all changes since the preflight were watched".to_owned())
+        }
+        Err(lost) => {
+            let method = format!("full comparison, because {}", lost.summary());
+            let report = compare_pair(pair, scope, encryption, true, procedure.timeout, cannot).await;
+            (report.with_context(|| method.clone())?, method)
+        }
+    };
     let proved = Proved { primary: report.at.primary_revision, standby: report.at.standby_revision };
     journal.note(serde_json::to_value(proved)?).await?;
     if let Some(what) = written_since(context, report.at.primary_revision).await? {
         return Ok(Outcome::Failed(format!("the primary accepted another write ({what}). Stop its API servers")));
     }
-    Ok(judge(&report, accepted))
+    Ok(judge(&report, accepted, &method))
 }
 
 /// The revisions that were compared.
@@ -47,31 +56,34 @@ pub fn compared(journal: &Journal) -> Option<Proved> {
     serde_json::from_value(journal.run().note(Step::Compare)?.clone()).ok()
 }
 
-fn judge(report: &Report, accepted: Option<u64>) -> Outcome {
+fn judge(report: &Report, accepted: Option<u64>, method: &str) -> Outcome {
     let at = &report.at;
     if let Some(paused) = &at.paused {
         return Outcome::Failed(format!("replication is paused: {paused}"));
     }
     if report.missed.count > 0 {
         return Outcome::Failed(format!(
-            "{} keys are missing ({}). Restart a synchronizer pod to repair them",
+            "{} keys are missing ({}); {method}. Restart a synchronizer pod to repair them",
             report.missed.count,
             named(&report.missed.first, report.missed.count)
         ));
     }
     if report.unproved > 0 {
-        return Outcome::Failed(format!("{} differences were not examined. Increase --timeout", report.unproved));
+        return Outcome::Failed(format!(
+            "{} differences were not examined; {method}. Increase --timeout",
+            report.unproved
+        ));
     }
     let equal =
         format!("{} keys are equal at the primary's last revision in scope ({})", report.compared, at.primary_revision);
     match report.mismatched.count {
-        0 => Outcome::Done(format!("{equal}, values included")),
+        0 => Outcome::Done(format!("{equal}, values included; {method}")),
         differ if accepted == Some(differ) => {
-            Outcome::Warned(format!("{equal}, except for {differ} values that you accepted"))
+            Outcome::Warned(format!("{equal}, except for {differ} values that you accepted; {method}"))
         }
         differ => Outcome::Failed(format!(
-            "{differ} values differ ({}). See `etcd-sync check --deep`. To accept them, pass --accept-mismatched \
-             {differ}",
+            "{differ} values differ ({}); {method}. See `etcd-sync check --deep`. To accept them, pass \
+             --accept-mismatched {differ}",
             named(&report.mismatched.first, differ)
         )),
     }

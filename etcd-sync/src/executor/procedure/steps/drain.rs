@@ -22,8 +22,8 @@ const SLICE: Duration = Duration::from_secs(2);
 /// The pause between two reads of the other links' checkpoints.
 const OTHER_LINKS_PAUSE: Duration = Duration::from_millis(100);
 
-/// Waits until the checkpoint has reached the primary's last revision.
-pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
+/// Waits until the checkpoint has reached the primary's last revision. `streaming` names the other links that the preflight found streaming.
+pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, limit: Duration) -> Result<Outcome> {
     let pair = context.pair;
     let (began, deadline) = (Instant::now(), Instant::now() + limit);
     let head = pair.primary.identity().await.context("the primary cannot be read")?.revision;
@@ -32,7 +32,7 @@ pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
         let record = context.record().await?;
         let checkpoint = record.checkpoint()?.context("this standby was never synchronized")?;
         if checkpoint.phase == Phase::Streaming && checkpoint.offset == 0 && checkpoint.revision >= head {
-            let behind = await_other_links(pair, head, deadline).await?;
+            let behind = await_other_links(pair, streaming.clone(), head, deadline).await?;
             if let Some(link) = behind.awaited {
                 return Ok(Outcome::Failed(format!(
                     "the link {link} has not reached revision {head}, and the promotion would end it. Check \
@@ -69,16 +69,22 @@ pub async fn drain(context: &Context<'_>, limit: Duration) -> Result<Outcome> {
 /// The other links that have not applied the primary's last revision.
 #[derive(Default)]
 struct LinksBehind {
-    /// A link that streamed during the wait.
+    /// A link that streamed at the preflight or during the wait.
     awaited: Option<String>,
     /// The links that did not stream. Waiting for them would block the switchover.
     stopped: Vec<String>,
 }
 
-/// Waits until the other links that stream from this primary have applied `head`.
-async fn await_other_links(pair: &Pair, head: Revision, deadline: Instant) -> Result<LinksBehind> {
-    let is_behind = |record: &Record| record.checkpoint().ok().flatten().is_none_or(|at| at.applied() < head);
-    let mut awaited = BTreeSet::new();
+/// Waits until the `awaited` links, and all others that stream from this primary, have applied `head`.
+async fn await_other_links(
+    pair: &Pair,
+    mut awaited: BTreeSet<String>,
+    head: Revision,
+    deadline: Instant,
+) -> Result<LinksBehind> {
+    let is_behind = |record: &Record| {
+        record.checkpoint().ok().flatten().is_none_or(|at| at.phase != Phase::Streaming || at.applied() < head)
+    };
     loop {
         let mut behind = LinksBehind::default();
         for (name, record) in from_same_primary(&pair.standby, &pair.keys).await? {

@@ -6,6 +6,7 @@ mod copying;
 mod damage;
 mod faults;
 mod flags;
+mod incremental;
 mod kill;
 mod lost_primary;
 mod manual;

@@ -32,6 +32,7 @@ async fn a_switchover_under_load_loses_nothing_and_ends_the_synchronizer() -> Re
     ensure!(output.is_complete(), "{output:?}");
     assert_fits(&output.stdout)?;
     ensure!(output.stdout.contains("Recovery point  nothing was lost: "), "{}", output.stdout);
+    ensure!(output.says("incremental comparison"), "{output:?}");
 
     ensure!(link.difference().await?.is_empty(), "{}", link.difference().await?);
     ensure!(role(&link.standby, &link).await? == "primary");

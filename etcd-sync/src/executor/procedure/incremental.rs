@@ -1,0 +1,88 @@
+//! Keeps the preflight's comparison up to date, so that a switchover does not read all keys while the writers are stopped.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use common_runtime::clock::now_ms;
+use etcd_sync_compare::check::Report;
+use etcd_sync_store::link::compare::Base;
+use etcd_sync_store::link::follow::{Follower, Lost};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tracing::{info, warn};
+
+use super::Context;
+use crate::executor::readiness::compare_values;
+
+/// The time limit for comparing one batch of changes.
+const ADVANCE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A comparison that follows the changes of both clusters. Dropping it ends its watches.
+pub struct IncrementalComparison(Result<Task, Lost>);
+
+/// The follower has its own task, because a prompt blocks the command's thread, perhaps for longer than etcd keeps its history.
+struct Task {
+    finish: oneshot::Sender<()>,
+    handle: JoinHandle<Result<Report, Lost>>,
+}
+
+impl IncrementalComparison {
+    /// Starts to follow the changes after a comparison of all values.
+    pub fn start(context: &Context<'_>, base: Result<Base, Lost>) -> Self {
+        Self(base.inspect_err(log_fallback).map(|base| Task::spawn(context, base)))
+    }
+
+    /// Compares all values again if the follower has failed. Call it while the primary still accepts writes.
+    pub async fn restart_if_lost(&mut self, context: &Context<'_>) {
+        if !self.0.as_ref().is_ok_and(|task| task.handle.is_finished()) {
+            return;
+        }
+        info!("comparing all keys again before the writers are stopped");
+        let Context { pair, scope, encryption, procedure, .. } = context;
+        match Box::pin(compare_values(pair, scope, encryption, procedure.readiness.timeout)).await {
+            Ok((_, base)) => *self = Self::start(context, base),
+            Err(error) => warn!(%error, "the comparison failed; the step compare repeats it"),
+        }
+    }
+
+    /// Returns the result at the current checkpoint.
+    ///
+    /// # Errors
+    /// All keys must be compared instead.
+    pub async fn finish(self) -> Result<Report, Lost> {
+        let Task { finish, handle } = self.0?;
+        // A task that has already ended returns its reason below.
+        let _ = finish.send(());
+        handle.await.unwrap_or(Err(Lost::Unclear("the incremental comparison failed")))
+    }
+}
+
+impl Default for IncrementalComparison {
+    fn default() -> Self {
+        Self(Err(Lost::Unclear("there is no earlier comparison")))
+    }
+}
+
+impl Task {
+    fn spawn(context: &Context<'_>, base: Base) -> Task {
+        let (pair, scope) = (context.pair.clone(), Arc::clone(&context.config.scope));
+        let (encryption, limit) = (context.encryption.clone(), ADVANCE_TIMEOUT.min(context.procedure.timeout));
+        let (finish, mut requested) = oneshot::channel();
+        let follow = async move {
+            let mut follower = Follower::begin(pair, scope, base, now_ms()).await?;
+            loop {
+                match follower.receive_until(&mut requested).await? {
+                    None => follower.advance(&encryption, limit).await?,
+                    Some(Ok(())) => return follower.finish(&encryption, limit).await.map(Some),
+                    Some(Err(_)) => return Ok(None),
+                }
+            }
+        };
+        let logged = async { follow.await.inspect_err(log_fallback)?.ok_or(Lost::Unclear("the command has ended")) };
+        Task { finish, handle: tokio::spawn(logged) }
+    }
+}
+
+fn log_fallback(reason: &Lost) {
+    warn!(%reason, "changes cannot be followed, so all keys will be compared again");
+}

@@ -1,0 +1,108 @@
+//! Differences that arise between the preflight and the step `compare`.
+
+use anyhow::{Context, Result};
+use etcd_sync_core::link::finished::Finished;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::PATIENCE;
+use etcd_sync_harness::link::Link;
+use serde_json::json;
+
+use super::fixture::{INCREMENTAL, Switchover, freeze, skip_changes};
+
+const SCOPE: [&str; 3] = ["--prefix=/registry/", "--plain-prefix=/app/", "--rule=exclude mice.acme.io"];
+const KEYS: [&str; 4] = ["/app/a", "/registry/configmaps/apps/b", "/registry/configmaps/apps/c", VOLUME];
+const VOLUME: &str = "/registry/persistentvolumes/d";
+
+#[tokio::test]
+async fn missing_keys_are_found() -> Result<()> {
+    let link = frozen().await?;
+    let [deleted, leased, restored, _] = KEYS;
+    let [created, unleased] = ["/app/created", "/app/unleased"];
+    put_with_lease(&link.primary, unleased).await?;
+    skip_changes(&link).await?;
+    let switchover = Switchover::start(&link, &SCOPE).await?;
+    link.standby.delete(deleted).await?;
+    put_with_lease(&link.standby, leased).await?;
+    link.standby.delete(restored).await?;
+    link.standby.delete(link.keys.waiting_entry(VOLUME.as_bytes())).await?;
+    link.primary.put(created, "first").await?;
+    link.primary.put(unleased, "first").await?;
+    put_with_lease(&link.primary, "/app/session").await?;
+    link.standby.put(restored, "first").await?;
+    skip_changes(&link).await?;
+    let missing = format!("5 keys are missing ({deleted}, {created}, {unleased}, {leased}, {VOLUME})");
+    switchover.finish("standby", &[&missing, INCREMENTAL]).await
+}
+
+#[tokio::test]
+async fn different_values_are_found_and_earlier_ones_still_count() -> Result<()> {
+    let link = frozen().await?;
+    let [edited, skipped, both, _] = KEYS;
+    let switchover = Switchover::start(&link, &SCOPE).await?;
+    link.standby.put(edited, "edited").await?;
+    link.primary.put(skipped, "second").await?;
+    link.primary.put(both, "second").await?;
+    link.standby.put(both, "edited").await?;
+    link.standby.put(link.keys.waiting_entry(VOLUME.as_bytes()), "edited").await?;
+    skip_changes(&link).await?;
+    switchover.finish("standby", &[&format!("4 values differ ({})", KEYS.join(", ")), INCREMENTAL]).await?;
+
+    let resumed = Switchover::start(&link, &[&SCOPE[..], &["--accept-mismatched=4"]].concat()).await?;
+    link.standby.put(edited, "first").await?;
+    resumed.finish("standby", &[&format!("3 values differ ({})", KEYS[1..].join(", ")), INCREMENTAL]).await
+}
+
+#[tokio::test]
+async fn a_job_is_missing_once_the_ledger_no_longer_lists_it_as_finished() -> Result<()> {
+    let link = frozen().await?;
+    let job = "/registry/jobs/apps/done";
+    let entry = link.keys.edited_entry(job.as_bytes());
+    let value = json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "done", "uid": "j"}});
+    link.primary.put(job, value.to_string()).await?;
+    link.standby.put(&entry, Finished { finished_uid: "j".into() }.encode()).await?;
+    skip_changes(&link).await?;
+    let switchover = Switchover::start(&link, &SCOPE).await?;
+    link.standby.delete(&entry).await?;
+    skip_changes(&link).await?;
+    switchover.finish("standby", &[&format!("missing ({job})"), INCREMENTAL]).await
+}
+
+/// Only the CRD shows that the owner, a Mouse, is one of the excluded mice.
+#[tokio::test]
+async fn an_unchanged_key_that_a_deleted_crd_brings_into_scope_is_compared() -> Result<()> {
+    let link = frozen().await?;
+    let crd = "/registry/apiextensions.k8s.io/customresourcedefinitions/mice.acme.io";
+    let spec = json!({"group": "acme.io", "scope": "Namespaced", "names": {"kind": "Mouse", "plural": "mice"}});
+    let owner = json!({"apiVersion": "acme.io/v1", "kind": "Mouse", "name": "m", "uid": "m"});
+    let metadata = json!({"name": "b", "uid": "b", "ownerReferences": [owner]});
+    link.primary
+        .put(KEYS[1], json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}).to_string())
+        .await?;
+    for cluster in [&link.primary, &link.standby] {
+        cluster.put(crd, json!({"spec": spec}).to_string()).await?;
+    }
+    skip_changes(&link).await?;
+    let switchover = Switchover::start(&link, &SCOPE).await?;
+    for cluster in [&link.primary, &link.standby] {
+        cluster.delete(crd).await?;
+    }
+    skip_changes(&link).await?;
+    switchover.finish("standby", &[&format!("values differ ({})", KEYS[1]), INCREMENTAL]).await
+}
+
+async fn frozen() -> Result<Link> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    for key in KEYS {
+        link.primary.put(key, "first").await?;
+    }
+    let daemon = link.daemon(&SCOPE)?;
+    daemon.wait_line("Start Sync update", PATIENCE).await?;
+    freeze(&link, &daemon).await?;
+    Ok(link)
+}
+
+async fn put_with_lease(cluster: &Cluster, key: &str) -> Result<()> {
+    let granted = cluster.etcdctl(&["lease", "grant", "3600"]).await?;
+    let lease = granted.split_whitespace().nth(1).context("no lease was granted")?;
+    cluster.etcdctl(&["put", "--lease", lease, key, "first"]).await.map(drop)
+}

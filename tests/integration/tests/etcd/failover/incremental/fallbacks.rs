@@ -1,0 +1,108 @@
+//! Events after which a switchover compares all keys again.
+
+use anyhow::Result;
+use etcd_sync_core::link::history::Witness;
+use etcd_sync_core::link::state::Phase;
+use etcd_sync_harness::link::{Link, config_keys};
+
+use super::fixture::{INCREMENTAL, Switchover, edit_checkpoint, freeze, put_many, skip_changes};
+use crate::failover::caught_up;
+
+#[tokio::test]
+async fn a_broken_watch() -> Result<()> {
+    ensure_fallback("a watch was interrupted", "1 values differ", async |link, _| {
+        link.primary.kill_all()?;
+        link.primary.restart_all().await?;
+        link.primary.put(&config_keys(1)[0], "second").await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_compaction_of_a_needed_revision() -> Result<()> {
+    ensure_fallback("a needed revision was compacted", "1 values differ", async |link, switchover| {
+        let key = &config_keys(1)[0];
+        let needed = link.primary.put(key, "second").await?;
+        link.primary.compact(link.primary.put(key, "third").await?).await?;
+        edit_checkpoint(link, |checkpoint| checkpoint.revision = needed).await?;
+        switchover.await_fallback().await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_resync() -> Result<()> {
+    ensure_fallback("a copy has begun", "1 keys are missing", async |link, _| {
+        edit_checkpoint(link, |checkpoint| checkpoint.phase = Phase::Resync).await?;
+        link.standby.delete(&config_keys(1)[0]).await?;
+        edit_checkpoint(link, |checkpoint| checkpoint.phase = Phase::Streaming).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn another_scope() -> Result<()> {
+    ensure_fallback("the scope changed", "have different scopes", async |link, _| {
+        edit_checkpoint(link, |checkpoint| checkpoint.scope = "0123456789abcdef".into()).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn another_history() -> Result<()> {
+    ensure_fallback("the primary's history changed", "restored from a backup", async |link, _| {
+        let witness = Witness::new(&config_keys(1)[0], 2, Some(b"never written"), false);
+        edit_checkpoint(link, |checkpoint| checkpoint.witness = witness).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn too_many_differences() -> Result<()> {
+    let (link, daemon) = caught_up().await?;
+    freeze(&link, &daemon).await?;
+    let switchover = Switchover::start(&link, &[]).await?;
+    let prefix = "/registry/configmaps/apps/many-";
+    put_many(&link.primary, prefix, 5_001).await?;
+    skip_changes(&link).await?;
+    switchover.await_fallback().await?;
+    put_many(&link.standby, prefix, 5_001).await?;
+    switchover.finish("primary", &["5041 keys are equal", "full comparison, because too many keys differ"]).await
+}
+
+#[tokio::test]
+async fn no_synchronizer() -> Result<()> {
+    ensure_fallback("no synchronizer was streaming", "1 keys are missing", async |link, _| {
+        link.expire_leader().await?;
+        link.standby.delete(&config_keys(1)[0]).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_watch_that_breaks_at_the_prompt_is_replaced_before_the_writers_stop() -> Result<()> {
+    let (link, daemon) = caught_up().await?;
+    freeze(&link, &daemon).await?;
+    let switchover = Switchover::at_prompt(&link, &[]).await?;
+    link.primary.kill_all()?;
+    switchover.await_fallback().await?;
+    link.standby.delete(&config_keys(1)[0]).await?;
+    link.primary.restart_all().await?;
+    let switchover = switchover.confirm().await?;
+    skip_changes(&link).await?;
+    switchover.finish("standby", &["1 keys are missing", INCREMENTAL]).await
+}
+
+/// Checks that `event` causes a full comparison for this `reason`, whose `result` prevents the promotion.
+async fn ensure_fallback(
+    reason: &str,
+    result: &str,
+    event: impl AsyncFnOnce(&Link, &Switchover<'_>) -> Result<()>,
+) -> Result<()> {
+    let (link, daemon) = caught_up().await?;
+    freeze(&link, &daemon).await?;
+    let switchover = Switchover::start(&link, &[]).await?;
+    event(&link, &switchover).await?;
+    skip_changes(&link).await?;
+    switchover.finish("standby", &[&format!("full comparison, because {reason}"), result]).await
+}
