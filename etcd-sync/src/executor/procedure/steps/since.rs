@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use common_etcd::{Etcd, WatchMessage};
-use etcd_sync_core::etcd::kv::{Event, Revision, printable};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision, printable};
 use etcd_sync_core::scope::{Decision, Scope};
 
 use crate::executor::procedure::Context;
@@ -35,7 +35,9 @@ pub async fn written_since(context: &Context<'_>, revision: Revision) -> Result<
 /// One of them cannot be read, or has compacted that history.
 pub async fn lost_since(context: &Context<'_>, revision: Revision) -> Result<Option<String>> {
     let mut gone: BTreeSet<Bytes> = BTreeSet::new();
-    changes_since(&context.pair.standby, context.scope, revision, |event| {
+    // The newest revision is usually a journal entry. Watching that too saves the wait for a progress notification.
+    let ranges = context.scope.standby_ranges();
+    watch_since(&context.pair.standby, context.scope, &ranges, revision, |event| {
         match event {
             Event::Put(kv) => drop(gone.remove(&kv.key)),
             Event::Delete { key, .. } => drop(gone.insert(key.clone())),
@@ -59,6 +61,16 @@ pub async fn changes_since(
     etcd: &Etcd,
     scope: &Scope,
     revision: Revision,
+    each: impl FnMut(&Event) -> bool,
+) -> Result<()> {
+    watch_since(etcd, scope, scope.ranges(), revision, each).await
+}
+
+async fn watch_since(
+    etcd: &Etcd,
+    scope: &Scope,
+    ranges: &[KeyRange],
+    revision: Revision,
     mut each: impl FnMut(&Event) -> bool,
 ) -> Result<()> {
     let side = etcd.labels().cluster;
@@ -67,18 +79,18 @@ pub async fn changes_since(
         return Ok(());
     }
     let look = async {
-        let mut watch = etcd.watch_ranges(scope.ranges(), revision + 1).await?;
+        let mut watch = etcd.watch_ranges(ranges, revision + 1).await?;
         loop {
             match watch.next().await? {
                 WatchMessage::Progress { revision } if revision >= head => return Ok(()),
                 WatchMessage::Progress { .. } => {}
-                WatchMessage::Events { events, .. } => {
+                WatchMessage::Events { events, complete, .. } => {
                     let matters = |event: &&Event| match event {
                         Event::Put(kv) => scope.decide_kv(kv) == Decision::InScope,
                         Event::Delete { key, .. } => scope.in_scope(key),
                     };
                     let ended = events.iter().filter(matters).any(|event| !each(event));
-                    if ended || events.last().is_some_and(|event| event.revision() >= head) {
+                    if ended || (complete && events.last().is_some_and(|event| event.revision() >= head)) {
                         return Ok(());
                     }
                 }
