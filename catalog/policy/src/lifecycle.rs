@@ -14,7 +14,7 @@ use crate::plan::Wanted;
 use crate::resources::Resources;
 use crate::status::{self, Problem, STALE};
 use crate::templates::Templates;
-use crate::watches::Watch;
+use crate::watches::{Cache, Watch};
 
 /// The synchronizer does not copy objects with this label, so the objects of such a source need it too.
 const CLUSTER_LOCAL: &str = "fleet.etcd-sync.io/cluster-local";
@@ -23,7 +23,7 @@ const DATA_BYTES_MAX: usize = 4 << 20;
 /// A valid policy with its watches.
 pub struct Policy<'a> {
     pub object: &'a Object,
-    pub policies: &'a Watch,
+    pub policies: &'a Cache,
     pub spec: &'a PolicySpec,
     pub templates: &'a Templates,
     pub resources: &'a Resources,

@@ -28,13 +28,13 @@ pub struct Reconciler {
 
 impl Reconciler {
     /// Runs one pass, and returns the problems that belong in the policy's condition.
-    pub async fn run(&mut self, policy: &Policy<'_>) -> Vec<Problem> {
-        let existing = match self.existing(policy).await {
-            Ok(existing) => existing,
-            Err(problem) => return vec![problem],
-        };
-        let mut plan = plan(&self.select(policy).await, &existing);
+    ///
+    /// A pass over many sources takes long, so it stops as soon as the policy is edited or deleted.
+    pub async fn run(&mut self, policy: &Policy<'_>) -> Result<Vec<Problem>, Problem> {
+        let existing = self.existing(policy).await?;
+        let mut plan = plan(&self.select(policy).await?, &existing);
         for name in &plan.obsolete {
+            policy.policies.current(policy.object)?;
             let found = policy.resources.lifecycles.get(&Key::named(name));
             if let Some(found) = found.filter(|found| found.is_owned_by(policy.object) && !found.is_terminating) {
                 plan.problems.extend(lifecycle::delete(policy.resources, &found).await.err());
@@ -42,6 +42,7 @@ impl Reconciler {
         }
         let mut previous = std::mem::take(&mut self.outcomes);
         for (name, wanted) in plan.wanted {
+            policy.policies.current(policy.object)?;
             let outcome = match previous.remove(&name) {
                 Some((before, outcome)) if before == wanted && outcome.inputs.are_current() => outcome,
                 _ => lifecycle::reconcile(policy, &name, &wanted).await,
@@ -51,7 +52,7 @@ impl Reconciler {
             }
             self.outcomes.insert(name, (wanted, outcome));
         }
-        plan.problems
+        Ok(plan.problems)
     }
 
     /// Whether a lifecycle has a transient problem.
@@ -65,9 +66,10 @@ impl Reconciler {
         self.outcomes.retain(|_, (_, outcome)| !outcome.needs_retry);
     }
 
-    async fn select(&mut self, policy: &Policy<'_>) -> BTreeMap<Key, Result<String, Problem>> {
+    async fn select(&mut self, policy: &Policy<'_>) -> Result<BTreeMap<Key, Result<String, Problem>>, Problem> {
         let (mut previous, mut selected) = (std::mem::take(&mut self.names), BTreeMap::new());
-        for source in policy.resources.sources.list() {
+        for source in policy.resources.sources.store.state() {
+            policy.policies.current(policy.object)?;
             let key = source.key();
             let (version, name) = match previous.remove(&key) {
                 Some(known) if known.0 == source.version() => known,
@@ -76,12 +78,12 @@ impl Reconciler {
             selected.extend(name.clone().transpose().map(|name| (key.clone(), name)));
             self.names.insert(key, (version, name));
         }
-        selected
+        Ok(selected)
     }
 
     async fn existing(&mut self, policy: &Policy<'_>) -> Result<BTreeMap<String, Key>, Problem> {
         let (watch, mut current) = (&policy.resources.lifecycles, BTreeMap::new());
-        for lifecycle in watch.list() {
+        for lifecycle in watch.store.state() {
             let name = lifecycle.key().name;
             let source = match self.lifecycles.get(&name) {
                 _ if !lifecycle.is_owned_by(policy.object) => continue,

@@ -1,53 +1,87 @@
-//! One watch for each resource, which runs while any policy needs it.
+//! One reflector for each resource, which runs while any policy needs it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
+use std::ops::Deref;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use common_runtime::retry::Backoff;
-use futures_util::TryStreamExt;
+use common_runtime::retry::{self, Backoff};
+use futures_util::{Stream, TryStreamExt, stream};
 use kube::Api;
 use kube::api::ApiResource;
-use kube::runtime::watcher::{self, Error, Event};
+use kube::runtime::reflector::store::Writer;
+use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::watcher::{self, Error, Event, ExponentialBackoff};
 use tokio::sync::watch;
-use tokio::task::AbortHandle;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use crate::api::Key;
 use crate::client::Client;
 use crate::object::Object;
+use crate::status::{Problem, STALE};
 
 const PAGE_SIZE: u32 = 50;
+/// The changes during this pause share one trigger. kube's debouncing would never end while objects keep changing.
+const TRIGGER_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
+/// A failure that returns after this time is logged again.
+const RECOVERY: Duration = Duration::from_secs(60);
 
 /// The running watches.
 pub struct Watches {
     pub local: kube::Client,
     running: Mutex<HashMap<ApiResource, Weak<Watch>>>,
+    changed: watch::Sender<()>,
 }
 
-/// The objects of one resource in all namespaces. Dropping it ends the watch.
-pub struct Watch {
+/// The objects of one resource in all namespaces. They remain while the watch fails.
+pub struct Cache {
     pub client: Client,
-    pub state: watch::Receiver<State>,
-    task: AbortHandle,
+    pub store: Store<Object>,
 }
 
-/// The state of a watch. The objects remain during a failure.
+/// A cache with its reflector, which ends when the watch is dropped.
+pub struct Watch {
+    pub state: watch::Receiver<State>,
+    cache: Cache,
+    _task: JoinSet<()>,
+}
+
+/// The state of a watch.
 #[derive(Default)]
 pub struct State {
-    pub objects: BTreeMap<Key, Arc<Object>>,
     /// Whether the first list is complete.
     pub is_listed: bool,
     pub failure: Option<String>,
 }
 
+/// Logs a lasting failure of a watch once.
+pub struct FailureLog {
+    name: String,
+    last: Option<(String, Instant)>,
+}
+
+/// The pauses of a failing watch. kube's own grow to a minute.
+pub fn backoff() -> ExponentialBackoff {
+    retry::exponential(RETRY_PAUSE, RETRY_PAUSE_MAX).into()
+}
+
 impl Watches {
     /// Starts without any watch.
     pub fn new(local: kube::Client) -> Watches {
-        Watches { local, running: Mutex::default() }
+        Watches { local, running: Mutex::default(), changed: watch::Sender::new(()) }
+    }
+
+    /// Yields after the objects or the state of any watch have changed.
+    pub fn changes(&self) -> impl Stream<Item = ()> + use<> {
+        stream::unfold(self.changed.subscribe(), |mut changed| async move {
+            sleep(TRIGGER_PAUSE).await;
+            changed.changed().await.ok().map(|()| ((), changed))
+        })
     }
 
     /// Joins or starts the watch of a resource.
@@ -55,74 +89,98 @@ impl Watches {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         running.retain(|_, watch| watch.strong_count() > 0);
         running.get(&resource).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let (sender, state) = watch::channel(State::default());
-            let task = tokio::spawn(run(self.local.clone(), resource.clone(), sender)).abort_handle();
+            let ((sender, state), writer) = (watch::channel(State::default()), Writer::new(resource.clone()));
             let client = Client { local: self.local.clone(), resource: resource.clone() };
-            let watch = Arc::new(Watch { client, state, task });
+            let cache = Cache { client, store: writer.as_reader() };
+            let api = Api::all_with(self.local.clone(), &resource);
+            let reflector = Reflector { api, writer, state: sender, changed: self.changed.clone() };
+            let _task = JoinSet::from_iter([reflector.run(FailureLog::new(&resource))]);
+            let watch = Arc::new(Watch { state, cache, _task });
             running.insert(resource, Arc::downgrade(&watch));
             watch
         })
     }
 }
 
-impl Watch {
-    /// One cached object.
+impl Cache {
+    /// One object.
     pub fn get(&self, key: &Key) -> Option<Arc<Object>> {
-        self.state.borrow().objects.get(key).cloned()
+        let mut reference = ObjectRef::new_with(&key.name, self.client.resource.clone());
+        reference.namespace = (!key.namespace.is_empty()).then(|| key.namespace.clone());
+        self.store.get(&reference)
     }
 
-    /// All cached objects.
-    pub fn list(&self) -> Vec<Arc<Object>> {
-        self.state.borrow().objects.values().cloned().collect()
-    }
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        self.task.abort();
+    /// The newest version of an object, unless its spec has changed or it is being deleted.
+    pub fn current(&self, object: &Object) -> Result<Arc<Object>, Problem> {
+        let current = self.get(&object.key()).filter(|new| new.has_same_spec(object) && !new.is_terminating);
+        current.ok_or_else(|| Problem::transient(STALE, ""))
     }
 }
 
-/// Lists again after each failure, because a resumed watch would not tell that it works.
-async fn run(local: kube::Client, resource: ApiResource, state: watch::Sender<State>) {
-    let name = format!("{}.{}", resource.plural, resource.group).trim_end_matches('.').to_owned();
-    let (mut backoff, mut logged) = (Backoff::exponential(Duration::from_millis(500), RETRY_PAUSE_MAX), None);
-    loop {
-        let started = Instant::now();
-        let error = follow(Api::all_with(local.clone(), &resource), &state).await.err();
-        if started.elapsed() > RETRY_PAUSE_MAX {
-            backoff.reset();
-            logged = None;
+impl Deref for Watch {
+    type Target = Cache;
+
+    fn deref(&self) -> &Cache {
+        &self.cache
+    }
+}
+
+impl FailureLog {
+    /// A log for the watch of this resource.
+    pub fn new(resource: &ApiResource) -> FailureLog {
+        let name = format!("{}.{}", resource.plural, resource.group).trim_end_matches('.').to_owned();
+        FailureLog { name, last: None }
+    }
+
+    /// Returns the message; `None` for status 410, which only asks for a new list.
+    pub fn record(&mut self, error: &Error) -> Option<String> {
+        let failure = (status(error) != Some(410)).then(|| describe(&self.name, error))?;
+        match self.last.replace((failure.clone(), Instant::now())) {
+            Some((last, at)) if last == failure && at.elapsed() < RECOVERY => {}
+            _ if status(error) == Some(404) => info!("{failure}"),
+            _ => warn!("{failure}"),
         }
-        // Status 410 only asks for a new list.
-        if let Some(error) = error.filter(|error| status(error) != Some(410)) {
-            let failure = describe(&name, &error);
-            match status(&error) {
-                _ if logged.replace(failure.clone()).as_ref() == Some(&failure) => {}
-                Some(404) => info!("{failure}"),
-                _ => warn!("{failure}"),
+        Some(failure)
+    }
+}
+
+struct Reflector {
+    api: Api<Object>,
+    writer: Writer<Object>,
+    state: watch::Sender<State>,
+    changed: watch::Sender<()>,
+}
+
+impl Reflector {
+    /// Lists again after each failure, because a resumed watch has no event that would clear the failure.
+    async fn run(mut self, mut log: FailureLog) {
+        let mut backoff = Backoff::exponential(RETRY_PAUSE, RETRY_PAUSE_MAX);
+        loop {
+            let started = Instant::now();
+            if let Some(failure) = self.follow().await.err().and_then(|error| log.record(&error)) {
+                self.state.send_modify(|state| state.failure = Some(failure));
+                self.changed.send_replace(());
             }
-            state.send_modify(|state| state.failure = Some(failure));
-        }
-        sleep(backoff.next_pause()).await;
-    }
-}
-
-async fn follow(api: Api<Object>, state: &watch::Sender<State>) -> Result<(), Error> {
-    let mut events = pin!(watcher::watcher(api, watcher::Config::default().page_size(PAGE_SIZE)));
-    let mut listed = BTreeMap::new();
-    while let Some(event) = events.try_next().await? {
-        match event {
-            Event::Init => listed.clear(),
-            Event::InitApply(object) => drop(listed.insert(object.key(), Arc::new(object))),
-            Event::InitDone => {
-                state.send_replace(State { objects: std::mem::take(&mut listed), is_listed: true, failure: None });
+            if started.elapsed() > RETRY_PAUSE_MAX {
+                backoff.reset();
             }
-            Event::Apply(object) => state.send_modify(|state| drop(state.objects.insert(object.key(), object.into()))),
-            Event::Delete(object) => state.send_modify(|state| drop(state.objects.remove(&object.key()))),
+            sleep(backoff.next_pause()).await;
         }
     }
-    Ok(())
+
+    async fn follow(&mut self) -> Result<(), Error> {
+        let mut events = pin!(watcher::watcher(self.api.clone(), watcher::Config::default().page_size(PAGE_SIZE)));
+        while let Some(event) = events.try_next().await? {
+            self.writer.apply_watcher_event(&event);
+            match event {
+                Event::Init | Event::InitApply(_) => continue,
+                Event::InitDone => drop(self.state.send_replace(State { is_listed: true, failure: None })),
+                Event::Apply(_) | Event::Delete(_) => {}
+            }
+            self.changed.send_replace(());
+        }
+        Ok(())
+    }
 }
 
 fn describe(name: &str, error: &Error) -> String {

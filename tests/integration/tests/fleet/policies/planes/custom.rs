@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::kube::path;
 use k8s_openapi::jiff::Timestamp;
@@ -169,13 +169,15 @@ async fn names(f: &Fixture) -> Result<()> {
 async fn shared_watch(f: &Fixture) -> Result<()> {
     variant(f, "third", json!({})).await?;
     f.await_condition(LIFECYCLES, "third-lab", "Created=True").await?;
-    let metrics = f.api().request("GET", "/metrics", None).await?;
     let is_watch =
         |line: &&str| line.starts_with("apiserver_longrunning_requests") && line.contains("platform.example");
-    let line = metrics.text().lines().find(is_watch).context("no watch")?.to_owned();
-    // The garbage collector may have one too.
-    ensure!(line.ends_with(" 1") || line.ends_with(" 2"), "{line}");
-    Ok(())
+    await_until("three policies share one watch", PATIENCE, || async {
+        let metrics = f.api().request("GET", "/metrics", None).await?;
+        let line = metrics.text().lines().find(is_watch).context("no watch")?.to_owned();
+        // The garbage collector may have one too.
+        Ok((!line.ends_with(" 1") && !line.ends_with(" 2")).then_some(line))
+    })
+    .await
 }
 
 async fn deleted_policy(f: &Fixture) -> Result<()> {
