@@ -4,6 +4,7 @@
 //! There is no scheduler: the template of a pod names [`NODE`] itself.
 
 use std::fs::{self, File, Permissions};
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -33,6 +34,8 @@ pub const STUCK: &str = "stuck";
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 /// Starts tried with a new port when another process took it in between.
 const START_ATTEMPTS: usize = 3;
+/// The file with the output of every container, in the log format of the CRI.
+const OUTPUT: &str = "output";
 
 /// A running kwok. Dropping it kills it and removes its folder, on a panic too.
 #[derive(Debug)]
@@ -87,7 +90,8 @@ impl Kwok {
         let programs = folder.path().join("bin");
         fs::create_dir(&programs).context("make a folder for programs")?;
         let config = folder.path().join("kwok.yaml");
-        let documents: Vec<String> = config_documents().iter().map(Value::to_string).collect();
+        let documents: Vec<String> =
+            config_documents(&folder.path().join(OUTPUT)).iter().map(Value::to_string).collect();
         fs::write(&config, documents.join("\n---\n")).context("write kwok's configuration")?;
         let port = ports::free(1)?[0];
         let log = File::create(folder.path().join("log")).context("make kwok's log")?;
@@ -154,6 +158,12 @@ impl Kwok {
         install(&self.programs(), name, script)
     }
 
+    /// Makes every container print a line, which only clients that are already attached receive.
+    pub fn print(&self, line: &str) -> Result<()> {
+        let mut file = File::options().create(true).append(true).open(self.folder.path().join(OUTPUT))?;
+        Ok(file.write_all(format!("2026-01-01T00:00:00Z stdout F {line}\n").as_bytes())?)
+    }
+
     /// The folder with the programs of every container.
     pub(super) fn programs(&self) -> PathBuf {
         self.folder.path().join("bin")
@@ -187,7 +197,7 @@ impl Drop for Kwok {
 
 /// How kwok treats nodes and pods: each becomes ready at once, a Job's pod succeeds a second later, a deleted pod goes at
 /// once, and commands run on this machine.
-fn config_documents() -> Vec<Value> {
+fn config_documents(output: &Path) -> Vec<Value> {
     let ready = "conditions:\n- {type: Ready, status: \"True\", reason: Played}\n";
     let node = format!(
         "{ready}addresses:\n- {{type: InternalIP, address: {{{{ NodeIP | Quote }}}}}}\n\
@@ -230,6 +240,10 @@ fn config_documents() -> Vec<Value> {
         json!({
             "apiVersion": "kwok.x-k8s.io/v1alpha1", "kind": "ClusterExec", "metadata": {"name": "all"},
             "spec": {"execs": [{"local": {}}]},
+        }),
+        json!({
+            "apiVersion": "kwok.x-k8s.io/v1alpha1", "kind": "ClusterAttach", "metadata": {"name": "all"},
+            "spec": {"attaches": [{"logsFile": output}]},
         }),
         // Every forwarded port echoes its input.
         json!({

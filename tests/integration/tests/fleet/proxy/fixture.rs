@@ -32,7 +32,7 @@ pub struct Fixture {
     pub operator: String,
     /// The token of the child's administrator `member`.
     pub member: String,
-    _node: (Kubelet, Kwok),
+    pub node: (Kubelet, Kwok),
     pub site: Site,
     folder: TempDir,
 }
@@ -48,9 +48,9 @@ impl Fixture {
         let (operator, member) = (account(&site, "operator").await?, account(&site, "member").await?);
         bind(&site, &user("operator"), PROXY_ROLE).await?;
         bind(&site, &user("member"), "cluster-admin").await?;
-        let _node = node_with_pod(&site).await?;
+        let node = node_with_pod(&site).await?;
         let child = site.await_ready(&site, &agent).await.with_context(|| hub.tail())?;
-        let fixture = Fixture { agent, hub, child, web, operator, member, _node, site, folder };
+        let fixture = Fixture { agent, hub, child, web, operator, member, node, site, folder };
         let direct = fixture.proxy("direct")?.with_child_token(&fixture.member);
         let works = || async { direct.expect(POD, 200, "Running").await.map(|_| None) };
         fixture.agent.await_until("the tunnel is open", works).await.with_context(|| fixture.hub.tail())?;

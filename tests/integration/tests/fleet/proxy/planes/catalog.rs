@@ -12,6 +12,7 @@ use etcd_sync_harness::fleet::manifests;
 use serde_json::{Value, json};
 
 use super::access::{CREDENTIAL_PREFIXES, is_seen_as};
+use super::streams::attach_and_port_forward_work;
 use crate::proxy::client::{Client, expect};
 use crate::proxy::fixture::{Fixture, POD, POD_LOG, account, grant, output, user};
 
@@ -33,7 +34,7 @@ pub async fn forwarding_needs_flags_permissions_and_credentials(fixture: &Fixtur
     it_is_off_by_default(fixture, &direct).await.with_context(|| catalog.process.tail())?;
 
     flags.extend([
-        "--allowed-proxy-subresources=pods/log,exec".to_owned(),
+        "--allowed-proxy-subresources=pods/log,exec,attach,portforward".to_owned(),
         "--enable-proxy-path-for-forward-request".to_owned(),
         "--feature-gates=AllowProxyRequestToClusters=true".to_owned(),
         format!("--peer-apiserver={}", fixture.site.url()),
@@ -113,7 +114,9 @@ async fn a_log_needs_the_local_permission(fixture: &Fixture, direct: &Client) ->
         ("auditor", "edge", "log/../../../secrets", 400, "a proxied path"),
         ("auditor", "edge", "exec", 403, "cannot create"),
         ("auditor", "unverified", "log", 503, "give the PediaCluster a CA"),
-        ("member", "edge", "attach", 404, "could not find"),
+        ("auditor", "edge", "attach", 403, "pods/attach"),
+        ("auditor", "edge", "portforward", 403, "pods/portforward"),
+        ("member", "edge", "proxy", 404, "could not find"),
     ] {
         let client = direct.with_token(&account(site, name).await?).with_child_token(&fixture.member);
         client.expect(&format!("/{cluster}{POD}/{subresource}"), status, text).await.context(name)?;
@@ -165,6 +168,10 @@ async fn kubectl_works_through_the_aggregator(fixture: &Fixture) -> Result<()> {
         let server = format!("{}{CLUSTERS}/{cluster}", fixture.site.url());
         let printed = output(fixture.kubectl(&server, login.clone(), "world\n")?.args(command.split(' '))).await?;
         ensure!(printed == expected, "{command}: {printed}");
+    }
+    for cluster in ["edge", "child"] {
+        let server = format!("{}{CLUSTERS}/{cluster}", fixture.site.url());
+        attach_and_port_forward_work(fixture, &server, &login).await.context(cluster)?;
     }
     Ok(())
 }

@@ -22,7 +22,7 @@ async fn steps(fixture: &Fixture) -> Result<()> {
     access::the_child_sees_only_supplied_credentials(fixture).await.context("credentials")?;
     access::only_extras_are_audited(fixture).await.context("audit")?;
     streams::a_watch_delivers_later_changes(fixture).await.context("watch")?;
-    streams::exec_works_over_both_protocols(fixture).await.context("exec")?;
+    streams::upgrades_work(fixture).await.context("upgrades")?;
     streams::a_large_download_is_intact(fixture).await.context("download")?;
     streams::a_cancelled_request_closes_its_connection(fixture).await.context("cancellation")?;
     limits::bad_requests_are_refused(fixture).await.context("bad requests")?;

@@ -1,13 +1,17 @@
 //! Watches, upgrades and large bodies.
 
+use std::process::Stdio;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::PATIENCE;
 use http_body_util::BodyExt;
-use serde_json::json;
-use tokio::time::timeout;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
 
 use crate::proxy::client::expect;
 use crate::proxy::fixture::{Fixture, POD, output};
@@ -30,7 +34,7 @@ pub async fn a_watch_delivers_later_changes(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
-pub async fn exec_works_over_both_protocols(fixture: &Fixture) -> Result<()> {
+pub async fn upgrades_work(fixture: &Fixture) -> Result<()> {
     let server = format!("{}{}/proxy/direct", fixture.site.url(), fixture.socket());
     let user =
         json!({"token": fixture.operator, "as": "clusternet", "as-user-extra": {"clusternet-token": [fixture.member]}});
@@ -44,8 +48,37 @@ pub async fn exec_works_over_both_protocols(fixture: &Fixture) -> Result<()> {
         await_true("the hub logs the upgrade", PATIENCE, || async { Ok(fixture.hub.lines().iter().any(is_upgrade)) })
             .await?;
     }
+    attach_and_port_forward_work(fixture, &server, &user).await?;
     let anonymous = fixture.proxy("direct")?.with("Connection", "Upgrade").with("Upgrade", "SPDY/3.1");
     anonymous.expect(&format!("{POD}/exec?command=greet&stdout=true"), 403, "system:anonymous").await.map(drop)
+}
+
+pub async fn attach_and_port_forward_work(fixture: &Fixture, server: &str, user: &Value) -> Result<()> {
+    // Returns kubectl's first line, with the process and the pipe that keep it running.
+    let start = async |command: &str| {
+        let mut kubectl = fixture.kubectl(server, user.clone(), "")?;
+        let mut process = kubectl.args(command.split(' ')).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+        let mut lines = BufReader::new(process.stdout.take().context("no output")?).lines();
+        let line = timeout(PATIENCE, lines.next_line()).await??.with_context(|| format!("{command} ended"))?;
+        anyhow::Ok((line, (process, lines)))
+    };
+    let print = async || -> Result<()> {
+        loop {
+            fixture.node.1.print("still running")?;
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        failure = print() => failure?,
+        attached = start("attach -q web") => assert_eq!(attached?.0, "still running"),
+    }
+
+    let (line, _running) = start("port-forward web :80 --address=127.0.0.1").await?;
+    let mut echo = TcpStream::connect(line.split(' ').nth(2).context("no address")?).await?;
+    echo.write_u32(42).await?;
+    ensure!(timeout(PATIENCE, echo.read_u32()).await?? == 42);
+    Ok(())
 }
 
 pub async fn a_large_download_is_intact(fixture: &Fixture) -> Result<()> {
