@@ -4,6 +4,7 @@ mod faults;
 mod listener;
 mod pair;
 mod slots;
+mod switches;
 
 use std::fs::read_to_string;
 use std::time::Duration;
@@ -46,12 +47,15 @@ async fn steps(pair: &mut Pair) -> Result<()> {
         faults::the_programs_are_killed(pair).await?;
         faults::the_hub_loses_its_lease(pair).await.context("lost Lease")?;
         let readers = the_monitor_and_the_catalog_read_the_primary(pair).await.context("monitor and catalog")?;
-        the_tunnel_outlives_the_api_server_of_the_primary(pair).await.context("stopped API server")?;
-        pair.hub.kill()?;
+        pair.hub.stop().await?;
         for reader in [&daemon, &readers.0, &readers.1.process] {
             reader.wait_line(&format!("the proxy https://{} is unreachable", pair.listener.address), PATIENCE).await?;
         }
-        a_failover_needs_confirmation_but_no_hub(pair).await.context("failover")
+        drop(readers);
+        switches::a_failover_needs_confirmation_but_no_hub(pair).await.context("failover")?;
+        switches::the_failover_is_undone(pair).await.context("undo")?;
+        switches::a_switchover_loses_nothing(pair).await.context("switchover")?;
+        switches::the_old_primary_rejoins(pair).await.context("rejoin")
     };
     replicating.await.with_context(|| daemon.tail())
 }
@@ -108,30 +112,4 @@ async fn the_monitor_and_the_catalog_read_the_primary(pair: &Pair) -> Result<(Da
     ensure!(status == 200, "{report}");
     catalog.await_current(PRIMARY, &pair.kube.link.primary).await?;
     Ok((monitor, catalog))
-}
-
-/// A switchover stops the primary's API servers, and then reads the last changes from its etcd.
-async fn the_tunnel_outlives_the_api_server_of_the_primary(pair: &Pair) -> Result<()> {
-    let beyond_the_lease = Duration::from_secs(12);
-    pair.kube.primary.kill_apiserver()?;
-    sleep(beyond_the_lease).await;
-    pair.kube.link.primary.delete("/registry/configmaps/shop/first").await?;
-    pair.succeeds(&["check"]).await?;
-    pair.kube.caught_up().await
-}
-
-async fn a_failover_needs_confirmation_but_no_hub(pair: &Pair) -> Result<()> {
-    let link = &pair.kube.link;
-    let role = async || anyhow::Ok(link.standby.get(&link.keys.role).await?.context("no role")?.value);
-    let mut failover = vec!["failover", "--yes", "--accept-unchecked"];
-    let refused = pair.command(&failover, pair.flags()).await?;
-    ensure!(refused.code == Some(1) && refused.says("its tunnel may have failed"), "{refused:?}");
-    ensure!(role().await? == "standby");
-
-    link.primary.kill_all()?;
-    std::fs::remove_file(pair.listener.ca_file())?;
-    failover.push("--despite-live-primary=it serves nothing");
-    let confirmed = pair.command(&failover, pair.flags()).await?;
-    ensure!(confirmed.is_complete() && role().await? == "primary", "{}{}", confirmed.stdout, confirmed.stderr);
-    Ok(())
 }
