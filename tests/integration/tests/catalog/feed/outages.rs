@@ -10,7 +10,7 @@ use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::postgres::{self, Postgres};
 use etcd_sync_harness::{ports, soak};
 
-use super::fixture::{CONFIG_MAPS, Load, cluster_with_objects, ensure_check_passes, ensure_exact, flags};
+use super::fixture::{CONFIG_MAPS, Load, cluster_with_objects, ensure_check_passes, ensure_exact, flags, object};
 use super::fixture::{put_config_maps, start};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,6 +94,7 @@ async fn the_catalog_serves_before_any_etcd_answers_and_reports_its_lag() -> Res
     // A Namespace whose field 15 is in no release.
     let unknown = b"k8s\0\x0a\x0f\x0a\x02v1\x12\x09Namespace\x12\x07\x0a\x03\x0a\x01n\x78\x01";
     cluster.put("/registry/namespaces/n", unknown).await?;
+    cluster.put("/registry/secrets/shop/login", object("Secret", "login", "s3cr3t")).await?;
     cluster.kill_all()?;
     let [ca, cert, key] = ["ca.crt", "admin.crt", "admin.key"].map(|name| folder.path().join(name));
     Authority::create(&ca)?.issue("admin", Some("system:masters"), &cert, &key)?;
@@ -121,6 +122,7 @@ async fn the_catalog_serves_before_any_etcd_answers_and_reports_its_lag() -> Res
     ensure_exact(&catalog, &cluster).await?;
     await_true("there is no lag", PATIENCE, || async { Ok(metric("lag_revisions").await? == 0.0) }).await?;
     ensure!(metric("lag_seconds").await? == 0.0 && metric("unknown_fields_total").await? >= 1.0);
+    ensure!(!get("/metrics").await?.contains("s3cr3t"));
     cluster.kill_all()?;
     await_true("the lag grows", PATIENCE, || async { Ok(metric("lag_seconds").await? > 1.0) }).await?;
     ensure!(metric("lag_revisions").await?.is_nan());

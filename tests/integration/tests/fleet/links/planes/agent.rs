@@ -82,8 +82,12 @@ impl Agent<'_> {
         pair.primary.put(b"/registry/configmaps/apps/payroll", b"1").await?;
         self.await_status(json!({"verdict": "NotConsistent", "missed": 1, "surplus": 0, "lagRevisions": 1})).await?;
         self.await_state("NotConsistent", 1).await?;
-        let link = self.parent.site.api().need(self.path).await?.to_string();
-        assert!(link.contains("this link was made with cluster") && !link.contains("payroll"), "{link}");
+        let has_reason = || async {
+            let link = self.parent.site.api().need(self.path).await?.to_string();
+            assert!(!link.contains("payroll"), "{link}");
+            Ok((!link.contains("this link was made with cluster")).then_some(link))
+        };
+        self.program.await_until("the Link explains the pause", has_reason).await?;
 
         daemon.terminate(PATIENCE).await?;
         let _daemon = pair.daemon(&[])?;
