@@ -80,7 +80,6 @@ spec:
             - "--approval=auto"
             - "--feature-gates=Deployer=true,ShadowAPI=true,SocketConnection=true"
             - "--leader-elect-resource-namespace=clusternet-system"
-            - "--role-from=none"
             - "--secure-port=8443"
           env:
             - {name: ETCD_SYNC_LISTEN, value: "[::]:8080"}

@@ -45,7 +45,7 @@ enum Command {
     Check(check::Args),
     /// Approve a cluster's key
     Approve(approve::Args),
-    /// List the links of all clusters, the worst first
+    /// List the links of all clusters, the worst first.
     ///
     /// The exit code is 0 if all links are healthy, 1 if any is unhealthy, and otherwise 2.
     Links(links::ListArgs),

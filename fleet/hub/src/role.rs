@@ -1,6 +1,5 @@
 //! Decides from the role ConfigMap whether the hub may write synchronized objects.
 
-use std::future::pending;
 use std::time::Duration;
 
 use common_kube::role::{self, Observation};
@@ -14,6 +13,9 @@ use crate::context::Hub;
 
 /// Unlike a watch, a read cannot go silent or back off during a promotion.
 const READ_INTERVAL: Duration = Duration::from_millis(500);
+const DETECTION_INTERVAL: Duration = Duration::from_secs(5);
+/// The catalog's usual namespaces. In any other, a tenant could create the ConfigMap and so stop the hub.
+const NAMESPACES: [&str; 2] = ["clusterpedia-system", "cpaas-system"];
 
 /// The flags of a hub in a pair.
 #[derive(Clone, Debug, clap::Args)]
@@ -21,7 +23,8 @@ const READ_INTERVAL: Duration = Duration::from_millis(500);
 pub struct RoleArgs {
     /// Where to read the cluster's role.
     ///
-    /// Default: configmap if --role-namespace or --peer-cluster-id is set, otherwise none.
+    /// Default: configmap if --role-namespace or --peer-cluster-id is set, or once the ConfigMap etcd-sync-role
+    /// exists in clusterpedia-system or cpaas-system.
     #[arg(long, value_name = "SOURCE")]
     role_from: Option<RoleFrom>,
     /// Namespace of the catalog, which publishes the ConfigMap etcd-sync-role.
@@ -45,26 +48,67 @@ enum RoleFrom {
 }
 
 impl RoleArgs {
-    /// The namespace of the role ConfigMap; `None` outside a pair.
+    /// The namespace of the role ConfigMap; `None` if the flags name no pair.
     pub fn namespace(&self) -> Option<&str> {
         let is_implied = self.role_namespace.is_some() || self.peer_cluster_id.is_some();
         let is_pair = self.role_from.map_or(is_implied, |source| source == RoleFrom::Configmap);
-        is_pair.then(|| self.role_namespace.as_deref().unwrap_or("clusterpedia-system"))
+        is_pair.then(|| self.role_namespace.as_deref().unwrap_or(NAMESPACES[0]))
     }
 }
 
-/// Keeps [`Hub::writable`] current. Never returns.
-pub async fn follow(hub: &Hub, args: &RoleArgs) {
-    let Some(namespace) = args.namespace() else {
-        hub.writable.send_replace(true);
-        return pending().await;
-    };
-    let (sender, mut latest) = watch::channel(None);
-    let read = async {
-        let (what, mut log) = (format!("read the ConfigMap {namespace}/{}", role::NAME), StateLog::default());
+/// Finds out whether the cluster is part of a pair, and returns the future that keeps [`Hub::writable`] current and never ends.
+pub async fn start(hub: &Hub, args: &RoleArgs) -> impl Future<Output = ()> {
+    let mut log = StateLog::default();
+    let mut namespace = log.record(detect(hub, args).await).flatten();
+    async move {
         loop {
-            let result = common_kube::request("parent", &what, role::read(hub.client.clone(), namespace)).await;
-            if let Some(seen) = log.record(result) {
+            if let Some(namespace) = namespace {
+                return follow(hub, namespace).await;
+            }
+            sleep(DETECTION_INTERVAL).await;
+            namespace = log.record(detect(hub, args).await).flatten();
+        }
+    }
+}
+
+/// Names the role, or the reason why it is unknown.
+pub fn describe(seen: Option<&Observation>, namespace: &str) -> Result<String, String> {
+    let problem = match seen {
+        Some(seen) if Timestamp::now().duration_since(seen.observed_at).unsigned_abs() <= role::AGE_MAX => {
+            return Ok(format!("the cluster's role is {:?}", seen.role));
+        }
+        Some(_) => "stale",
+        None => "missing",
+    };
+    Err(format!("the role in the ConfigMap {namespace}/{} is {problem}; check that the catalog runs there", role::NAME))
+}
+
+/// Returns the namespace of the role ConfigMap, or allows writes if there is none. Only the catalog of a pair publishes one.
+async fn detect<'a>(hub: &Hub, args: &'a RoleArgs) -> Result<Option<&'a str>, common_kube::Error> {
+    if let Some(namespace) = args.namespace() {
+        return Ok(Some(namespace));
+    }
+    for namespace in NAMESPACES.into_iter().filter(|_| args.role_from.is_none()) {
+        if read(hub, namespace).await?.is_some() {
+            info!("found the ConfigMap {namespace}/{}; outside a pair, set --role-from=none", role::NAME);
+            return Ok(Some(namespace));
+        }
+    }
+    hub.writable.send_if_modified(|writable| !std::mem::replace(writable, true));
+    Ok(None)
+}
+
+async fn read(hub: &Hub, namespace: &str) -> Result<Option<Observation>, common_kube::Error> {
+    let what = format!("read the ConfigMap {namespace}/{}", role::NAME);
+    common_kube::request("parent", &what, role::read(hub.client.clone(), namespace)).await
+}
+
+async fn follow(hub: &Hub, namespace: &str) {
+    let (sender, mut latest) = watch::channel(None);
+    let poll = async {
+        let mut log = StateLog::default();
+        loop {
+            if let Some(seen) = log.record(read(hub, namespace).await) {
                 sender.send_replace(seen);
             }
             sleep(READ_INTERVAL).await;
@@ -87,17 +131,5 @@ pub async fn follow(hub: &Hub, args: &RoleArgs) {
             }
         }
     };
-    tokio::join!(read, evaluate);
-}
-
-/// Names the role, or the reason why it is unknown.
-pub fn describe(seen: Option<&Observation>, namespace: &str) -> Result<String, String> {
-    let problem = match seen {
-        Some(seen) if Timestamp::now().duration_since(seen.observed_at).unsigned_abs() <= role::AGE_MAX => {
-            return Ok(format!("the cluster's role is {:?}", seen.role));
-        }
-        Some(_) => "stale",
-        None => "missing",
-    };
-    Err(format!("the role in the ConfigMap {namespace}/{} is {problem}; check that the catalog runs there", role::NAME))
+    tokio::join!(poll, evaluate);
 }

@@ -60,6 +60,7 @@ pub async fn run(args: RunArgs, parent: Cluster) -> Result<()> {
     let hub = Hub::new(parent.client(), args.gates.gates(), args.role.peer_cluster_id.as_deref(), clusters);
     let shadow = Shadow::new(&args.shadow, hub.clone(), &args.distribution.reserved_namespace);
     let tunnels = Tunnels::new(hub.clone());
+    let follow_role = role::start(&hub, &args.role).await;
 
     let term = async |mut end: Shutdown| {
         let control = async {
@@ -89,7 +90,7 @@ pub async fn run(args: RunArgs, parent: Cluster) -> Result<()> {
     let state = join4(
         cache::follow_clusters(&hub, writer),
         cache::follow_heartbeats(&hub),
-        role::follow(&hub, &args.role),
+        follow_role,
         pod_label::run(&hub, namespace),
     );
     tokio::select! {

@@ -2,7 +2,6 @@
 {{- $values := .Values.hub }}
 {{- $flags := dict
       "approval" $values.approval
-      "role-from" (empty $values.pair.namespace | ternary "none" "configmap")
       "role-namespace" $values.pair.namespace
       "peer-cluster-id" $values.pair.peerClusterID
       "secure-port" 8443

@@ -124,7 +124,7 @@ fn wrong_values_are_refused_with_the_reason() -> Result<()> {
             "hub.connect.clientCASecret is not set",
         ),
         ("--set=hub.tls.selfSigned=true,hub.connect.enabled=true", "hub.tls.selfSigned cannot"),
-        ("--set=hub.config.role-from=none", "hub.config.role-from: the chart sets this flag"),
+        ("--set=hub.config.approval=auto", "hub.config.approval: the chart sets this flag"),
         ("--set=agent.config.cluster-reg-token=confidential,hub.enabled=false", "the chart sets this flag"),
         ("--set=agent.token=confidential", "must be set together"),
         ("--set=agent.token=confidential,agent.parentURL=http://parent.example.com", "must start with https://"),

@@ -64,7 +64,10 @@ pub async fn a_bootstrap_token_registers(parent: &Parent) -> Result<(Program, Re
 pub async fn a_service_account_token_registers(parent: &Parent, edge: &Site) -> Result<(Program, Registered)> {
     let site = &parent.site;
     shell(site, "kubectl apply -f manifests/samples/cluster_serviceaccount_token.yaml").await?;
-    let token = parent.secret("/api/v1/namespaces/clusternet-system/secrets/cluster-bootstrap-use", "token").await?;
+    parent.secret("/api/v1/namespaces/clusternet-system/secrets/cluster-bootstrap-use", "token").await?;
+    let filter = r#"@.metadata.annotations.kubernetes\.io/service-account\.name=="cluster-bootstrap-use""#;
+    let read = format!("kubectl get secret -n {NAMESPACE} -o 'jsonpath={{.items[?({filter})].data.token}}'");
+    let token = shell(site, &format!("{read} | base64 -d")).await?;
     shell(edge, "kubectl create ns clusternet-system").await?;
     install_agent(edge, &site.url(), &token).await?;
     let args = [

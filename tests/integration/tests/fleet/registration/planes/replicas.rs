@@ -24,6 +24,7 @@ pub async fn a_second_agent_takes_over(parent: &Parent, first: Program, child: &
 pub async fn only_the_peer_is_served_without_a_primary_role(parent: &mut Parent) -> Result<()> {
     let (known, new, peer) = (Applicant::new()?, Applicant::new()?, Applicant::new()?);
     parent.submit(&known.request).await?;
+    a_pair_is_detected_without_flags(parent).await?;
     parent.restart(&["--role-namespace=default", "--peer-cluster-id", &peer.id]).await?;
     let (known, new) = (path(&known.request)?, path(&parent.api().create(&new.request).await?)?);
     let before = parent.api().need(&known).await?;
@@ -71,4 +72,16 @@ pub async fn the_label_follows_the_leader(parent: &Parent) -> Result<()> {
     parent.hub.stop().await?;
     await_label(&pods[0], "true".into()).await?;
     await_label(&pods[1], Value::Null).await
+}
+
+async fn a_pair_is_detected_without_flags(parent: &Parent) -> Result<()> {
+    let mut config_map = objects::config_map("cpaas-system", "etcd-sync-role", &[]);
+    config_map["data"] = json!({"role": "standby", "observedAt": Timestamp::now()});
+    parent.site.create_missing(&[objects::namespace("cpaas-system"), config_map.clone()]).await?;
+    let log = &parent.hub.process;
+    log.wait_line("\"standby\"; writing only cluster-local objects", PATIENCE).await?;
+    let mark = log.mark();
+    parent.api().delete(&path(&config_map)?).await?;
+    assert!(log.wait_line_from(mark, "is missing", PATIENCE).await?.contains("only cluster-local objects"));
+    Ok(())
 }
