@@ -35,6 +35,8 @@
 # Distributed objects, Helm values and overrides can contain Secrets, and a chart's notes can repeat its values.
 - resource: apps.clusternet.io/manifests
   paths: [template]
+- resource: apps.clusternet.io/bases
+  paths: [spec.appliedOverrides]
 - resource: apps.clusternet.io/descriptions
   paths: [spec.raw, spec.chartRaw]
 - resource: apps.clusternet.io/helmreleases

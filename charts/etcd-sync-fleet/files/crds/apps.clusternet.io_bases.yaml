@@ -48,6 +48,10 @@ spec:
                       kind: {type: string, maxLength: 63}
                       namespace: {type: string, maxLength: 63}
                       name: {type: string, maxLength: 253}
+                appliedOverrides:
+                  description: Copies of the ApplyLater overrides that are in effect, in JSON, by hash.
+                  type: object
+                  additionalProperties: {type: string, format: byte}
             status:
               type: object
               properties:

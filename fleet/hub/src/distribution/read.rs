@@ -85,7 +85,11 @@ impl Reader<'_> {
             Some(known) => *raw = known.clone(),
             None => _ = distinct.insert(raw.clone()),
         };
-        let add = |base: Stored<_, _>| _ = all.entry(base.metadata.namespace.clone()).or_default().base.insert(base);
+        let add = |mut base: Stored<apps::BaseSpec, _>| {
+            base.spec.iter_mut().flat_map(|spec| spec.applied_overrides.values_mut()).for_each(&mut share);
+            let installed = all.entry(base.metadata.namespace.clone()).or_default();
+            installed.base = Some(base);
+        };
         self.list::<apps::Base, _>(None, &params, add).await?;
         let add = |mut description: planner::Description| {
             description.spec.iter_mut().flat_map(|spec| &mut spec.raw).for_each(&mut share);

@@ -30,6 +30,7 @@ fn built_in_paths_are_emptied_and_keep_their_keys() {
             ),
             ("apps.clusternet.io/manifests/n/m", json!({"template": {"data": {"a": secret}}})),
             ("apps.clusternet.io/descriptions/n/d", json!({"spec": {"deployer": "Helm", "raw": [secret]}})),
+            ("apps.clusternet.io/bases/n/b", json!({"spec": {"appliedOverrides": {"a": secret}}})),
             ("apps.clusternet.io/helmreleases/n/r", json!({"spec": {"chart": "a", "overrides": secret}})),
             ("apps.clusternet.io/localizations/n/l", json!({"spec": {"overrides": [{"name": "a", "value": secret}]}})),
             ("apps.clusternet.io/globalizations/g", json!({"spec": {"overrides": [{"name": "a", "value": secret}]}})),

@@ -1,8 +1,11 @@
 //! Subscriptions and Bases.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::feed::Feed;
+use super::raw::Raw;
 use crate::distribution::selector::Selector;
 
 /// The objects to deploy, and the clusters that receive them.
@@ -59,6 +62,10 @@ pub struct SubscriptionStatus {
 pub struct BaseSpec {
     /// The objects.
     pub feeds: Vec<Feed>,
+    /// Copies of the `ApplyLater` overrides in effect, by hash. They are not in the Description, because the child must not
+    /// see values that a later override replaces. Clusternet does not have this field.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub applied_overrides: BTreeMap<String, Raw>,
 }
 
 /// The state of a Subscription in one cluster. Clusternet does not have this status.

@@ -30,7 +30,7 @@ pub struct Item<'a> {
     pub raw: Raw,
     /// The hash of the object and the Subscription's generation.
     pub hash: String,
-    /// The overrides for all clusters, in the order of application.
+    /// The overrides for all clusters.
     pub overrides: Vec<&'a Stored<OverrideSpec>>,
 }
 
@@ -95,10 +95,5 @@ fn find<'a>(sources: &'a [Source], feed: &Feed) -> Result<&'a Source, Problem> {
 fn overrides<'a>(input: &'a Input, id: &Feed) -> Vec<&'a Stored<OverrideSpec>> {
     let exists = |feed: &Feed| input.sources.iter().any(|source| source.feed.is_same_object(feed));
     let applies = |spec: &OverrideSpec| spec.feed.is_same_object(id) || (spec.feed.matches(id) && !exists(&spec.feed));
-    let mut found: Vec<_> = input.overrides.iter().filter(|stored| stored.spec.as_ref().is_none_or(applies)).collect();
-    found.sort_by_key(|&Stored { metadata, spec, .. }| {
-        let is_localization = !metadata.namespace.is_empty();
-        (is_localization, spec.as_ref().map(|spec| spec.priority), &metadata.creation_timestamp, &metadata.name)
-    });
-    found
+    input.overrides.iter().filter(|stored| stored.spec.as_ref().is_none_or(applies)).collect()
 }

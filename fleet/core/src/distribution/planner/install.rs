@@ -5,6 +5,7 @@ use serde_json::json;
 use super::action::{Action, Change, Content, Kind};
 use super::feeds::Item;
 use super::input::{Cluster, Input, Installed, Metadata, Origin, Stored};
+use super::layers::{self, Copies};
 use super::problem::Problem;
 use super::releases::Releases;
 use super::render::{Rendered, Renderer};
@@ -46,17 +47,28 @@ impl<'a> Installer<'a> {
         Installer { input, namespace, cluster, installed, origin }
     }
 
-    /// The write of the Base, if it differs.
-    pub fn base(&self, feeds: &[Feed]) -> Option<Action> {
-        let spec = BaseSpec { feeds: feeds.to_vec() };
-        self.put(self.installed.base.as_slice(), &self.origin.base, spec, Content::Base, None)
+    /// The writes of the Base and everything below it. After a problem, only the Base is written.
+    pub fn actions(&self, feeds: &[Feed], items: Result<&[Item], &Problem>) -> (Vec<Action>, Option<Problem>) {
+        let old = self.installed.base.as_ref().and_then(|base| base.spec.as_ref());
+        let saved = old.map(|spec| spec.applied_overrides.clone()).unwrap_or_default();
+        let (contents, applied_overrides, problem) =
+            match items.map_err(Problem::clone).and_then(|items| self.contents(items, &saved)) {
+                Ok((contents, copies)) => (contents, copies, None),
+                Err(problem) => (Vec::new(), saved, Some(problem)),
+            };
+        let spec = BaseSpec { feeds: feeds.to_vec(), applied_overrides };
+        let base = self.put(self.installed.base.as_slice(), &self.origin.base, spec, Content::Base, None);
+        (base.into_iter().chain(contents).collect(), problem)
     }
 
-    /// The writes of everything below the Base. One problem prevents all of them.
-    pub fn contents(&self, items: &[Item]) -> Result<Vec<Action>, Problem> {
+    /// The writes of everything below the Base, and the overrides to save in it.
+    fn contents(&self, items: &[Item], saved: &Copies) -> Result<(Vec<Action>, Copies), Problem> {
         let installed = self.installed;
-        let renderer = Renderer::new(self.namespace, self.cluster, &installed.descriptions);
+        let renderer = Renderer::new(self.namespace, self.cluster, &installed.descriptions, saved);
         let (generic, helm) = (renderer.render(Deployer::Generic, items)?, renderer.render(Deployer::Helm, items)?);
+        let mut copies = generic.copies.clone();
+        copies.extend(helm.copies.clone());
+        layers::limit(&mut copies);
         let [generic_name, helm_name] = ["generic", "helm"].map(|suffix| names::joined(&[&self.origin.base, suffix]));
         let description = Reference { namespace: self.namespace.to_owned(), name: helm_name.clone() };
         let wanted = Releases::of(&description, &helm.spec, self.cluster, &installed.releases, self.input)?;
@@ -84,10 +96,10 @@ impl<'a> Installer<'a> {
         }
         let unused = installed.secrets.iter().filter(|old| !wanted.secrets.contains_key(&old.metadata.name));
         actions.extend(unused.map(|old| Action::new(Kind::Secret, &old.metadata, Change::Delete)));
-        Ok(actions)
+        Ok((actions, copies))
     }
 
-    fn description(&self, name: &str, Rendered { spec, inputs, events }: Rendered) -> Option<Action> {
+    fn description(&self, name: &str, Rendered { spec, inputs, events, .. }: Rendered) -> Option<Action> {
         let existing = &self.installed.descriptions;
         if spec.raw.is_empty() {
             return uninstall::description(existing.iter().find(|old| old.metadata.name == name)?, self.installed);

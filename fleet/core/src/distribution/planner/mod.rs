@@ -7,6 +7,7 @@ mod feeds;
 mod input;
 mod install;
 mod intent;
+mod layers;
 mod plan;
 mod problem;
 mod progress;

@@ -72,11 +72,7 @@ pub fn plan(input: &Input) -> Plan {
             }
             Intent::Install(selection) => {
                 let installer = Installer::new(input, selection.subscription, namespace, installed);
-                let base = installer.base(selection.feeds).into_iter();
-                match items.as_ref().map_err(Problem::clone).and_then(|items| installer.contents(items)) {
-                    Ok(contents) => (base.chain(contents).collect(), None),
-                    Err(problem) => (base.collect(), Some(problem)),
-                }
+                installer.actions(selection.feeds, items.as_deref())
             }
         };
         if let Some(Problem::MissingSecret(secret)) = &problem

@@ -67,6 +67,11 @@ pub enum Problem {
     OverrideTooLarge(String),
     #[error("{0}: {1}")]
     Override(String, OverrideError),
+    #[error(
+        "an ApplyLater override of {0} has changed, and its old version is unknown because the Base was deleted or reached \
+         the limit of 512 KiB; change the feed or the Subscription to apply all overrides"
+    )]
+    MissingCopy(Feed),
     #[error("{0}: overrideChart applies only to a HelmChart")]
     NotAChart(String),
     #[error("{0}: {1} cannot be overridden")]

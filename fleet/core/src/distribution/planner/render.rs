@@ -8,9 +8,10 @@ use serde_json::{Value, json};
 use super::action::Event;
 use super::feeds::{Item, clean};
 use super::input::{Cluster, Description, Stored};
+use super::layers::{self, Copies, Layer};
 use super::problem::Problem;
-use crate::distribution::model::{Deployer, DescriptionSpec, Feed, OverridePolicy, OverrideSpec, Raw, Reference};
-use crate::distribution::names::{INPUTS_ANNOTATION, MAX_DESCRIPTION_BYTES, MAX_OVERRIDE_BYTES, MAX_OVERRIDES, hash};
+use crate::distribution::model::{Deployer, DescriptionSpec, Feed, Raw, Reference};
+use crate::distribution::names::{INPUTS_ANNOTATION, MAX_DESCRIPTION_BYTES, hash};
 use crate::distribution::overrides::{self, OverrideError};
 
 /// The most events about skipped patches in one Description.
@@ -20,6 +21,7 @@ const MAX_EVENTS: usize = 10;
 pub struct Renderer<'a> {
     namespace: &'a str,
     cluster: &'a Cluster,
+    saved: &'a Copies,
     /// The current entries, by [`Inputs::object`].
     current: BTreeMap<String, Vec<(Inputs, Entry)>>,
 }
@@ -30,6 +32,8 @@ pub struct Rendered {
     /// The value of [`INPUTS_ANNOTATION`].
     pub inputs: String,
     pub events: Vec<Event>,
+    /// The overrides to save in the Base.
+    pub copies: Copies,
 }
 
 /// An object, or the values of a chart and the chart.
@@ -49,15 +53,17 @@ struct Inputs {
     source: String,
     /// The hash of the entry and the `ApplyNow` overrides.
     result: String,
-    /// The hashed names of the overrides in effect.
+    /// The [`Layer::id`] of each override in effect.
     applied: Vec<String>,
 }
 
-/// A Globalization or a Localization, with its kind and name.
-type Layer<'a> = (String, &'a OverrideSpec);
-
 impl<'a> Renderer<'a> {
-    pub fn new(namespace: &'a str, cluster: &'a Cluster, descriptions: &[Description]) -> Renderer<'a> {
+    pub fn new(
+        namespace: &'a str,
+        cluster: &'a Cluster,
+        descriptions: &[Description],
+        saved: &'a Copies,
+    ) -> Renderer<'a> {
         let mut current = BTreeMap::<_, Vec<_>>::new();
         for Stored { metadata, spec, .. } in descriptions {
             let (Some(spec), Some(text)) = (spec, metadata.annotations.get(INPUTS_ANNOTATION)) else { continue };
@@ -67,15 +73,17 @@ impl<'a> Renderer<'a> {
                 current.entry(inputs.object.clone()).or_default().push((inputs, entry));
             }
         }
-        Renderer { namespace, cluster, current }
+        Renderer { namespace, cluster, saved, current }
     }
 
     /// Renders the items of one deployer.
     pub fn render(&self, deployer: Deployer, items: &[Item]) -> Result<Rendered, Problem> {
         let mut spec = DescriptionSpec { deployer: Some(deployer), ..DescriptionSpec::default() };
-        let (mut all_inputs, mut events, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let (mut all_inputs, mut events, mut copies, mut bytes) = (Vec::new(), Vec::new(), Copies::new(), 0);
         for item in items.iter().filter(|item| item.deployer == deployer) {
-            let (inputs, Entry { raw, chart }) = self.entry(item, &mut events)?;
+            let layers = layers::select(item, self.namespace, self.cluster)?;
+            let (inputs, Entry { raw, chart }) = self.entry(item, layers.clone(), &mut events)?;
+            copies.extend(layers::copies(&layers, &inputs.applied, self.saved));
             bytes += raw.0.len() + chart.as_ref().map_or(0, |chart| chart.0.len());
             if bytes > MAX_DESCRIPTION_BYTES {
                 return Err(Problem::DescriptionTooLarge);
@@ -88,10 +96,10 @@ impl<'a> Renderer<'a> {
             all_inputs.push(inputs);
             events.truncate(MAX_EVENTS);
         }
-        Ok(Rendered { spec, inputs: json!(all_inputs).to_string(), events })
+        Ok(Rendered { spec, inputs: json!(all_inputs).to_string(), events, copies })
     }
 
-    fn entry(&self, item: &Item, events: &mut Vec<Event>) -> Result<(Inputs, Entry), Problem> {
+    fn entry(&self, item: &Item, mut layers: Vec<Layer>, events: &mut Vec<Event>) -> Result<(Inputs, Entry), Problem> {
         let object = hash(json!([item.id.kind, item.id.namespace, item.id.name]).to_string());
         let candidates = self.current.get(&object).map_or(&[][..], Vec::as_slice);
         let (same, others): (Vec<_>, Vec<_>) =
@@ -100,54 +108,26 @@ impl<'a> Renderer<'a> {
             // The deployed object's Manifest is gone. One from another group must not replace it.
             return Err(Problem::MissingFeed(item.id.clone()));
         }
-        let mut layers = self.layers(item)?;
         if let Some((inputs, entry)) = same.into_iter().find(|(inputs, _)| inputs.source == item.hash) {
             if inputs.result == entry.hash(&layers) {
                 return Ok((inputs.clone(), entry.clone()));
             }
-            layers.retain(|layer| is_immediate(layer) || inputs.applied.contains(&hash(&layer.0)));
+            layers = layers::without_deferred_changes(&layers, &inputs.applied, self.saved)
+                .ok_or_else(|| Problem::MissingCopy(item.id.clone()))?;
         }
         let entry = apply(item, &layers, events)?;
-        let applied = layers.iter().map(|(name, _)| hash(name)).collect();
+        let applied = layers.iter().map(Layer::id).collect();
         let (group, source, result) = (item.id.group().to_owned(), item.hash.clone(), entry.hash(&layers));
         Ok((Inputs { object, group, source, result, applied }, entry))
-    }
-
-    /// Selects this cluster's overrides of an item, and checks their limits.
-    fn layers<'b>(&self, item: &Item<'b>) -> Result<Vec<Layer<'b>>, Problem> {
-        let mut layers = Vec::new();
-        for Stored { metadata, spec, .. } in &item.overrides {
-            let name = match metadata.namespace.as_str() {
-                "" => format!("Globalization {}", metadata.name),
-                namespace if namespace == self.namespace => format!("Localization {}", metadata.name),
-                _ => continue,
-            };
-            let Some(spec) = spec else { return Err(Problem::Malformed(name)) };
-            match spec.cluster_affinity.as_ref().map_or(Ok(true), |selector| selector.matches(&self.cluster.labels)) {
-                Err(error) => return Err(Problem::OverrideSelector(name, error)),
-                Ok(false) => {}
-                Ok(true) if spec.overrides.iter().any(|change| change.value.len() > MAX_OVERRIDE_BYTES) => {
-                    return Err(Problem::OverrideTooLarge(name));
-                }
-                Ok(true) => layers.push((name, spec)),
-            }
-        }
-        if layers.iter().map(|(_, spec)| spec.overrides.len()).sum::<usize>() > MAX_OVERRIDES {
-            return Err(Problem::TooManyOverrides(item.id.clone()));
-        }
-        Ok(layers)
     }
 }
 
 impl Entry {
     fn hash(&self, layers: &[Layer]) -> String {
-        let immediate: Vec<_> = layers.iter().filter(|layer| is_immediate(layer)).collect();
+        let immediate: Vec<_> =
+            layers.iter().filter(|layer| layer.is_immediate()).map(|layer| (&layer.name, &layer.spec)).collect();
         hash(json!([immediate, hash(&self.raw.0), self.chart]).to_string())
     }
-}
-
-fn is_immediate((_, spec): &Layer) -> bool {
-    spec.override_policy == OverridePolicy::ApplyNow
 }
 
 fn apply(item: &Item, layers: &[Layer], events: &mut Vec<Event>) -> Result<Entry, Problem> {
@@ -159,7 +139,7 @@ fn apply(item: &Item, layers: &[Layer], events: &mut Vec<Event>) -> Result<Entry
     let mut values = json!({});
     let release = |chart: &Value| is_chart.then(|| json!([chart["spec"]["chart"], chart["spec"]["targetNamespace"]]));
     let original_release = release(&object);
-    for (name, spec) in layers {
+    for Layer { name, spec, .. } in layers {
         for (index, change) in spec.overrides.iter().enumerate() {
             let place = format!("{name}, override {}", index + 1);
             let target = match (is_chart, change.override_chart) {

@@ -50,6 +50,40 @@ fn apply_later_waits_for_its_own_feed_or_the_subscription() {
 }
 
 #[test]
+fn apply_now_does_not_apply_the_edit_or_deletion_of_apply_later() {
+    let (mut s, web) = (Simulation::new(), web());
+    let now = |name: &str, values: &str| layer("a", name, &web, &[change("Helm", values)]);
+    let later = |name, values| with(&now(name, values), json!({"spec": {"overridePolicy": "ApplyLater"}}));
+    let values = |s: &mut Simulation| s.settle().children["a/web"].clone();
+    s.create(later("x", "edited: old")).create(later("z", "deleted: old")).settle();
+    s.patch(["Localization", "a", "x"], later("x", "edited: new")).delete(["Localization", "a", "z"]).settle();
+
+    // The old versions keep their places in the order, and outlast a problem.
+    assert!(s.create(now("y", "{")).settle().reason(BASE).contains("Localization y"));
+    assert_eq!(values(s.create(now("y", "{edited: now, deleted: now}"))), json!({"edited": "now", "deleted": "old"}));
+    assert_eq!(values(s.delete(["Localization", "a", "y"])), json!({"edited": "old", "deleted": "old"}));
+    assert_eq!(values(s.clone().create(now("x", "other: now"))), json!({"other": "now", "deleted": "old"}));
+
+    let mut without_copies = s.clone();
+    assert_eq!(values(without_copies.delete(BASE).create(now("y", "a: b"))), s.children["a/web"]);
+    assert!(without_copies.reason(BASE).contains("old version is unknown"));
+
+    assert_eq!(values(s.patch(CHART, json!({"spec": {"version": "2.0.0"}}))), json!({"edited": "new"}));
+    assert_eq!(s.get(BASE)["spec"]["appliedOverrides"].as_object().map(|copies| copies.len()), Some(1));
+}
+
+#[test]
+fn an_override_that_is_too_large_to_copy_works_but_never_changes_early() {
+    let large = vec![change("Helm", &json!({"large": "x".repeat(180 << 10)}).to_string()); 3];
+    let (mut s, now) = (Simulation::new(), |values| layer("a", "now", &web(), &[change("Helm", values)]));
+    s.create(with(&layer("a", "large", &web(), &large), json!({"spec": {"overridePolicy": "ApplyLater"}}))).settle();
+    let before = s.create(now("a: 1")).settle().children["a/web"].clone();
+    assert!(before["a"] == 1 && before["large"].is_string() && s.get(BASE)["spec"]["appliedOverrides"].is_null());
+    s.delete(["Localization", "a", "large"]).create(now("a: 2")).settle();
+    assert!(s.children["a/web"] == before && s.reason(BASE).contains("limit of 512 KiB"));
+}
+
+#[test]
 fn each_type_changes_its_target() {
     let mut s = Simulation::new();
     let stored = json!({"metadata": {"uid": "u", "managedFields": [], "ownerReferences": [{}]}, "status": {}});

@@ -59,7 +59,12 @@ async fn overrides_apply_in_order(f: &Fixture) -> Result<()> {
     ensure!(f.await_data("one", "now", "set").await?["from"] == "feed", "ApplyLater did not wait");
     f.await_event(&f.child.path("descriptions", "app-generic"), "OverrideSkipped").await?;
     f.api().patch(&path(&manifest(&one))?, &json!({"template": {"data": {"from": "c: d"}}})).await?;
-    f.await_data("one", "from", "a: b\nc: d\n").await.map(drop)
+    f.await_data("one", "from", "a: b\nc: d\n").await?;
+
+    f.api().delete(&f.child.path("localizations", "later")).await?;
+    f.api().create(&layer(here, "again", &one, &[change("MergePatch", "data: {again: set}")])).await?;
+    ensure!(f.await_data("one", "again", "set").await?["from"] == "a: b\nc: d\n", "the deletion did not wait");
+    Ok(())
 }
 
 async fn the_child_writes_only_statuses(f: &Fixture) -> Result<()> {
@@ -71,6 +76,7 @@ async fn the_child_writes_only_statuses(f: &Fixture) -> Result<()> {
         ("patch", "descriptions.apps.clusternet.io", here, false),
         ("create", "localizations.apps.clusternet.io", here, false),
         ("get", "manifests.apps.clusternet.io", "clusternet-reserved", false),
+        ("get", "bases.apps.clusternet.io", here, false),
         ("get", "secrets", "default", false),
     ] {
         ensure!(f.api().may((here, &account), verb, resource, namespace).await? == expected, "{verb} {resource}");
