@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use etcd_sync_fleet_api::apps::{ChartPhase, HelmChart, HelmChartSpec};
+use etcd_sync_fleet_api::apps::{ChartPhase, HelmChart};
 use etcd_sync_fleet_core::distribution::deploy::chart::{InvalidChart, timeout, validate};
 use etcd_sync_fleet_core::distribution::deploy::redact::printable;
 use futures_util::stream;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use crate::controller::{self, Reconciler};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::helm::Helm;
 use crate::parent::Parent;
 
@@ -41,7 +41,10 @@ impl Reconciler<HelmChart> for Charts {
         let (client, namespace) = (self.client.clone(), namespace.to_owned());
         let parent = Parent { client, namespace, component: self.component, labels: [].into() };
         let Some(chart) = parent.get::<HelmChart>(name).await? else { return Ok(()) };
-        let result = self.look_up(&parent, &chart.spec).await;
+        let result = self.look_up(&parent, &chart).await;
+        if matches!(result, Err(Error::Postponed)) {
+            return result;
+        }
         let reason = result.as_ref().err().map(|error| printable(&error.to_string()));
         let phase = if result.is_ok() { ChartPhase::Found } else { ChartPhase::NotFound };
         let old = chart.status.clone().unwrap_or_default();
@@ -61,7 +64,7 @@ impl Reconciler<HelmChart> for Charts {
 }
 
 impl Charts {
-    async fn look_up(&self, parent: &Parent, spec: &HelmChartSpec) -> Result<()> {
+    async fn look_up(&self, parent: &Parent, HelmChart { metadata, spec, .. }: &HelmChart) -> Result<()> {
         validate(spec)?;
         if spec
             .chart_pull_secret
@@ -71,8 +74,11 @@ impl Charts {
             return Err(InvalidChart::PullSecret.into());
         }
         let _permit = self.lookups.acquire().await;
-        let mut workspace = self.helm.workspace(timeout(spec), Value::Null)?;
-        let (flags, chart) = workspace.source(spec, parent.login(spec).await?).await?;
-        workspace.run("show chart", &flags, &[&chart]).await.map(drop)
+        let lookup = async {
+            let mut workspace = self.helm.workspace(timeout(spec), Value::Null)?;
+            let (flags, chart) = workspace.source(spec, parent.login(spec).await?).await?;
+            workspace.run("show chart", &flags, &[&chart]).await.map(drop)
+        };
+        self.helm.slot(metadata, spec).await?.interruptible(Box::pin(lookup)).await
     }
 }

@@ -88,6 +88,20 @@ impl Child {
         self.send(what, request, Some(object)).await.map(drop)
     }
 
+    /// A dry run of Helm's server-side apply.
+    pub async fn try_apply_as_helm(&self, what: &str, path: &str, object: &Value) -> Result<()> {
+        let request = Request::patch(format!("{path}?fieldManager=helm&dryRun=All"));
+        let request = request.header(CONTENT_TYPE, "application/apply-patch+yaml").header(ACCEPT, METADATA);
+        self.send(what, request, Some(object)).await.map(drop)
+    }
+
+    /// A dry run of a creation.
+    pub async fn try_create(&self, what: &str, collection: &str, object: &Value) -> Result<()> {
+        let request = Request::post(format!("{collection}?fieldValidation=Strict&dryRun=All"));
+        let request = request.header(CONTENT_TYPE, "application/json").header(ACCEPT, METADATA);
+        self.send(what, request, Some(object)).await.map(drop)
+    }
+
     pub async fn replace(&self, what: &str, path: &str, object: &Value) -> Result<()> {
         self.send(what, Request::put(path).header(CONTENT_TYPE, "application/json"), Some(object)).await.map(drop)
     }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use common_runtime::retry::{Backoff, jitter};
@@ -16,11 +16,12 @@ use kube::{Api, ResourceExt};
 
 use crate::error::{Error, Result};
 use crate::parent::Kind;
+use crate::slots::lock;
 
 /// The pause after a success, and the longest pause after a failure.
 const RESYNC: Duration = Duration::from_secs(300);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
-/// The longest pause while an API server is unavailable.
+/// The longest pause while an API server is unavailable, or the work is postponed.
 const RECONNECT: Duration = Duration::from_secs(20);
 /// Pauses after a rollback are longer by this factor, because each attempt can restart pods.
 const ROLLBACK_FACTOR: u32 = 12;
@@ -61,10 +62,6 @@ pub(crate) async fn run<K: Kind, R: Reconciler<K>>(
     }
 }
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The next attempt for each namespace and name.
 type Schedule = Mutex<HashMap<(String, String), Attempt>>;
 
@@ -95,7 +92,7 @@ async fn reconcile_if_due<K: Kind, R: Reconciler<K>>(
                 attempt.backoff.reset();
                 jitter(RESYNC)
             }
-            Err(Error::Unavailable(_)) => attempt.backoff.next_pause().min(jitter(RECONNECT)),
+            Err(Error::Unavailable(_) | Error::Postponed) => attempt.backoff.next_pause().min(jitter(RECONNECT)),
             Err(Error::RolledBack(..)) => attempt.backoff.next_pause() * ROLLBACK_FACTOR,
             Err(_) => attempt.backoff.next_pause(),
         };

@@ -1,19 +1,20 @@
 //! Runs both deployers for a changing set of children.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use etcd_sync_fleet_api::apps::{Description, HelmRelease};
 use futures_util::future::join;
 use futures_util::stream;
 use kube::{Api, Client};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 use crate::child::{Access, Child};
-use crate::controller::{self, Reconciler, lock};
+use crate::controller::{self, Reconciler};
 use crate::error::{Error, Result};
 use crate::helm::Helm;
 use crate::parent::{Kind, Parent};
+use crate::slots::{KeyedSemaphore, Slots};
 use crate::{generic, release};
 
 /// The number of Descriptions that are deployed at once. Each child has at most one, and an unreachable child has none.
@@ -56,8 +57,8 @@ pub struct Deployer<C> {
 impl<C: Children> Deployer<C> {
     /// Deploys until the future is dropped, which also kills its `helm` processes.
     pub async fn run(self) {
-        let descriptions = Semaphore::new(MAX_DESCRIPTIONS);
-        let running = Arc::new(Running { settings: self, queues: Mutex::default(), descriptions });
+        let descriptions = Slots::new(MAX_DESCRIPTIONS);
+        let running = Arc::new(Running { settings: self, queues: KeyedSemaphore::new(1), descriptions });
         join(running.clone().control::<Description>(), running.control::<HelmRelease>()).await;
     }
 }
@@ -65,8 +66,8 @@ impl<C: Children> Deployer<C> {
 struct Running<C> {
     settings: Deployer<C>,
     /// One permit for each dedicated namespace and kind.
-    queues: Mutex<HashMap<String, Arc<Semaphore>>>,
-    descriptions: Semaphore,
+    queues: KeyedSemaphore,
+    descriptions: Slots,
 }
 
 impl<C: Children> Running<C> {
@@ -96,13 +97,8 @@ impl<C: Children> Running<C> {
         work: impl FnOnce(Parent, Result<Child>) -> F,
     ) -> Result<()> {
         let Deployer { parent, component, targets, children, .. } = &self.settings;
-        let queue = {
-            let mut queues = lock(&self.queues);
-            queues.retain(|_, queue| Arc::strong_count(queue) > 1);
-            queues.entry(format!("{namespace}/{}", K::kind(&()))).or_insert_with(|| Semaphore::new(1).into()).clone()
-        };
         let turn = async {
-            let _permit = queue.acquire().await;
+            let _permit = self.queues.acquire(format!("{namespace}/{}", K::kind(&()))).await;
             let labels = targets.borrow().get(namespace).map(|target| target.labels.clone()).unwrap_or_default();
             let parent = Parent { client: parent.clone(), namespace: namespace.to_owned(), component, labels };
             // The boxes keep the futures that wait in the queue small.
@@ -125,8 +121,8 @@ impl<C: Children> Reconciler<Description> for Running<C> {
 
     async fn reconcile(&self, namespace: &str, name: &str) -> Result<()> {
         let work = |parent, child| async move {
-            let _permit = self.descriptions.acquire().await;
-            generic::reconcile(&parent, child, name).await
+            let mut slot = self.descriptions.acquire(name.to_owned(), format!("{namespace}/{name}")).await?;
+            slot.interruptible(Box::pin(generic::reconcile(&parent, child, name))).await
         };
         self.in_turn::<Description, _>(namespace, work).await
     }

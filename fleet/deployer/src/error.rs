@@ -19,6 +19,9 @@ pub enum Error {
     /// An upgrade failed, and this revision was restored.
     #[error("rolled back to revision {0}: {1}")]
     RolledBack(u32, String),
+    /// Slow work made room for other work. The status stays as it is.
+    #[error("postponed until other slow deployments end")]
+    Postponed,
 }
 
 impl From<common_kube::Error> for Error {

@@ -15,6 +15,7 @@ mod parent;
 mod relay;
 mod release;
 mod resources;
+mod slots;
 
 pub use charts::look_up_charts;
 pub use child::Access;

@@ -28,6 +28,7 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm
     new.observed_generation = release.metadata.generation.unwrap_or_default();
     match &result {
         Ok(_) => (new.phase, new.description) = (goal.into(), String::new()),
+        Err(Error::Postponed) => return Err(Error::Postponed),
         Err(Error::Unavailable(_)) if new == old && old.phase == goal => {}
         Err(error) => (new.phase, new.description) = (HelmReleaseStatus::FAILED.into(), printable(&error.to_string())),
     }
@@ -75,7 +76,8 @@ async fn deploy(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRelea
     if history.0.is_empty() && spec.options.create_namespace {
         generic::await_namespace(parent, child, &spec.options.target_namespace).await?;
     }
-    Operation::new(helm, child, spec)?.deploy(&parent.namespace, parent.login(&spec.options).await?).await?;
+    let (login, slot) = (parent.login(&spec.options).await?, helm.slot(&release.metadata, &spec.options).await?);
+    Operation::new(helm, child, spec)?.deploy(slot, &parent.namespace, login).await?;
     let changed = || Error::Failed("another program changed the release during its deployment".into());
     storage.history().await?.deployed(&wanted).cloned().ok_or_else(changed)
 }
@@ -89,6 +91,7 @@ async fn uninstall(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRe
     if history.0.is_empty() || history.is_foreign(&parent.namespace) || first_user(parent, release).await?.is_some() {
         return Ok(());
     }
+    let _slot = helm.slot(&release.metadata, &release.spec.options).await?;
     Operation::new(helm, child, &release.spec)?.uninstall().await
 }
 

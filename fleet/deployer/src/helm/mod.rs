@@ -1,5 +1,6 @@
 //! Runs the `helm` program, and repairs what it has stored.
 
+mod dry_run;
 mod operation;
 mod process;
 mod storage;

@@ -5,11 +5,13 @@ use etcd_sync_fleet_core::distribution::deploy::chart::{digest, timeout};
 use etcd_sync_fleet_core::distribution::deploy::history::{DEPLOYER_LABEL, DIGEST_LABEL, History, MAX_REVISIONS};
 use serde_json::{Value, json};
 
-use super::process::{Helm, Login, Workspace};
+use super::dry_run;
+use super::process::{ARCHIVE, Helm, Login, Workspace};
 use super::storage::Storage;
 use crate::child::Child;
 use crate::error::{Error, Result};
 use crate::resources::Resources;
+use crate::slots::Slot;
 
 /// A change to a release that has valid names and is ours.
 pub(crate) struct Operation<'a> {
@@ -27,8 +29,8 @@ impl<'a> Operation<'a> {
     }
 
     /// Installs or upgrades the release for the dedicated namespace `deployer`. A failed upgrade is rolled back.
-    pub async fn deploy(mut self, deployer: &str, login: Option<Login>) -> Result<()> {
-        let mut history = self.storage.repaired_history().await?;
+    pub async fn deploy(mut self, mut slot: Slot<'_>, deployer: &str, login: Option<Login>) -> Result<()> {
+        let mut history = slot.interruptible(self.storage.repaired_history()).await?;
         if history.attempt(&digest(self.spec)).is_none() && history.rollback_target().is_some() {
             // This removes the objects that only an interrupted upgrade had. If it fails, the new inputs may be the fix.
             let _ = self.roll_back().await;
@@ -37,7 +39,13 @@ impl<'a> Operation<'a> {
         if history.deployed(&digest(self.spec)).is_some() {
             return Ok(());
         }
-        let Err(error) = self.upgrade(&history, deployer, login).await else { return Ok(()) };
+        let result = match slot.interruptible(Box::pin(self.prepare(&history, login))).await {
+            // Interrupting this step would run hooks twice, and leave a partial upgrade active.
+            Ok(()) => self.upgrade(&history, deployer).await,
+            Err(Error::Postponed) => return Err(Error::Postponed),
+            failure => failure,
+        };
+        let Err(error) = result else { return Ok(()) };
         Err(match self.roll_back().await {
             Ok(None) => error,
             Ok(Some(number)) => Error::RolledBack(number, error.to_string()),
@@ -57,15 +65,36 @@ impl<'a> Operation<'a> {
         self.workspace.run("uninstall", &flags, &[&self.spec.release_name]).await.map(drop)
     }
 
-    async fn upgrade(&mut self, history: &History, deployer: &str, login: Option<Login>) -> Result<()> {
-        let (options, is_first) = (&self.spec.options, history.last_good().is_none());
+    /// Downloads the chart, replaces its CRDs if requested, and tests an upgrade with a dry run.
+    async fn prepare(&mut self, history: &History, login: Option<Login>) -> Result<()> {
+        let options = &self.spec.options;
         let invalid = || Error::Failed("spec.overrides must be a JSON object".into());
         self.workspace.write(".values", &values(self.spec).ok_or_else(invalid)?)?;
-        let (mut flags, chart) = self.workspace.source(options, login).await?;
+        self.workspace.pull(options, login).await?;
         if options.replace_crds && !options.skip_crds {
-            self.apply_crds(&self.workspace.run("show crds", &flags, &[&chart]).await?).await?;
+            self.apply_crds(&self.workspace.run("show crds", &[], &[ARCHIVE]).await?).await?;
         }
-        flags.extend(self.flags());
+        if history.last_good().is_none() || options.force {
+            return Ok(());
+        }
+        let mut flags = self.flags();
+        // The API server validates the objects afterwards.
+        flags.push("--disable-openapi-validation".into());
+        flags.extend(
+            ["--install", "--dry-run=server", "--output=json", "--values=.values", "--reset-values"].map(String::from),
+        );
+        let rendered = self.workspace.run("upgrade", &flags, &[&self.spec.release_name, ARCHIVE]).await?;
+        dry_run::check(self.child, self.spec, rendered).await.map_err(|error| {
+            let cause = self.workspace.redact(&error.to_string());
+            match error {
+                Error::Unavailable(_) => Error::Unavailable(cause),
+                _ => Error::Failed(format!("the dry run failed (correct the chart, or set force to skip it): {cause}")),
+            }
+        })
+    }
+
+    async fn upgrade(&self, history: &History, deployer: &str) -> Result<()> {
+        let (options, is_first, mut flags) = (&self.spec.options, history.last_good().is_none(), self.flags());
         flags.extend(self.force_flags());
         flags.push("--values=.values".into());
         flags.push(format!("--labels={DEPLOYER_LABEL}={deployer},{DIGEST_LABEL}={}", digest(self.spec)));
@@ -90,7 +119,7 @@ impl<'a> Operation<'a> {
             flags.extend(["--install".into(), "--reset-values".into(), format!("--history-max={MAX_REVISIONS}")]);
             "upgrade"
         };
-        self.workspace.run(command, &flags, &[&self.spec.release_name, &chart]).await.map(drop)
+        self.workspace.run(command, &flags, &[&self.spec.release_name, ARCHIVE]).await.map(drop)
     }
 
     /// Restores the last good revision if the latest one failed, and returns its number.

@@ -12,14 +12,18 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use common_text::escape_json;
 use etcd_sync_fleet_api::apps::HelmChartSpec;
 use etcd_sync_fleet_core::distribution::deploy::redact::redact;
+use kube::api::ObjectMeta;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::error::{Error, Result};
+use crate::slots::{Slot, Slots};
+
+/// The downloaded chart in a [`Workspace`].
+pub(super) const ARCHIVE: &str = "./.chart.tgz";
 
 const MAX_PROCESSES: usize = 8;
 const MAX_STDOUT_BYTES: usize = 16 << 20;
@@ -39,7 +43,7 @@ pub struct HelmArgs {
 #[derive(Clone)]
 pub struct Helm {
     program: PathBuf,
-    processes: Arc<Semaphore>,
+    processes: Arc<Slots>,
 }
 
 /// The credentials of a repository.
@@ -62,7 +66,13 @@ impl Helm {
     pub fn new(args: &HelmArgs) -> Helm {
         let path = &args.helm_path;
         let absolute = std::path::absolute(path).ok().filter(|_| path.components().count() > 1);
-        Helm { program: absolute.unwrap_or_else(|| path.clone()), processes: Semaphore::new(MAX_PROCESSES).into() }
+        Helm { program: absolute.unwrap_or_else(|| path.clone()), processes: Slots::new(MAX_PROCESSES).into() }
+    }
+
+    /// Waits for the right to run one process at a time for this generation of a HelmChart or a HelmRelease.
+    pub(crate) async fn slot(&self, object: &ObjectMeta, chart: &HelmChartSpec) -> Result<Slot<'_>> {
+        let job = format!("{}/{}", object.uid.as_deref().unwrap_or_default(), object.generation.unwrap_or_default());
+        self.processes.acquire(format!("{}/{}", chart.repo, chart.chart), job).await
     }
 
     /// A folder for processes that may each run for `limit`, and whose errors must not show `values`.
@@ -108,9 +118,25 @@ impl Workspace<'_> {
         Ok((flags, operand))
     }
 
+    /// Downloads a valid chart to [`ARCHIVE`].
+    pub async fn pull(&mut self, spec: &HelmChartSpec, login: Option<Login>) -> Result<()> {
+        let (mut flags, chart) = self.source(spec, login).await?;
+        let downloads = self.folder.path().join(".downloads");
+        std::fs::create_dir(&downloads).map_err(unwritable)?;
+        flags.push("--destination=.downloads".into());
+        self.run("pull", &flags, &[&chart]).await?;
+        let file = std::fs::read_dir(downloads).map_err(unwritable)?.flatten().next();
+        let file = file.ok_or_else(|| Error::Failed("helm pull saved no chart; check --helm-path".into()))?;
+        std::fs::rename(file.path(), self.folder.path().join(ARCHIVE)).map_err(unwritable)
+    }
+
+    /// Removes the values and the credentials from a message.
+    pub fn redact(&self, message: &str) -> String {
+        redact(message, &json!(self.hidden))
+    }
+
     /// Runs a command with the kubeconfig `.kubeconfig`, and returns its output. Each flag includes its value.
     pub async fn run(&self, command: &'static str, flags: &[String], operands: &[&str]) -> Result<Vec<u8>> {
-        let _permit = self.helm.processes.acquire().await;
         let mut process =
             self.command().args(command.split(' ')).args(flags).arg("--").args(operands).spawn().map_err(|error| {
                 Error::Failed(format!("cannot run helm: {error}; use the image etcd-sync-fleet, or set --helm-path"))
@@ -123,7 +149,7 @@ impl Workspace<'_> {
             Ok(Ok((_, stderr, status))) => {
                 // Warnings and the logs of hooks come before the error, and can quote whole objects.
                 match format!("\n{}", String::from_utf8_lossy(&stderr)).rsplit_once("\nError: ") {
-                    Some((_, message)) => redact(message, &json!(self.hidden)),
+                    Some((_, message)) => self.redact(message),
                     None => status.to_string(),
                 }
             }

@@ -14,18 +14,35 @@ pub async fn failures(it: &Fixture) -> Result<()> {
     assert_eq!(status["version"], 1);
 
     let rejected = json!([{"name": "added"}, {"name": "rejected", "labels": {"a": format!("{SECRET}!")}}]);
+    let (rejected, before) = (json!({"text": "new", "extra": rejected}), it.read("configmaps", "web").await?);
     for (values, reason) in [
         (json!({"fail": SECRET}), "cannot use *** or ***"),
         (json!([SECRET]), "must be a JSON object"),
-        (json!({"text": "new", "extra": rejected}), "rolled back to revision"),
+        (json!({"errorBytes": 1 << 20}), "output exceeds the limit of 1 MiB"),
+        (json!({"notesBytes": 16 << 20}), "output exceeds the limit of 16 MiB"),
+        (json!({"text": "new", "extra": [{"name": "misspelled", "lables": {}}]}), "unknown field"),
+        (rejected.clone(), "the dry run failed"),
     ] {
         it.deploy(&it.release("web", values), "failed", reason).await?;
-        assert_eq!(it.text("web").await?, SECRET, "{reason}");
-        assert_eq!(it.read("secrets", "added").await?, Value::Null);
+        // An equal resource version shows that the object was not changed even briefly.
+        assert_eq!(it.read("configmaps", "web").await?, before, "{reason}");
     }
+
+    // No hook can make an invalid object valid, so this one does not run.
+    let hold = it.api().create(&it.config_map("hold", "pre-upgrade")).await?;
+    it.deploy(&it.release("web", json!({"extra": [{"name": "Not_valid"}]})), "failed", "the dry run failed").await?;
+    it.api().delete(&path(&hold)?).await?;
+
+    let mut forced = it.release("web", rejected);
+    forced["spec"]["force"] = json!(true);
+    it.deploy(&forced, "failed", "rolled back to revision").await?;
+    // The next attempt may have begun already.
+    it.child.await_object(&path(&before)?, |found| found["data"]["text"] == SECRET).await?;
+    it.child.await_object(&path(&objects::secret(it.namespace, "added", &[]))?, Value::is_null).await?;
 
     // Helm would keep the old values when it gets none.
     let mut release = it.release("web", json!({}));
+    release["spec"]["force"] = json!(false);
     (release["spec"]["skipCRDs"], release["spec"]["replaceCRDs"]) = (json!(false), json!(true));
     it.deploy(&release, "deployed", "").await?;
     assert_eq!(it.text("web").await?, "default");
@@ -43,6 +60,11 @@ pub async fn ownership(it: &Fixture) -> Result<()> {
 
     let label = format!("{DEPLOYER_LABEL}={}", it.child.cluster.namespace);
     it.child.site.plane.kubectl(&["label", "secret", "-n", it.namespace, "-l", "owner=helm,name=db", &label]).await?;
+    it.deploy(&first, "deployed", "").await?;
+
+    // A field that someone else has changed stops an upgrade before it starts.
+    it.api().patch(&path(&it.config_map("db", ""))?, &json!({"data": {"install": "edited"}})).await?;
+    it.deploy(&it.release("db", json!({"text": "next"})), "failed", "the dry run failed").await?;
     it.deploy(&first, "deployed", "").await?;
 
     let mut second = it.release("db-too", json!({"text": "second"}));

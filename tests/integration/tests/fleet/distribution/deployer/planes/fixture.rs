@@ -16,6 +16,7 @@ pub const SYNC_MODE: &str = "--cluster-sync-mode=Dual";
 /// No controller finishes the Job, so Helm waits in the hooks that the ConfigMap `hold` lists.
 const TEMPLATE: &str = r#"
 {{- with .Values.fail }}{{ fail (printf "cannot use %s or %s" . (b64enc .)) }}{{ end }}
+{{- with .Values.errorBytes }}{{ fail (repeat (int .) "x") }}{{ end }}
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: {{ .Release.Name }}}
@@ -32,6 +33,7 @@ metadata: {name: hold, annotations: {helm.sh/hook: {{ quote .data.text }}}}
 spec: {template: {spec: {restartPolicy: Never, containers: [{name: none, image: none}]}}}
 {{- end }}
 "#;
+const NOTES: &str = r#"{{ .Values.text }}{{ repeat (int .Values.notesBytes) "x" }}"#;
 
 pub struct Fixture {
     pub child: Child,
@@ -46,8 +48,7 @@ impl Fixture {
     pub async fn start() -> Result<Fixture> {
         let (parent, repository) = (Parent::start(&[]).await?, Repository::start().await?);
         let crd = objects::crd("Gear", "Namespaced").to_string();
-        let files =
-            [("templates/all.yaml", TEMPLATE), ("templates/NOTES.txt", "{{ .Values.text }}"), ("crds/gear.yaml", &crd)];
+        let files = [("templates/all.yaml", TEMPLATE), ("templates/NOTES.txt", NOTES), ("crds/gear.yaml", &crd)];
         repository.add_files("app", "1.0.0", &files).await?;
         let child = parent.child_in(&parent.site, NAMESPACE, &[SYNC_MODE]).await?;
         // The shipped rights do not include custom resources.

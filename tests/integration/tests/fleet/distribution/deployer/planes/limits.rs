@@ -1,14 +1,14 @@
 //! The limits of `helm` processes, and children that report bad settings.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::fleet::NAMESPACE;
 use etcd_sync_harness::kube::{objects, path};
+use futures_util::future::select_all;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
@@ -42,6 +42,31 @@ pub async fn names_and_time(it: &Fixture) -> Result<()> {
     Ok(())
 }
 
+/// The limits of a child's response, and of the objects that a Description tracks.
+pub async fn sizes(it: &Fixture) -> Result<()> {
+    let revisions = Vec::from_iter((0..17).map(|number| {
+        let mut secret = objects::secret(it.namespace, &format!("large-{number}"), &[]);
+        secret["metadata"]["labels"] = json!({"owner": "helm", "name": "large"});
+        secret["metadata"]["annotations"] = json!({"padding": "x".repeat(250 << 10)});
+        secret
+    }));
+    it.api().create_all(&revisions).await?;
+    let release = it.release("large", json!({}));
+    it.deploy(&release, "failed", "response exceeds the limit of 4 MiB").await?;
+    it.api().delete(&path(&release)?).await?;
+
+    // The Description fails before its status is filled, so no attempt removes the entries.
+    let description = it.description("many", &[&json!({})]);
+    it.deploy(&description, "Failure", "needs a valid").await?;
+    let tracked = Vec::from_iter((0..5000).map(|number| json!({"name": number.to_string()})));
+    it.api()
+        .patch(&format!("{}/status", path(&description)?), &json!({"status": {"manifestStatuses": tracked}}))
+        .await?;
+    it.deploy(&it.description("many", &[&it.config_map("surplus", "1")]), "Failure", "limit of 5000").await?;
+    assert_eq!(it.text("surplus").await?, Value::Null);
+    it.api().delete(&path(&description)?).await.map(drop)
+}
+
 /// The hub runs one process for each cluster and eight in all. Neither a hanging chart nor a broken child blocks another.
 pub async fn processes(it: &Fixture) -> Result<()> {
     let silent = TcpListener::bind("127.0.0.1:0").await?;
@@ -51,9 +76,10 @@ pub async fn processes(it: &Fixture) -> Result<()> {
         release["metadata"]["namespace"] = json!(namespace);
         release
     };
-    let add_hanging = async |number| {
+    let add_hanging = async |number, names: &[&str]| {
         let namespace = add_cluster(it, number, &url, &token).await?;
-        for mut release in ["a", "b"].map(|name| release(&namespace, name)) {
+        for mut release in names.iter().map(|name| release(&namespace, name)) {
+            release["spec"]["timeoutSeconds"] = json!(3600);
             release["spec"]["repo"] = json!(format!("http://{}/{number}", silent.local_addr()?));
             it.put(&release).await?;
         }
@@ -66,24 +92,27 @@ pub async fn processes(it: &Fixture) -> Result<()> {
         anyhow::Ok((line, stream))
     };
 
-    add_hanging(0).await?;
+    add_hanging(0, &["a", "b"]).await?;
     let mut requests = vec![next_request().await?];
     let plain = url.replace("https", "http");
     for (number, url, token, reason) in [(10, &plain, token.as_str(), "HTTPS URL"), (11, &url, "a\nb", "malformed")] {
         it.deploy(&release(&add_cluster(it, number, url, token).await?, "a"), "failed", reason).await?;
     }
-    it.deploy(&release(&add_cluster(it, 12, &url, &token).await?, "a"), "deployed", "").await?;
-
-    for number in 1..9 {
-        add_hanging(number).await?;
+    for number in 1..8 {
+        add_hanging(number, &["a"]).await?;
     }
     while requests.len() < 8 {
         requests.push(next_request().await?);
     }
-    assert!(timeout(Duration::from_secs(2), silent.accept()).await.is_err(), "a ninth process runs");
     assert_eq!(BTreeSet::from_iter(requests.iter().map(|(line, _)| line)).len(), 8, "a cluster has two processes");
-    requests.pop();
-    next_request().await?;
+
+    it.deploy(&release(&add_cluster(it, 12, &url, &token).await?, "a"), "deployed", "").await?;
+    let ends = requests.iter_mut().map(|(_, stream)| Box::pin(async { _ = stream.read_to_end(&mut Vec::new()).await }));
+    let interrupted = timeout(PATIENCE, select_all(ends)).await.context("a ninth process ran")?.1;
+    // The interrupted release is tried again when the others end.
+    let (wanted, _) = requests.swap_remove(interrupted);
+    drop(requests);
+    while next_request().await?.0 != wanted {}
     it.parent.hub.stop().await
 }
 

@@ -37,6 +37,7 @@ async fn deployments(it: &mut Fixture) -> Result<()> {
     charts::listed_namespace(it).await.context("a release in a listed Namespace")?;
     charts::credentials(it).await.context("credentials")?;
     limits::names_and_time(it).await.context("names and time")?;
+    limits::sizes(it).await.context("sizes")?;
     kills::during_installation(it, "killed").await.context("killed installation")?;
     kills::during_later_steps(it, "killed").await.context("killed upgrade")
 }

@@ -1,0 +1,180 @@
+//! Limits the jobs in progress, which bounds their memory, and keeps slow jobs from blocking the others.
+//!
+//! Slow jobs are entitled to half of the slots. A further job that turns out to be slow is interrupted if another one waits,
+//! and starts again only within that half. The jobs of one group, such as one chart in many clusters, leave one slot free.
+
+use std::collections::HashMap;
+use std::future::pending;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::time::sleep;
+
+use crate::error::{Error, Result};
+
+const SLOW_AFTER: Duration = Duration::from_secs(10);
+/// The time between two checks whether a slow job must make room.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The time for which a job is known as slow. It exceeds the longest pause between two attempts.
+const REMEMBER_FOR: Duration = Duration::from_hours(2);
+
+/// A fixed number of slots.
+pub(crate) struct Slots {
+    all: Semaphore,
+    slow: Semaphore,
+    groups: KeyedSemaphore,
+    /// Each waiting job holds a clone.
+    waiting: Arc<()>,
+    /// The jobs whose last attempt was slow, and the time at which it ended.
+    slow_jobs: Mutex<HashMap<String, Instant>>,
+}
+
+/// The right to run one job.
+pub(crate) struct Slot<'a> {
+    slots: &'a Slots,
+    job: String,
+    slow_at: Instant,
+    slow: Option<SemaphorePermit<'a>>,
+    _permits: (OwnedSemaphorePermit, SemaphorePermit<'a>),
+}
+
+/// One semaphore for each key that is in use.
+pub(crate) struct KeyedSemaphore {
+    permits: usize,
+    keys: Mutex<HashMap<String, Arc<Semaphore>>>,
+}
+
+impl Slots {
+    pub fn new(count: usize) -> Slots {
+        Slots {
+            all: Semaphore::new(count),
+            slow: Semaphore::new(count / 2),
+            groups: KeyedSemaphore::new(count - 1),
+            waiting: Arc::default(),
+            slow_jobs: Mutex::default(),
+        }
+    }
+
+    /// Waits for a slot. A slow job is postponed instead of waiting for other slow ones, so that its inputs can change.
+    pub async fn acquire(&self, group: String, job: String) -> Result<Slot<'_>> {
+        let is_slow = {
+            let mut jobs = lock(&self.slow_jobs);
+            jobs.retain(|_, ended| ended.elapsed() < REMEMBER_FOR);
+            jobs.contains_key(&job)
+        };
+        let slow = is_slow.then(|| self.slow.try_acquire()).transpose().map_err(|_| Error::Postponed)?;
+        let _waiting = self.waiting.clone();
+        let _permits = (self.groups.acquire(group).await, self.all.acquire().await.expect("the semaphore stays open"));
+        Ok(Slot { slots: self, job, slow_at: Instant::now() + SLOW_AFTER, slow, _permits })
+    }
+}
+
+impl Slot<'_> {
+    /// Runs a step that is safe to cancel. Fails with [`Error::Postponed`] if it must make room.
+    pub async fn interruptible<T>(&mut self, step: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            biased;
+            result = step => result,
+            () = self.must_make_room() => Err(Error::Postponed),
+        }
+    }
+
+    async fn must_make_room(&mut self) {
+        sleep(self.slow_at.saturating_duration_since(Instant::now())).await;
+        while self.slow.is_none() {
+            match self.slots.slow.try_acquire() {
+                Ok(permit) => self.slow = Some(permit),
+                Err(_) if Arc::strong_count(&self.slots.waiting) > 1 => return,
+                Err(_) => sleep(CHECK_INTERVAL).await,
+            }
+        }
+        pending().await
+    }
+}
+
+impl Drop for Slot<'_> {
+    fn drop(&mut self) {
+        let (mut jobs, now) = (lock(&self.slots.slow_jobs), Instant::now());
+        if now >= self.slow_at {
+            jobs.insert(std::mem::take(&mut self.job), now);
+        } else {
+            jobs.remove(&self.job);
+        }
+    }
+}
+
+impl KeyedSemaphore {
+    pub fn new(permits: usize) -> KeyedSemaphore {
+        KeyedSemaphore { permits, keys: Mutex::default() }
+    }
+
+    pub async fn acquire(&self, key: String) -> OwnedSemaphorePermit {
+        let semaphore = {
+            let mut keys = lock(&self.keys);
+            keys.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
+            keys.entry(key).or_insert_with(|| Semaphore::new(self.permits).into()).clone()
+        };
+        semaphore.acquire_owned().await.expect("the semaphore stays open")
+    }
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use futures_util::future::join_all;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    async fn slow_job(slots: &Slots, number: usize) -> Result<Slot<'_>> {
+        let mut slot = slots.acquire("rollout".into(), number.to_string()).await?;
+        slot.slow_at = Instant::now();
+        Ok(slot)
+    }
+
+    async fn hang(slots: &Slots, number: usize) -> Result<()> {
+        slow_job(slots, number).await?.interruptible(pending()).await
+    }
+
+    #[tokio::test]
+    async fn any_number_of_hanging_jobs_lets_a_later_one_start() {
+        let slots = Slots::new(32);
+        let later = async {
+            while Arc::strong_count(&slots.waiting) == 1 {
+                tokio::task::yield_now().await;
+            }
+            slots.acquire("rollout".into(), "healthy".into()).await
+        };
+        tokio::select! {
+            _ = join_all((0..200).map(|number| hang(&slots, number))) => panic!("no slow job may continue"),
+            slot = timeout(Duration::from_secs(180), later) => assert!(slot.unwrap().is_ok()),
+        }
+    }
+
+    #[tokio::test]
+    async fn slow_jobs_continue_while_no_other_waits() {
+        let slots = Slots::new(8);
+        let _all_slow_slots = slots.slow.try_acquire_many(4).unwrap();
+        assert!(timeout(2 * CHECK_INTERVAL, hang(&slots, 0)).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn one_group_leaves_a_slot_and_its_slow_retries_leave_half() {
+        let slots = Slots::new(8);
+        let start_all = || Vec::from_iter((0..7).map(|number| slow_job(&slots, number).now_or_never().unwrap()));
+        let start = |group: &str| slots.acquire(group.into(), "new".into()).now_or_never();
+        let (first, same, other, ninth) = (start_all(), start("rollout"), start("other"), start("third"));
+        assert!(first.iter().all(Result::is_ok) && same.is_none() && other.is_some() && ninth.is_none());
+        drop(first);
+        let retries = start_all();
+        assert_eq!(retries.iter().filter(|slot| matches!(slot, Err(Error::Postponed))).count(), 3);
+        assert!(matches!(start("rollout"), Some(Ok(_))));
+        drop(retries);
+        assert!(slow_job(&slots, 6).await.is_ok());
+    }
+}
