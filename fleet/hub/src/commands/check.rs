@@ -57,7 +57,8 @@ pub async fn run(args: &Args, parent: &Cluster) -> Result<ExitCode> {
         ("installation", installation(parent).await),
         ("aggregation", aggregation(parent).await),
         ("leader", leader(parent, namespace).await),
-        ("api-service", api_service(parent).await),
+        ("api-service", proxy_api(parent).await),
+        ("shadow-api", shadow_api(parent).await),
         ("token", token(parent, namespace).await),
         ("role", published_role(parent, &args.role).await),
     ];
@@ -121,11 +122,24 @@ async fn leader(parent: &Cluster, namespace: &str) -> Result<Finding> {
     })
 }
 
-async fn api_service(parent: &Cluster) -> Result<Finding> {
-    let service = get(parent, "/apis/apiregistration.k8s.io/v1/apiservices/v1alpha1.proxies.clusternet.io").await?;
+async fn proxy_api(parent: &Cluster) -> Result<Finding> {
+    let absent = Finding::Missing(format!("the APIService was not found; {INSTALL}"));
+    api_service(parent, "proxies.clusternet.io", absent).await
+}
+
+/// The shadow API is optional, but an unavailable APIService disturbs all clients of the parent.
+async fn shadow_api(parent: &Cluster) -> Result<Finding> {
+    let absent = format!(
+        "the APIService was not found; to use `kubectl clusternet`, enable the gate ShadowAPI in the chart, or {INSTALL}"
+    );
+    api_service(parent, "shadow", Finding::Warning(absent)).await
+}
+
+async fn api_service(parent: &Cluster, group: &str, if_absent: Finding) -> Result<Finding> {
+    let service = get(parent, &format!("/apis/apiregistration.k8s.io/v1/apiservices/v1alpha1.{group}")).await?;
     let available = &service["status"]["conditions"][0];
     Ok(if service.is_null() {
-        Finding::Missing(format!("the APIService was not found; {INSTALL}"))
+        if_absent
     } else if available["status"] == "True" {
         Finding::Ok("the API server reaches the hub".into())
     } else {

@@ -16,11 +16,12 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 pub struct Queue {
     all: Semaphore,
     users: Mutex<HashMap<String, Arc<Semaphore>>>,
+    wait: Duration,
 }
 
 impl Default for Queue {
     fn default() -> Queue {
-        Queue { all: Semaphore::new(REQUESTS_MAX), users: Mutex::default() }
+        Queue { all: Semaphore::new(REQUESTS_MAX), users: Mutex::default(), wait: WAIT_MAX }
     }
 }
 
@@ -28,7 +29,7 @@ impl Queue {
     /// Waits for the permits that a request holds while it runs.
     pub async fn enter(&self, user: &str) -> Result<(OwnedSemaphorePermit, SemaphorePermit<'_>)> {
         let permits = async { Some((self.of_user(user).acquire_owned().await.ok()?, self.all.acquire().await.ok()?)) };
-        tokio::time::timeout(WAIT_MAX, permits).await.ok().flatten().ok_or_else(|| {
+        tokio::time::timeout(self.wait, permits).await.ok().flatten().ok_or_else(|| {
             Status::too_many_requests(format!(
                 "the limit is {REQUESTS_MAX} requests at once, and {USER_REQUESTS_MAX} per user; try again later"
             ))
@@ -39,5 +40,27 @@ impl Queue {
         let mut users = self.users.lock().unwrap_or_else(PoisonError::into_inner);
         users.retain(|_, permits| Arc::strong_count(permits) > 1);
         Arc::clone(users.entry(user.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(USER_REQUESTS_MAX))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::response::IntoResponse;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn requests_are_limited_for_each_user_and_in_total() {
+        let (queue, mut running) = (Queue { wait: Duration::ZERO, ..Queue::default() }, Vec::new());
+        for (user, admitted) in [("a", 3), ("b", 3), ("c", 2)] {
+            for _ in 0..admitted {
+                running.push(queue.enter(user).await.unwrap());
+            }
+            let refusal = queue.enter(user).await.unwrap_err();
+            assert!(refusal.to_string().contains("8 requests at once, and 3 per user"));
+            assert_eq!(refusal.into_response().status(), 429);
+        }
+        drop(running.remove(0));
+        assert!(queue.enter("b").await.is_err() && queue.enter("c").await.is_ok());
     }
 }

@@ -1,6 +1,7 @@
 //! Each limit accepts input at the limit, and refuses more without a change to the children.
 
 use etcd_sync_fleet_core::distribution::names;
+use etcd_sync_fleet_core::distribution::planner::plan;
 use etcd_sync_fleet_core::names::is_label;
 use serde_json::json;
 
@@ -29,6 +30,19 @@ fn manifests_and_descriptions_are_limited() {
         s.create(manifest(&sized(bytes))).patch(SUBSCRIPTION, feeds(&[&config_map("one")]));
     });
     check(1 << 20, "Description exceeds the limit of 1 MiB", |s, bytes| _ = s.create(manifest(&sized(bytes - small))));
+}
+
+#[test]
+fn the_objects_behind_the_feeds_are_limited() {
+    let mut input = Simulation::deployed().input();
+    for (count, is_refused) in [(5000, false), (5001, true)] {
+        // One feed stands for many objects, as a ServiceImport does. Two more feeds have one each.
+        let source = input.sources.iter_mut().find(|source| source.feed.name == "one").unwrap();
+        source.objects = (2..count).map(|index| config_map(&format!("c{index}"))).collect();
+        let plan = plan(&input);
+        assert_eq!(format!("{:?}", plan.report).contains("limit of 5000 objects"), is_refused);
+        assert_eq!(plan.clusters["a"].iter().all(|action| action.metadata.name != "app-generic"), is_refused);
+    }
 }
 
 #[test]

@@ -179,7 +179,7 @@ impl Simulation {
         }
     }
 
-    fn input(&self) -> Input {
+    pub fn input(&self) -> Input {
         let mut input = Input::default();
         let source = |object: &Value| Source { feed: Feed::of(object), objects: vec![object.clone()] };
         for ([kind, namespace, _], object) in &self.objects {

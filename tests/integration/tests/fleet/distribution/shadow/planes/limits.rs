@@ -3,9 +3,12 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_fleet_api::apps::Manifest;
+use etcd_sync_fleet_core::distribution::names::RESERVED_NAMESPACE;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::kube::objects::config_map;
+use etcd_sync_harness::kube::path;
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
@@ -38,9 +41,12 @@ pub async fn bad_objects_are_refused(fixture: &Fixture) -> Result<()> {
             (0..count).map(|n| json!({"op": "copy", "from": "/metadata", "path": format!("/metadata/{n}")})),
         )
     };
+    let tests = |count| json!(vec![json!({"op": "test", "path": "/kind", "value": "ConfigMap"}); count]);
     for (method, media_type, body, status, part) in [
         ("PATCH", "json-patch+json", copies(20), 413, "1 MiB"),
         ("PATCH", "json-patch+json", copies(21), 400, "20 may copy"),
+        ("PATCH", "json-patch+json", tests(1000), 200, "ConfigMap"),
+        ("PATCH", "json-patch+json", tests(1001), 400, "1000 operations"),
         ("PATCH", "strategic-merge-patch+json", json!({"$patch": 1}), 400, "directive"),
         ("PUT", "vnd.kubernetes.protobuf", json!("garbage"), 400, "malformed"),
         ("PUT", "json", json!("x".repeat(3 << 20)), 413, "3 MiB"),
@@ -60,6 +66,21 @@ pub async fn bad_objects_are_refused(fixture: &Fixture) -> Result<()> {
     let annotations = json!({"apps.clusternet.io/skip-validating": "true"});
     let unchecked = json!({"metadata": {"annotations": annotations}, "data": {"not a key": ""}});
     fixture.expect("PATCH", &path, &unchecked, 200, "not a key").await.map(drop)
+}
+
+pub async fn pages_are_limited(fixture: &Fixture) -> Result<()> {
+    let manifests = Vec::from_iter((0..17).map(|number| {
+        let mut object = config_map("large", &format!("c{number}"), &[]);
+        object["data"] = json!({"a": "x".repeat(1_000_000)});
+        json!(Manifest::new(RESERVED_NAMESPACE, "configmaps", object))
+    }));
+    fixture.api().create_all(&manifests).await?;
+    fixture.expect("GET", "namespaces/large/configmaps", &Value::Null, 502, "limit of 16 MiB").await?;
+    fixture.expect("GET", "namespaces/large/configmaps?limit=1", &Value::Null, 200, "ConfigMapList").await?;
+    for manifest in &manifests {
+        fixture.api().delete(&path(manifest)?).await?;
+    }
+    Ok(())
 }
 
 pub async fn users_stay_in_their_namespace(fixture: &Fixture) -> Result<()> {

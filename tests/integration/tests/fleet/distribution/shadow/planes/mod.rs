@@ -1,5 +1,6 @@
 //! All steps share one control plane, which is both the parent and the child.
 
+mod check;
 mod commands;
 mod fixture;
 mod isolation;
@@ -29,6 +30,8 @@ async fn kubectl_manages_shadow_objects_and_reaches_children() -> Result<()> {
         isolation::deleting_a_shadow_namespace_uninstalls_nothing(&fixture).await.context("shadow namespace"),
         isolation::custom_resources_keep_their_group(&fixture).await.context("custom resources"),
         isolation::the_parents_controllers_ignore_shadow_objects(&fixture).await.context("controllers"),
+        limits::pages_are_limited(&fixture).await.context("page limit"),
+        check::reports_the_api_service(&fixture).await.context("check"),
         limits::each_user_has_a_rate_limit(&mut fixture).await.context("rate limit"),
         limits::the_role_and_the_gate_are_obeyed(&mut fixture).await.context("role and gate"),
     ];
