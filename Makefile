@@ -96,10 +96,10 @@ soak-packages: etcd-3.6 dist ## Install from the archive, the .deb and git, and 
 	tests/packages/install-git $(MUSL) "$${CARGO_TARGET_DIR:-target}"
 
 .PHONY: bench
-bench: etcd-3.6 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks.md
+bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks.md
 	@scripts/require postgres
-	cargo build --locked --release $(PROGRAMS:%=-p %)
-	cargo run --locked --release -p etcd-sync-benches
+	cargo build --locked --release $(PROGRAMS:%=-p %) -p etcd-sync-benches
+	"$${CARGO_TARGET_DIR:-target}/release/etcd-sync-benches"
 
 # Without the advisories: their database is on GitHub, which not every build machine can reach. If yours can,
 # run `make advisories`.
@@ -134,7 +134,7 @@ structure: ## Check dependencies between crates, pure code, import cycles, and s
 words: ## Words that were replaced, in texts and identifiers (scripts/words.txt)
 	@scripts/words
 
-TOOLS := etcd etcd-3.6 kubernetes kubernetes-1.36 kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint
+TOOLS := etcd etcd-3.6 etcd-3.7 kubernetes kubernetes-1.36 kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint
 .PHONY: $(TOOLS)
 $(TOOLS):
 	@scripts/require go

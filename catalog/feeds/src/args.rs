@@ -7,7 +7,8 @@ use common_runtime::flags::{bytes, number};
 use common_runtime::logging::{LogArgs, LogFormat};
 use common_runtime::traces::TraceArgs;
 use etcd_sync_config::args::{
-    CompressionArg, GlobalArgs, KubernetesArgs, PrimaryArgs, PrimaryProxyArgs, ScopeArgs, StandbyArgs, link,
+    CompressionArg, GlobalArgs, KubernetesArgs, PrimaryArgs, PrimaryProxyArgs, RangeStreamArg, ScopeArgs, StandbyArgs,
+    link,
 };
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES, environment};
 use etcd_sync_core::link::side::Side;
@@ -112,6 +113,7 @@ impl From<PairArgs> for GlobalArgs {
             traces: TraceArgs { otlp_endpoint: None },
             primary: args.primary,
             primary_compression: args.primary_compression,
+            range_stream: RangeStreamArg::Off,
             primary_proxy: args.primary_proxy,
             standby: args.standby,
             scope: args.scope,

@@ -63,6 +63,8 @@ pub(crate) struct Inner {
     pub(crate) txn_limits: TxnLimits,
     /// Some member may answer key-only reads without leases.
     pub(crate) omits_leases: AtomicBool,
+    /// Some member has `RangeStream`.
+    pub(crate) has_range_stream: AtomicBool,
     /// Some member denies its status to this user.
     pub(crate) denies_status: AtomicBool,
 }
@@ -117,6 +119,7 @@ impl Etcd {
                 cluster: OnceLock::new(),
                 txn_limits: TxnLimits::default(),
                 omits_leases: AtomicBool::new(false),
+                has_range_stream: AtomicBool::new(false),
                 denies_status: AtomicBool::new(false),
             }),
         })

@@ -38,9 +38,12 @@ use crate::timeouts::{Counted, Received};
 use crate::tls::Flaw;
 use crate::{MAX_ANSWER_BYTES, tls};
 
-/// HTTP/2 window of a stream and of a connection. A window is what may be in flight per round trip: hyper's default of
-/// 2 MiB caps a 100 ms connection at 20 MiB/s, this at 80 MiB/s.
-const WINDOW_BYTES: u32 = 8 << 20;
+/// The HTTP/2 window of a stream: the data in flight per round trip, and the memory of a stream that is not being read. It allows
+/// 40 MiB/s at 100 ms.
+const STREAM_WINDOW_BYTES: u32 = 4 << 20;
+
+/// Two unread range streams leave half of this to the other requests.
+const CONNECTION_WINDOW_BYTES: u32 = 4 * STREAM_WINDOW_BYTES;
 
 /// etcd answers pings that come more often than every 5 s, or on a connection without streams, by closing it
 /// (`PermitWithoutStream: false` in its embed/etcd.go). So an idle connection is not pinged but dropped, see below.
@@ -142,8 +145,8 @@ impl Connection {
     /// Prepares a connection; must run inside a tokio runtime.
     pub(crate) fn new(dial: &Dial) -> Arc<Self> {
         let endpoint = Endpoint::from(dial.address.uri.clone())
-            .initial_stream_window_size(WINDOW_BYTES)
-            .initial_connection_window_size(WINDOW_BYTES)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .http2_keep_alive_interval(PING_EVERY)
             .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(false);
@@ -251,7 +254,7 @@ impl Connection {
     ) -> Result<Streaming<A>, Status>
     where
         Q: prost::Message + 'static,
-        A: Answer,
+        A: prost::Message + Default + 'static,
         S: futures_util::Stream<Item = Q> + Send + 'static,
     {
         let gzip = method.is_bulky && self.dial.wire.compresses();
@@ -260,7 +263,9 @@ impl Connection {
         let codec: ProstCodec<Q, A> = ProstCodec::default();
         let request = with_metadata(Request::new(requests), method, token);
         let answers = grpc.streaming(request, PathAndQuery::from_static(method.path), codec).await;
-        if gzip && answers.as_ref().is_err_and(|status| status.code() == Code::Unimplemented) {
+        // An unknown method has the same code.
+        let lacks_gzip = |status: &Status| status.code() == Code::Unimplemented && status.message().contains("gzip");
+        if gzip && answers.as_ref().is_err_and(lacks_gzip) {
             self.dial.wire.on_refusal();
             return Err(Status::unavailable("etcd does not support gzip: retrying without compression"));
         }

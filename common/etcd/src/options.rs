@@ -37,6 +37,8 @@ pub struct Options {
     pub watch_silence: Duration,
     /// Whether reads and watches are compressed.
     pub compression: Compression,
+    /// Whether long ranges may be read with `RangeStream`.
+    pub range_stream: bool,
     /// The key that is read to learn the cluster's revision. It need not exist, but the user must be allowed to read it.
     pub probe_key: Bytes,
 }
@@ -53,6 +55,7 @@ impl Options {
             connect_timeout: Duration::from_secs(2),
             server_name: None,
             compression: Compression::None,
+            range_stream: true,
             probe_key: Bytes::from_static(b"health"),
             addresses: BTreeMap::new(),
             proxy: None,

@@ -112,6 +112,13 @@ pub(crate) struct RangeResponse {
 
 #[derive(Clone, PartialEq, Message)]
 #[prost(skip_debug)]
+pub(crate) struct RangeStreamResponse {
+    #[prost(message, optional, tag = "1")]
+    pub range_response: Option<RangeResponse>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+#[prost(skip_debug)]
 pub(crate) struct PutRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,

@@ -53,6 +53,7 @@ impl Inner {
             }
             let status = answer.map_err(|fault| Fault { no_effect: true, ..fault })?;
             self.omits_leases.fetch_or(version::omits_leases(&status.version), Ordering::Relaxed);
+            self.has_range_stream.fetch_or(version::has_range_stream(&status.version), Ordering::Relaxed);
             if status.is_learner {
                 let endpoint = member.url().to_owned();
                 return Err(Fault::unsent(Error::Learner { labels: self.labels(), endpoint }));

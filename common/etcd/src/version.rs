@@ -33,6 +33,11 @@ pub(crate) fn omits_leases(version: &str) -> bool {
     parse(version).is_none_or(|version| version >= (3, 7, 0))
 }
 
+/// Whether a server of this version has `RangeStream`.
+pub(crate) fn has_range_stream(version: &str) -> bool {
+    parse(version).is_some_and(|version| version >= (3, 7, 0))
+}
+
 const NEWEST_TESTED: (u64, u64) = (3, 7);
 
 type Version = (u64, u64, u64);

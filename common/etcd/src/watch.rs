@@ -142,8 +142,8 @@ impl Etcd {
         Err(attempts.error().into())
     }
 
-    /// Opens the watch on one member, over a connection of its own: what a stalled reader leaves unread fills the
-    /// whole HTTP/2 connection's window.
+    /// Opens the watch on one member, over a connection of its own: what a stalled reader leaves unread takes up the
+    /// HTTP/2 connection's window.
     async fn open(&self, member: &Arc<Member>, create: &WatchCreateRequest) -> Result<WatchStream, Fault> {
         let inner = &self.inner;
         let connection = Connection::new(&member.dial);

@@ -84,8 +84,10 @@ impl Config {
             log: LogConfig { detail: global.detail, ..global.log.into() },
             primary: Connection::new(Side::Primary, global.primary.into(), needs.primary, environment)?
                 .compressed(global.primary_compression)
+                .with_range_stream(global.range_stream)
                 .with_proxy(proxy.clone()),
-            standby: Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?,
+            standby: Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?
+                .with_range_stream(global.range_stream),
             scope: Arc::new(scope),
             encryption_config: global.kubernetes.encryption_config.clone(),
             api_servers: api_servers::api_servers(global.kubernetes, proxy, environment)?,

@@ -7,7 +7,7 @@ use common_net::Proxy;
 use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_store::Side;
 
-use crate::args::{CompressionArg, ConnectionArgs};
+use crate::args::{CompressionArg, ConnectionArgs, RangeStreamArg};
 use crate::environment::ETCDCTL_ENDPOINTS;
 use crate::sources::SOURCES;
 
@@ -17,6 +17,7 @@ pub struct Connection {
     side: Side,
     flags: ConnectionArgs,
     compression: Compression,
+    range_stream: bool,
     proxy: Option<Proxy>,
 }
 
@@ -61,7 +62,7 @@ impl Connection {
                 _ => {}
             }
         }
-        Ok(Connection { side, flags, compression: Compression::None, proxy: None })
+        Ok(Connection { side, flags, compression: Compression::None, range_stream: true, proxy: None })
     }
 
     /// The same, behind a link that may be narrow.
@@ -72,6 +73,11 @@ impl Connection {
             CompressionArg::None => Compression::None,
         };
         Connection { compression, ..self }
+    }
+
+    /// The same, with or without `RangeStream`.
+    pub(crate) fn with_range_stream(self, wanted: RangeStreamArg) -> Connection {
+        Connection { range_stream: wanted == RangeStreamArg::Auto, ..self }
     }
 
     /// The same cluster, reached through a proxy.
@@ -114,6 +120,7 @@ impl Connection {
         options.auth = user.zip(password_file).map(|(user, password_file)| Auth { user, password_file });
         options.server_name = server_name;
         options.compression = self.compression;
+        options.range_stream = self.range_stream;
         options.proxy = self.proxy.clone();
         options
     }

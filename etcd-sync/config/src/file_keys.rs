@@ -163,6 +163,7 @@ pub const FILE_KEYS: &[&str] = &[
     "profiles-file",
     "public-key",
     "query-timeout",
+    "range-stream",
     "read-bytes-per-second",
     "read-keys-per-second",
     "ready-lag",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::election::Leadership;
-use common_etcd::{Error, Etcd, Identity, Watch, WatchError, WatchMessage, WriteError};
+use common_etcd::{Error, Etcd, Identity, RangeStreams, Watch, WatchError, WatchMessage, WriteError};
 use common_kms::values;
 use common_runtime::Shutdown;
 use common_runtime::clock::now_ms;
@@ -108,6 +108,7 @@ struct Watches {
     is_reading_raft: Sides<bool>,
     contact: Contact,
     commits: Commits,
+    range_streams: RangeStreams,
 }
 
 impl Driver<'_> {
@@ -231,13 +232,16 @@ impl Driver<'_> {
 
     fn perform(&self, effect: Effect, phase: Phase, answers: &mut JoinSet<Answer>, watches: &mut Watches) {
         match effect {
-            Effect::Read { id, side, request } => {
+            Effect::Read { id, side, request, stream } => {
                 let etcd = self.etcd(side).clone();
                 let asked = Asked { id, side, newest: *watches.newest.get(side), is_page: request.limit > 1 };
-                let skew = self.skew.clone();
+                let (skew, streams) = (self.skew.clone(), watches.range_streams.clone());
                 answers.spawn(async move {
                     let span = info_span!(target: SPANS, "read", side = side.name(), limit = request.limit);
-                    let result = read(&etcd, request, phase != Phase::Streaming).instrument(span).await;
+                    let result = match streams.next(&etcd, stream, &request, asked.newest).await {
+                        Some(chunk) => Ok(chunk),
+                        None => read(&etcd, request, phase != Phase::Streaming).instrument(span).await,
+                    };
                     let paused = prepare(&skew, side, result.as_ref().map_or(&[], |page| &page.kvs)).await;
                     Answer::Prepared(paused, Box::new(Answer::Read(asked, result)))
                 });
@@ -318,8 +322,8 @@ impl Driver<'_> {
                 *watches.preparing.get_mut(side) = None;
                 return on_message(session, side, message, watches.of(side));
             }
-            // It was tried again over a restart, and what came back is not what went.
-            Answer::Read(Asked { newest, .. }, Ok(page)) if page.revision < newest => {
+            // It was tried again over a restart, and what came back is not what went. A stream is checked when it opens.
+            Answer::Read(Asked { newest, .. }, Ok(page)) if page.revision < newest && !page.is_chunk() => {
                 let why = "a cluster returned an older revision than before";
                 return Err(Outcome::Ended(Ended::Again { force_copy: false, why }));
             }

@@ -175,6 +175,7 @@ fn begin(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -
         copy_bytes_per_second: run.copy_bytes_per_second,
         copy_writes_per_second: run.copy_writes_per_second,
         part_keys_max: PART_KEYS_MAX,
+        range_stream: false,
         buffered_bytes_max: BUFFERED_BYTES_MAX,
         keyring: Arc::clone(&encryption.keyring),
         accept_undecryptable: run.allow_unproved_encryption,

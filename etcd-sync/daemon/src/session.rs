@@ -132,6 +132,7 @@ impl Daemon {
         self.served = start.skew.served.clone();
         self.primary_cluster = cluster_id_text(start.primary_cluster);
         let (no_role, first) = (start.role.is_none(), start.checkpoint.is_none());
+        self.session.range_stream = primary.has_range_stream();
         let session = match Session::begin(self.session.clone(), Arc::clone(&self.scope), start) {
             Ok(session) => session,
             Err(refusal) => return Err(Outcome::Ended(Ended::Refused(refusal))),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::pager::StreamId;
 use etcd_sync_core::etcd::request::{Page, ReadRange, Txn, TxnReply};
 use etcd_sync_core::link::fence::Fenced;
 use etcd_sync_core::link::history::RaftReading;
@@ -27,6 +28,8 @@ pub enum Effect {
         side: Side,
         /// What to read.
         request: ReadRange,
+        /// The stream whose next chunk may be the response.
+        stream: Option<StreamId>,
     },
     /// Watch a range from a revision on, in place of any earlier watch of that side.
     Watch {

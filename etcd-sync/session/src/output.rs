@@ -90,8 +90,9 @@ impl Output {
 
     pub(super) fn read(&mut self, ctx: &Context, side: Side, request: ReadRange, purpose: ReadFor) {
         let id = self.next_id();
+        let stream = if let ReadFor::Walk(ask) = &purpose { ask.stream() } else { None };
         self.reads.insert(id, (purpose, ctx.now.ms));
-        self.push(Effect::Read { id, side, request });
+        self.push(Effect::Read { id, side, request, stream });
     }
 
     /// Reads the newest value of one key on both sides.

@@ -45,6 +45,8 @@ pub struct SessionConfig {
     pub buffered_bytes_max: usize,
     /// A copy reads a range with more keys in parts.
     pub part_keys_max: u64,
+    /// A copy reads such a range as a stream instead.
+    pub range_stream: bool,
     /// Whether to copy is only considered with so many changes to follow, [`super::BACKLOG_LEAST`].
     pub backlog_least: u64,
     /// How often the checkpoint of an idle link is moved, in milliseconds.

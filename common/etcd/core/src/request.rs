@@ -38,6 +38,14 @@ pub struct Page {
 }
 
 impl Page {
+    /// The `count` of a chunk of a stream.
+    pub const UNCOUNTED: i64 = -1;
+
+    /// Whether it is a chunk of a stream.
+    pub fn is_chunk(&self) -> bool {
+        self.count == Page::UNCOUNTED
+    }
+
     /// What of the range asked for lies behind this page; `None`: nothing.
     pub fn rest(&self, range: KeyRange) -> Option<KeyRange> {
         self.kvs.last().filter(|_| self.more).map(|last| range.from(successor(&last.key)))

@@ -35,6 +35,15 @@ pub enum CompressionArg {
     None,
 }
 
+/// `--range-stream`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum RangeStreamArg {
+    /// With etcd 3.7 or newer
+    Auto,
+    /// Never
+    Off,
+}
+
 macro_rules! connection_args {
     ($name:ident, $side:literal, $heading:literal) => {
         #[doc = concat!("The flags for the connection to the ", $side, ".")]

@@ -12,7 +12,7 @@ use common_runtime::flags::{Switch, some_text};
 use common_runtime::logging::LogArgs;
 use common_runtime::traces::TraceArgs;
 
-pub use connection::{CompressionArg, ConnectionArgs, PrimaryArgs, StandbyArgs};
+pub use connection::{CompressionArg, ConnectionArgs, PrimaryArgs, RangeStreamArg, StandbyArgs};
 pub use kubernetes::KubernetesArgs;
 pub use proxy::PrimaryProxyArgs;
 pub use scope::{ScopeArgs, or_none};
@@ -64,6 +64,12 @@ pub struct GlobalArgs {
     /// shows that the network is the bottleneck.
     #[arg(long, global = true, value_name = "HOW", default_value = "auto", help_heading = "Primary etcd")]
     pub primary_compression: CompressionArg,
+
+    /// Whether copies and comparisons read the primary with etcd's RangeStream.
+    ///
+    /// A stream saves round trips and CPU time on the primary. Pages limit the memory that etcd needs for one response more tightly.
+    #[arg(long, global = true, value_name = "WHEN", default_value = "auto", help_heading = "Primary etcd")]
+    pub range_stream: RangeStreamArg,
 
     /// The proxy in front of the primary.
     #[command(flatten)]

@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 pub use self::chunk::{Chunk, Joined, join};
 use crate::etcd::kv::{KeyRange, KeyValue, Revision, successor};
 pub use crate::etcd::pager::PageBudget;
-use crate::etcd::pager::{Backlog, PageSizer, Pager, PagerOptions, RangePage, ReadId};
+use crate::etcd::pager::{Backlog, PageSizer, Pager, PagerOptions, RangePage, ReadId, StreamId};
 use crate::etcd::request::{Page, ReadRange};
 use crate::link::side::Side;
 
@@ -73,6 +73,14 @@ enum Read {
 }
 
 impl Ask {
+    /// See [`ReadId::stream`].
+    pub fn stream(&self) -> Option<StreamId> {
+        match self.read {
+            Read::Lead(id) => id.stream(),
+            Read::Follow { .. } => None,
+        }
+    }
+
     /// The same, answered after so long. Without it a page counts as one that came at once.
     pub fn took(self, took_ms: u64) -> Self {
         Ask { took_ms, ..self }
@@ -218,9 +226,24 @@ impl Walk {
         self.options.prefetch
     }
 
-    /// Whether [`Walk::pause`] is in force.
-    pub fn is_paused(&self) -> bool {
-        self.paused
+    /// The leading side, if it is read at a fixed revision.
+    pub fn pinned_lead(&self) -> Option<Side> {
+        (self.options.lead_revision != 0).then_some(self.options.lead)
+    }
+
+    /// See [`Pager::use_streams`].
+    pub fn use_streams(&mut self) {
+        self.lead.use_streams();
+    }
+
+    /// See [`Pager::reopen_streams`].
+    pub fn reopen_streams(&mut self) {
+        self.lead.reopen_streams();
+    }
+
+    /// Whether a read of the other side is in flight. Only its response yields a chunk.
+    pub fn awaits_chunk(&self) -> bool {
+        self.lead_pages.iter().any(|lead| lead.follow_read.is_some())
     }
 
     /// Goes on after [`Walk::pause`].
@@ -238,14 +261,14 @@ impl Walk {
         self.lead.is_finished() && self.lead_pages.is_empty()
     }
 
-    /// Whether no page of the leading side has covered `key` yet; a page under way does not count.
-    pub fn is_ahead(&self, key: &[u8]) -> bool {
-        self.lead.is_unread(key)
+    /// Whether the chunk with `key`'s place is pending, but its leading side may have been read already.
+    pub fn is_requested(&self, key: &[u8]) -> bool {
+        self.lead.is_requested(key) || self.lead_pages.iter().any(|lead| lead.page.range.contains(key))
     }
 
     /// Whether no chunk with `key`'s place has been given out yet.
     pub fn is_pending(&self, key: &[u8]) -> bool {
-        self.is_ahead(key) || self.lead_pages.iter().any(|lead| lead.page.range.contains(key))
+        self.lead.is_unread(key) || self.is_requested(key)
     }
 
     /// (keys of the leading side walked, keys it has in all as far as known)
@@ -280,7 +303,7 @@ impl Walk {
         };
         let range = KeyRange { start: lead.range.start.clone(), end: end.clone() };
         let count = lead.kvs.partition_point(|kv| range.contains(&kv.key));
-        let kvs: Vec<_> = lead.kvs.drain(..count).collect();
+        let kvs = if page.more { lead.kvs.drain(..count).collect() } else { std::mem::take(&mut lead.kvs) };
         self.walked += kvs.len() as u64;
         let lead_revision = lead.revision;
         if page.more {

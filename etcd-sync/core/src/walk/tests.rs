@@ -58,9 +58,12 @@ proptest! {
                 }
                 requested.push_back((ask, read));
             }
-            let under_way = requested.iter().filter(|(ask, read)| ask.side == Side::Primary && !read.keys_only).count();
-            prop_assert!(under_way <= lanes, "{under_way} of {lanes}");
-            prop_assert!(under_way + walk.lead_pages.len() <= lanes + 1);
+            // A page counts in percent of a full one, and at least as half.
+            let load = |read: &ReadRange| (100 * serve(&lead, read, i64::MAX).kvs.len() / read.limit as usize).max(50);
+            let pages = requested.iter().filter(|(ask, read)| ask.side == Side::Primary && !read.keys_only);
+            let under_way: usize = pages.map(|(_, read)| load(read)).sum();
+            prop_assert!(under_way <= 100 * lanes, "{under_way}% in {lanes} lanes");
+            prop_assert!(under_way + 50 * walk.lead_pages.len() <= 100 * (lanes + 1));
             // Answers come in any order.
             let Some((ask, read)) = requested.remove(steps * 7 % requested.len().max(1)) else { break };
             steps += 1;
@@ -258,7 +261,8 @@ fn a_long_range_is_read_in_lanes_and_counted_a_few_times_whatever_its_layout() {
     fn word(number: usize) -> String {
         format!("{:016x}", (number as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15))[..8 + number % 8].to_owned()
     }
-    let layouts: [fn(usize) -> String; 7] = [
+    let layouts: [fn(usize) -> String; 8] = [
+        |number| format!("/r/secrets/apps/secret{number:06}"),
         |number| format!("/r/maps/apps/item-{number}"),
         |number| format!("/r/maps/apps/{}", word(number)),
         |number| format!("/r/maps/team-{:03}/item-{number:07}", number % 80),
@@ -273,6 +277,6 @@ fn a_long_range_is_read_in_lanes_and_counted_a_few_times_whatever_its_layout() {
         keys.sort();
         let [counted, probes, pages, rounds] = costs(&keys);
         let cost = format!("{}: {counted} counted, {probes} probes, {pages} pages, {rounds} rounds", layout(1));
-        assert!(counted < 10 * KEYS && probes < KEYS / 200 && pages < 400 && rounds < 150, "{cost}");
+        assert!(counted < 8 * KEYS && probes < KEYS / 200 && pages < 400 && rounds < 150, "{cost}");
     }
 }

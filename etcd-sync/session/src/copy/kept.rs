@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::kv::{Event, Revision};
 
 use crate::{QUEUED_BYTES_MAX, QUEUED_EVENTS_MAX};
 
-/// Changes are applied between pages at least so often, or when so many wait: each time costs the pipeline a pause.
+/// Changes are applied between pages at least so often, or when so many wait: each time pauses the writes.
 const SETTLE_AFTER_MS: u64 = 5_000;
 const SETTLE_AFTER_BYTES: usize = 1024 * 1024;
 const SETTLE_AFTER_EVENTS: usize = 5_000;

@@ -1,13 +1,14 @@
 //! The copy: pages of the primary at its newest revision, compared with the standby, only differences written, several
 //! transactions under way; the primary's watch runs beside, from before the first page. A change is applied in order once
-//! the pages before it are written; a change of a key not paged yet is dropped, because its page will be newer. So the
-//! copy converges whatever the primary compacts meanwhile, and no snapshot has to last.
+//! the pages before it are written; a change of a key not paged yet is dropped, because its page will be newer, or goes
+//! into the [`Overlay`] if that page is on its way. So the copy converges whatever the primary compacts meanwhile, and no snapshot has to last.
 //!
 //! Volumes are copied first, which only wait, then CRDs, then namespaces, then the rest. What may own something or is owned is buffered ([`Families`])
 //! and written family by family, owners first, when everything is read or too much is buffered.
 
 mod kept;
 mod order;
+mod overlay;
 mod pages;
 mod release;
 mod send;
@@ -25,6 +26,7 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::{Until, kind_of};
 use etcd_sync_core::walk::{Ask, Chunk, Joined, PageBudget, Walk, WalkOptions, join};
 
+use self::overlay::Overlay;
 use self::pages::Pages;
 use self::release::OwnerReads;
 use self::send::Outbox;
@@ -49,6 +51,16 @@ pub const BUFFERED_BYTES_MAX: usize = 12 * 1024 * 1024;
 /// A range with more keys is copied in parts, unless the configuration says otherwise. So many make one page of the sweep.
 pub const PART_KEYS_MAX: u64 = 5_000;
 
+/// The reads that a copy may start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reading {
+    Both,
+    /// Changes are about to be applied. The primary's pages keep coming, but are not compared yet.
+    Primary,
+    /// The overlay is full. The requested pages are finished, so that it can be dropped.
+    Standby,
+}
+
 /// The stage that copies values, the primary's watch running beside.
 #[derive(Debug)]
 pub(super) struct Copying {
@@ -57,6 +69,8 @@ pub(super) struct Copying {
     /// The primary's watch has stood. No page waits for that, as none is older than where it begins; the end of the copy does.
     is_watching: bool,
     kept: KeptChanges,
+    overlay: Overlay,
+    reading: Reading,
     pages: Pages,
     /// Ends of the ranges that must be on the standby before the next is begun.
     barriers: Vec<Bytes>,
@@ -94,11 +108,18 @@ impl Copying {
             page_bytes_max: shared.pacing.reads.step(PAGE_BYTES),
             ..WalkOptions::new(Side::Primary)
         };
+        let mut walk = Walk::new(&ranges, options);
+        // A stream arrives in bursts that a low rate limit does not allow.
+        if shared.ctx.config.range_stream && options.page_bytes_max == PAGE_BYTES {
+            walk.use_streams();
+        }
         Copying {
             trail: Trail::default(),
-            walk: Walk::new(&ranges, options),
+            walk,
             is_watching: false,
             kept: KeptChanges::default(),
+            overlay: Overlay::default(),
+            reading: Reading::Both,
             pages: Pages::default(),
             barriers: order::barriers(&shared.ctx.scope).into_iter().map(|range| range.end).collect(),
             newest_page: 0,
@@ -158,12 +179,12 @@ impl Copying {
         }
     }
 
-    fn on_chunk(&mut self, shared: &mut Shared, chunk: Chunk) -> Result<(), Ended> {
+    fn on_chunk(&mut self, shared: &mut Shared, mut chunk: Chunk) -> Result<(), Ended> {
+        self.newest_page = self.newest_page.max(self.overlay.update(&mut chunk, self.settled));
         if let Some(newest) = chunk.lead.iter().max_by_key(|kv| kv.mod_revision) {
             self.trail.update_newest(&newest.key, newest.mod_revision, Some(&newest.value));
         }
         shared.history.identity.recent.offer_page(chunk.lead.iter());
-        self.newest_page = self.newest_page.max(chunk.lead_revision);
         self.pages.add(chunk.range.clone(), chunk.lead_revision);
         self.trail.key_sets.add(&chunk.range, &chunk.lead, shared.ctx.config.part_keys_max);
         let done = self.pass_owners(&chunk);
@@ -282,23 +303,32 @@ impl Copying {
     pub(super) fn advance(&mut self, shared: &mut Shared) -> Result<Next, Ended> {
         let must_settle =
             self.kept.must_settle(shared.ctx.now.ms) || self.is_full(&shared.ctx.config) || self.release_due;
-        let walk = &mut self.walk;
-        shared.out.stats.copied = walk.progress();
-        if must_settle {
-            walk.pause();
+        shared.out.stats.copied = self.walk.progress();
+        if self.reading == Reading::Both && (must_settle || self.walk.finished()) {
+            self.reading = Reading::Primary;
         }
-        let stopped = walk.is_paused() || walk.finished();
-        let quiet =
-            walk.at_rest() && self.outbox.is_empty() && !self.owners.are_due() && shared.pipeline.in_flight.is_empty();
+        let quiet = !self.outbox.has_writes() && !self.owners.are_due() && shared.pipeline.in_flight.is_empty();
         if quiet
-            && stopped
+            && self.is_held()
             && let Some(next) = self.settle(shared)?
         {
+            if matches!(next, Next::Stay) {
+                self.read_ahead(shared);
+            }
             return Ok(next);
         }
         self.read_ahead(shared);
         self.commit_puts(shared);
         Ok(Next::Stay)
+    }
+
+    /// Whether no chunk comes until the changes are applied.
+    fn is_held(&self) -> bool {
+        match self.reading {
+            Reading::Both => false,
+            Reading::Primary => !self.walk.awaits_chunk(),
+            Reading::Standby => self.walk.at_rest(),
+        }
     }
 
     /// Whether as much is buffered as may be.
@@ -307,7 +337,13 @@ impl Copying {
     }
 
     fn read_ahead(&mut self, shared: &mut Shared) {
-        let next = if self.outbox.bytes() < PUTS_QUEUED_BYTES_MAX { Walk::next_read } else { Walk::next_lead_read };
+        if self.reading == Reading::Standby || self.release_due {
+            self.walk.pause();
+        } else {
+            self.walk.resume();
+        }
+        let takes_chunks = self.reading != Reading::Primary && self.outbox.bytes() < PUTS_QUEUED_BYTES_MAX;
+        let next = if takes_chunks { Walk::next_read } else { Walk::next_lead_read };
         while shared.pacing.reads.allows(shared.ctx.now.ms)
             && let Some((ask, request)) = next(&mut self.walk)
         {

@@ -206,7 +206,7 @@ impl Copying {
 /// Where an owner may be, in the pages that are still to come.
 fn keys_ahead(scope: &Scope, kinds: &Kinds, walk: &Walk, unbuffered: &UnbufferedOwner) -> Vec<Bytes> {
     let candidates = kinds.keys_of(scope, &unbuffered.owner, &unbuffered.dependent);
-    candidates.into_iter().filter(|key| walk.is_ahead(key) && scope.in_scope(key)).collect()
+    candidates.into_iter().filter(|key| walk.is_pending(key) && scope.in_scope(key)).collect()
 }
 
 fn put(member: &Member) -> Write {

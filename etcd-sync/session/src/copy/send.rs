@@ -68,6 +68,10 @@ impl Outbox {
         self.queue.is_empty()
     }
 
+    pub(super) fn has_writes(&self) -> bool {
+        self.queue.iter().any(|queued| matches!(queued, Queued::Together(_)))
+    }
+
     /// Bytes waiting.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
@@ -180,7 +184,11 @@ impl Copying {
             return shared.committer().commit(Changes::default());
         }
         while !self.outbox.must_wait(!shared.pipeline.in_flight.is_empty()) {
-            let due = self.outbox.fills(shared.ctx.config.limits) || walk.at_rest() || self.complete || is_full;
+            let due = self.outbox.fills(shared.ctx.config.limits)
+                || walk.at_rest()
+                || self.is_held()
+                || self.complete
+                || is_full;
             let in_flight = &shared.pipeline.in_flight;
             let under_way = || in_flight.values().flat_map(Flight::writes).map(Write::size_bytes).sum::<usize>();
             let is_busy = || in_flight.len() >= shared.pacing.window.now() || under_way() >= IN_FLIGHT_BYTES_MAX;

@@ -1,4 +1,4 @@
-//! Applying the primary's changes between pages: everything read is written and nothing is under way.
+//! Applying the primary's changes between pages: everything compared is written, and only reads of the primary are in flight.
 
 use std::sync::Arc;
 
@@ -6,18 +6,31 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyValue};
 use etcd_sync_core::scope::Decision;
 
-use super::Copying;
+use super::overlay::Overlay;
+use super::{Copying, Reading};
 use crate::batch::{Live, Write};
 use crate::examine::{Change, decide, is_key_in_scope, member};
 use crate::shared::Shared;
 use crate::trail::Next;
 use crate::{Ended, Note};
 
+/// The overlay may grow to this fraction of the buffer for families.
+const OVERLAY_FRACTION: usize = 6;
+
 impl Copying {
     /// Applies the changes kept so far, in order; later ones wait for the next time. Gives what comes next while it is at it,
     /// or when all pages are done; `None` when pages may be read again.
     pub(super) fn settle(&mut self, shared: &mut Shared) -> Result<Option<Next>, Ended> {
         if self.settling.is_none() {
+            if self.overlay.bytes() > shared.ctx.config.buffered_bytes_max / OVERLAY_FRACTION {
+                if !self.walk.at_rest() {
+                    self.reading = Reading::Standby;
+                    return Ok(None);
+                }
+                self.walk.reopen_streams();
+                self.overlay = Overlay::default();
+            }
+            self.reading = Reading::Primary;
             self.settling = Some(shared.out.stats.received_revision);
             self.queue_kept(shared)?;
         }
@@ -36,7 +49,12 @@ impl Copying {
         self.settled = self.settling.take().unwrap_or(self.settled);
         self.pages.merge_older(self.settled);
         if caught_up {
+            let was_complete = self.complete;
             self.release(shared, finished);
+            if self.complete && !was_complete && self.outbox.is_empty() {
+                // No response is due, so the sweep would wait for the next tick.
+                return self.settle(shared);
+            }
         }
         // No page may come by while an owner that it holds is read or written, nor while too much is buffered.
         if !self.owners.are_due()
@@ -44,7 +62,7 @@ impl Copying {
             && !self.is_full(&shared.ctx.config)
             && !self.release_due
         {
-            self.walk.resume();
+            self.reading = Reading::Both;
         }
         Ok(None)
     }
@@ -78,6 +96,12 @@ impl Copying {
                 self.trail.on_change(&event, concerns);
                 // What the standby has by now may come from pages newer than this.
                 shared.history.update_recent(&event, 0, shared.ctx.now.ms);
+                if self.walk.is_requested(event.key()) {
+                    if let Event::Put(kv) = &event {
+                        self.trail.key_sets.look_for_leases(&scope, std::slice::from_ref(kv));
+                    }
+                    self.overlay.add(&event);
+                }
             }
             let write = if concerns {
                 // What was buffered of it is older, and goes either way.
@@ -96,7 +120,7 @@ impl Copying {
 
     /// Whether a change is not in the pages read so far and not going to be in a later one.
     fn concerns(&self, event: &Event) -> bool {
-        !self.walk.is_ahead(event.key()) && self.pages.are_older_than(event)
+        !self.walk.is_pending(event.key()) && self.pages.are_older_than(event)
     }
 
     /// The write for a change between pages; `None` also when it is buffered with its family.

@@ -4,6 +4,7 @@ use etcd_sync_core::etcd::request::{Op, ReadRange};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::scope::ScopeConfig;
+use etcd_sync_session::Input;
 use serde_json::json;
 
 use crate::daemon::Read;
@@ -154,6 +155,47 @@ fn pages_do_not_wait_for_the_watch_but_the_end_of_the_copy_does() {
     assert_eq!((pair.count(MAP), phase(&pair)), (1, Phase::FirstSync));
     pair.run();
     assert_eq!(phase(&pair), Phase::Streaming);
+}
+
+#[test]
+fn changes_are_applied_while_a_page_is_in_flight_and_none_is_lost() {
+    const NAMESPACE: &str = "/registry/namespaces/late";
+    let [gone, late, leased] = ["gone", "late", "leased"].map(|name| format!("{MAP}-{name}"));
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.primary.write(vec![put(MAP, false), put(&gone, false), put(&leased, false)]);
+    let mut old_page = None;
+    assert!(pair.daemon.campaign(&mut pair.standby));
+    pair.daemon.begin(&pair.primary, &mut pair.standby, pair.now_ms.into(), 1);
+    while pair.count(NAMESPACE) == 0 {
+        assert!(pair.now_ms < 600_000, "the change waits for the page");
+        while let Some((id, read)) = pair.daemon.reads.pop() {
+            let has_map =
+                matches!(&read, Read::Pending(_, read) if read.limit > 1 && read.range.contains(MAP.as_bytes()));
+            if has_map && old_page.is_none() {
+                old_page = Some(Input::Read { id, result: pair.read(&read) });
+                let lease = Op::Put { key: leased.clone().into(), value: "leased".into(), lease: 7 };
+                pair.primary.write(vec![object(MAP, None, "new"), delete(&gone), put(&late, false), lease]);
+                pair.put(NAMESPACE, false);
+            } else {
+                pair.answer((id, read));
+            }
+        }
+        while pair.commit() || pair.watch(Side::Primary) {}
+        pair.tick();
+    }
+    pair.daemon.handle(pair.now_ms.into(), old_page.expect("a page was read"));
+    while phase(&pair) != Phase::Streaming {
+        assert_eq!((pair.count(&gone), pair.count(&leased)), (0, 0));
+        assert!(pair.now_ms < 600_000, "it does not end");
+        match pair.daemon.reads.pop() {
+            Some(read) => pair.answer(read),
+            None if pair.commit() || pair.watch(Side::Primary) => {}
+            None => pair.tick(),
+        }
+    }
+    assert_eq!(pair.count(MAP), 2);
+    pair.delete(&leased);
+    pair.must_be_equal();
 }
 
 #[test]

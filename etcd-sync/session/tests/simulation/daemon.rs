@@ -24,6 +24,7 @@ use etcd_sync_session::{
 };
 
 use crate::model::Model;
+use crate::streams::Streams;
 
 /// From how many changes on a synchronizer considers a copy: few, or as many as nobody makes here.
 pub const BACKLOGS: [u64; 4] = [4, 15, 60, BACKLOG_LEAST];
@@ -96,6 +97,9 @@ pub struct Daemon {
     pub leader: Option<(Bytes, Revision)>,
     pub force_copy: bool,
     pub reads: Vec<(RequestId, Read)>,
+    /// Whether its primary has range streams.
+    pub range_stream: bool,
+    pub streams: Streams,
     pub commits: Vec<(RequestId, Commit)>,
     pub watches: Sides<Option<Watch>>,
     /// The primary answers nothing to its session.
@@ -126,6 +130,8 @@ impl Daemon {
             leader: None,
             force_copy: false,
             reads: Vec::new(),
+            range_stream: false,
+            streams: Streams::default(),
             commits: Vec::new(),
             watches: Sides::default(),
             is_primary_silent: false,
@@ -220,7 +226,8 @@ impl Daemon {
             copy_bytes_per_second: if in_flight_max == 3 { 20_000 } else { 0 },
             copy_writes_per_second: if in_flight_max == 3 { 100 } else { 0 },
             // Some cut their few keys into parts.
-            part_keys_max: if in_flight_max >= 3 { 12 } else { PART_KEYS_MAX },
+            part_keys_max: if in_flight_max >= 3 || self.range_stream { 12 } else { PART_KEYS_MAX },
+            range_stream: self.range_stream,
             // Some hold whole families, some have to let go of them and ask for their owners.
             buffered_bytes_max: if in_flight_max.is_multiple_of(2) {
                 self.small_buffer_bytes
@@ -316,7 +323,10 @@ impl Daemon {
     fn drain(&mut self) {
         while let Some(effect) = self.session.as_mut().and_then(Session::poll) {
             match effect {
-                Effect::Read { id, side, request } => self.reads.push((id, Read::Pending(side, request))),
+                Effect::Read { id, side, request, stream } => {
+                    self.streams.on_request(id, stream);
+                    self.reads.push((id, Read::Pending(side, request)));
+                }
                 Effect::Commit { id, txn } => {
                     let leader = self.leader.clone().expect("only a leader has a session");
                     self.commits.push((
@@ -358,6 +368,7 @@ impl Daemon {
             self.carried = session.carried();
         }
         self.reads.clear();
+        self.streams = Streams::default();
         self.watches = Sides::default();
         self.is_primary_silent = false;
         let pending = |(_, commit)| match commit {

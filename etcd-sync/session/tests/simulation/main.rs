@@ -20,6 +20,7 @@ mod pair;
 mod random;
 mod restored;
 mod saving;
+mod streams;
 mod waiting;
 mod world;
 

@@ -92,6 +92,7 @@ impl Counts {
             "commit while copying",
             "swept",
             "several lanes",
+            "old chunk",
             "slow page",
             "clock set back",
             "namespace first",
@@ -338,6 +339,7 @@ impl World {
         }
         if self.daemons[index].session.is_none() {
             let daemon = &mut self.daemons[index];
+            daemon.range_stream = daemon.name % 2 == 1;
             let began = daemon.begin(&self.primary, &mut self.standby, self.now, self.in_flight_max);
             began.into_iter().for_each(|how| self.counts.hit(how));
             self.on_refused(index);
@@ -386,6 +388,12 @@ impl World {
                 1 if is_page(&request.range) && !pinned => {
                     self.counts.hit("slow page");
                     Err(ReadFailure::TimedOut)
+                }
+                3.. if let Some(chunk) = daemon.streams.chunk(daemon.reads[at].0, &request, model) => {
+                    if chunk.revision < model.revision {
+                        self.counts.hit("old chunk");
+                    }
+                    Ok(Some(chunk))
                 }
                 _ => Ok(model.read(&request)),
             };

@@ -1,6 +1,6 @@
 //! Both clusters together.
 
-use common_etcd::{Error, Etcd, MAX_ANSWER_BYTES};
+use common_etcd::{Error, Etcd, MAX_ANSWER_BYTES, RangeStreams};
 use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
@@ -17,6 +17,7 @@ pub struct Chunks<'a> {
     pair: &'a Pair,
     walk: &'a mut Walk,
     reads: JoinSet<(Ask, Result<Page, Error>)>,
+    streams: RangeStreams,
 }
 
 impl Chunks<'_> {
@@ -49,7 +50,13 @@ impl Chunks<'_> {
         while let Some((ask, request)) = self.walk.next_read() {
             let etcd = self.pair.etcd(ask.side).clone();
             let bytes_max = if request.limit > 1 { PAGE_BYTES_MAX } else { MAX_ANSWER_BYTES };
-            self.reads.spawn(async move { (ask, etcd.read_within(request, bytes_max).await) });
+            let streams = self.streams.clone();
+            self.reads.spawn(async move {
+                match streams.next(&etcd, ask.stream(), &request, 0).await {
+                    Some(chunk) => (ask, Ok(chunk)),
+                    None => (ask, etcd.read_within(request, bytes_max).await),
+                }
+            });
         }
     }
 }
@@ -102,7 +109,11 @@ impl Pair {
 
     /// The chunks of `walk`, for whoever has to wait between two of them for something else than its pace.
     pub fn chunks<'a>(&'a self, walk: &'a mut Walk) -> Chunks<'a> {
-        Chunks { pair: self, walk, reads: JoinSet::new() }
+        // At the newest revision, a stream would fall behind the other side.
+        if walk.pinned_lead().is_some_and(|lead| self.etcd(lead).has_range_stream()) {
+            walk.use_streams();
+        }
+        Chunks { pair: self, walk, reads: JoinSet::new(), streams: RangeStreams::default() }
     }
 
     pub(crate) fn etcd(&self, side: Side) -> &Etcd {

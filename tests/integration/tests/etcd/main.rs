@@ -34,6 +34,7 @@ mod plain;
 mod preflight;
 mod profiles;
 mod prune;
+mod range_stream;
 mod readiness;
 mod rejoin;
 mod releases;

@@ -4,31 +4,68 @@ use bytes::Bytes;
 
 use crate::kv::{KeyRange, prefix_end};
 
-/// Cuts along one key at a time. What begins like it for longer is cut in the next round.
-const DEPTH: usize = 16;
+/// Bytes of a key that one round of cuts follows. A longer common prefix takes another round.
+const DEPTH: usize = 64;
 
-/// Cuts for `range`, in order. No key of it comes before `first`.
+/// Random names differ within so many bytes.
+const RANDOM_BYTES: usize = 2;
+
+/// The values of one byte are grouped into at least so many parts, because keys are rarely spread evenly over them.
+const GUESSES_LEAST: usize = 8;
+
+/// Cuts for `range`, in order, for about `parts` parts. No key of the range comes before `first`.
 ///
-/// Keys share long beginnings (`/registry/secrets/team-`), so the range is cut where each beginning of `first` ends: the counts of those
-/// parts show at which byte the keys differ. Such a part is then cut by that byte.
-pub(super) fn cuts(range: &KeyRange, first: &[u8]) -> Vec<Bytes> {
-    let Some(length) = (1..=first.len()).find(|&length| range.can_be_cut_at(&prefix_end(&first[..length]))) else {
+/// Keys share long prefixes (`/registry/secrets/team-`), so the range is cut where the prefixes of `first` end. The first key of such a
+/// part shows at which byte the keys differ, and the next round cuts by the values of that byte. Numbers and generated names are
+/// cut by their values at once, because every round makes etcd count the keys again.
+pub(super) fn cuts(range: &KeyRange, first: &[u8], parts: usize) -> Vec<Bytes> {
+    // `item-1` is followed by `item-10` and `item-100`.
+    let first = &[first, if first.last().is_some_and(u8::is_ascii_digit) { b"00" } else { b"" }].concat();
+    let Some(from) = (0..first.len()).find(|&at| range.can_be_cut_at(&prefix_end(&first[..=at]))) else {
         return Vec::new();
     };
-    let mut cuts: Vec<Bytes> = (length..=first.len()).take(DEPTH).map(|length| prefix_end(&first[..length])).collect();
-    if range.start.len() >= length {
-        let (shared, byte) = (&first[..length - 1], first[length - 1]);
-        cuts.extend((byte..=last_like(byte)).map(|byte| prefix_end(&[shared, &[byte]].concat())));
+    // The range begins where a prefix of an earlier key ends, so its last byte is not part of that key.
+    let earlier = &range.start[..range.start.len().saturating_sub(1)];
+    let differs_at = earlier.iter().zip(first).take_while(|(a, b)| a == b).count();
+    let (mut cuts, mut guesses) = (Vec::new(), 0);
+    for at in (from..first.len()).take(DEPTH) {
+        let (word, offset) = word_at(first, at);
+        let digits = word.iter().filter(|byte| byte.is_ascii_digit()).count();
+        let is_likely = digits > 0 && (digits == word.len() || offset < RANDOM_BYTES);
+        if at == differs_at || (at > differs_at && is_likely && guesses < parts) {
+            let values = later_values(word, first[at]);
+            let step = (values.len() / parts.max(GUESSES_LEAST)).max(1);
+            cuts.extend(values.iter().step_by(step).map(|&byte| prefix_end(&[&first[..at], &[byte]].concat())));
+            guesses += values.len();
+        } else if word.is_empty() || at + 1 == differs_at || (offset == 0 && guesses < parts) {
+            cuts.push(prefix_end(&first[..=at]));
+        }
+    }
+    if cuts.is_empty() {
+        cuts.extend((from..first.len()).take(DEPTH).map(|at| prefix_end(&first[..=at])));
     }
     cuts.sort();
     cuts
 }
 
-/// Up to which byte a name may go on where another one has this.
-fn last_like(byte: u8) -> u8 {
-    match byte {
-        b'0'..=b'9' => b'9',
-        b'a'..=b'z' => b'z',
-        _ => byte.saturating_add(32),
-    }
+/// The run of letters and digits around a byte, and the byte's offset in it. The run is empty for any other byte.
+fn word_at(key: &[u8], at: usize) -> (&[u8], usize) {
+    let start = key[..=at].iter().rposition(|byte| !byte.is_ascii_alphanumeric()).map_or(0, |before| before + 1);
+    let end = at + key[at..].iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
+    // The number in `secret000123` is a word of its own.
+    let digits = key[..end].iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
+    let start = if digits > RANDOM_BYTES && at >= end - digits { start.max(end - digits) } else { start };
+    (key.get(start..end).unwrap_or_default(), at.saturating_sub(start))
+}
+
+/// The bytes that later keys are likely to have in place of `byte`, starting with that one.
+fn later_values(word: &[u8], byte: u8) -> Vec<u8> {
+    let is_in_name = |byte: &u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
+    let last = match word {
+        _ if !is_in_name(&byte) => return (byte..=byte.saturating_add(32)).collect(),
+        _ if word.iter().all(u8::is_ascii_digit) => b'9',
+        _ if word.iter().all(u8::is_ascii_hexdigit) => b'f',
+        _ => b'z',
+    };
+    (byte..=last).filter(is_in_name).collect()
 }

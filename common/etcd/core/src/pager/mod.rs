@@ -3,6 +3,7 @@
 //!
 //! A page's start is known only when the previous page has arrived, so reading one page at a time leaves a slow link idle for a round
 //! trip each. The pager therefore cuts long ranges into parts, and reads several of them in parallel, each in its own lane.
+//! Where the server has `RangeStream`, a long range is not cut: its lane takes the chunks of one stream.
 
 mod cuts;
 mod page_size;
@@ -14,13 +15,22 @@ use std::collections::VecDeque;
 
 use self::page_size::Lanes;
 pub use self::page_size::{PageBudget, PageSizer};
-use self::parts::{Part, Parts};
+use self::parts::{PART_PAGES_MAX, Part, Parts};
 use crate::kv::{KeyRange, KeyValue, Revision};
 use crate::request::{Page, ReadRange};
 
-/// A range of more pages is cut, unless it has so few keys that its probes would cost more than they save.
-const PART_PAGES_MAX: u64 = 3;
+/// A range with fewer keys is not cut: its probes would cost more than they save.
 const PART_KEYS_LEAST: u64 = 500;
+
+/// Streams that are open at once. The next one opens shortly before the previous one ends.
+const STREAMS_MAX: usize = 2;
+
+/// Reopening a stream discards the chunks on their way, and its first chunks are small.
+const REOPEN_CHUNKS_LEAST: usize = 24;
+
+/// A page counts as at least this share of a full one, in percent. This limits the requests in flight.
+const LOAD_LEAST: usize = 50;
+const LOAD_FULL: usize = 100;
 
 /// How a [`Pager`] reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +41,7 @@ pub struct PagerOptions {
     pub revision: Revision,
     /// Read one more page while the caller works on the previous ones.
     pub prefetch: bool,
-    /// Maximum pages in flight. With more than one, pages do not arrive in key order.
+    /// Maximum full pages in flight. With more than one, pages do not arrive in key order.
     pub lanes: usize,
     /// This many ranges are read first, one after the other and in key order.
     pub ordered_ranges: usize,
@@ -79,7 +89,20 @@ pub struct Backlog {
 pub struct ReadId {
     id: u64,
     limit: i64,
+    is_streamed: bool,
 }
+
+impl ReadId {
+    /// The stream that this request opens or continues. The response may be its next chunk, of any length and
+    /// [uncounted](Page::UNCOUNTED), or an ordinary page, which ends the stream.
+    pub fn stream(&self) -> Option<StreamId> {
+        self.is_streamed.then_some(StreamId(self.id))
+    }
+}
+
+/// Identifies a stream of one pager.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StreamId(u64);
 
 /// All keys of a range.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,6 +129,9 @@ pub struct Pager {
     sizer: PageSizer,
     last_id: u64,
     expected_keys: u64,
+    uses_streams: bool,
+    /// Chunks received since the streams were last reopened.
+    chunks: usize,
 }
 
 /// A part that is being read.
@@ -118,6 +144,14 @@ struct Lane {
     is_ordered: bool,
     /// Keys per page in this lane. Another lane may be among smaller values.
     limit: i64,
+    /// The expected size of the page in flight, in percent of a full one.
+    load: usize,
+}
+
+impl Lane {
+    fn new(id: u64, rest: Part, is_ordered: bool, limit: i64) -> Self {
+        Lane { id, rest, is_reading: false, is_ordered, limit, load: LOAD_FULL }
+    }
 }
 
 impl Pager {
@@ -133,41 +167,61 @@ impl Pager {
         // Ranges that have to wait anyway are counted meanwhile.
         ranges.for_each(|part| parts.add(if ordered.is_empty() { part } else { part.probed() }));
         let lanes_max = Lanes::new(options.lanes, options.budget.lanes);
-        Pager { options, ordered, parts, lanes: Vec::new(), lanes_max, sizer, last_id: 0, expected_keys: 0 }
+        Pager {
+            options,
+            ordered,
+            parts,
+            lanes: Vec::new(),
+            lanes_max,
+            sizer,
+            last_id: 0,
+            expected_keys: 0,
+            uses_streams: false,
+            chunks: 0,
+        }
     }
 
     /// The next request to send, if the limits allow one. Call it until it returns `None`.
     pub fn next_read(&mut self, backlog: Backlog) -> Option<(ReadId, ReadRange)> {
         self.last_id += 1;
-        let (id, request) = self.next_page(backlog).or_else(|| {
+        self.next_page(backlog).or_else(|| {
             let range = self.parts.next_probe(self.last_id)?;
-            Some((self.last_id, ReadRange { range, limit: 1, keys_only: true, revision: self.options.revision }))
-        })?;
-        Some((ReadId { id, limit: request.limit }, request))
+            let request = ReadRange { range, limit: 1, keys_only: true, revision: self.options.revision };
+            Some((ReadId { id: self.last_id, limit: 1, is_streamed: false }, request))
+        })
     }
 
     /// Takes a response that arrived after `took_ms`. Returns `None` if the request only counted keys, or is outdated.
     pub fn on_response(&mut self, read: ReadId, page: Page, took_ms: u64) -> Option<RangePage> {
         if let Some(part) = self.parts.take_probed(read.id) {
-            self.expected_keys += if part.is_new { page.count.unsigned_abs() } else { 0 };
-            self.parts.add_counted(part.range, &page, self.part_keys_max());
+            let keys = page.count.unsigned_abs();
+            self.expected_keys += if part.is_new { keys } else { 0 };
+            if part.is_new && self.should_stream(keys) {
+                self.parts.add(Part::counted(part.range, keys).streamed());
+            } else {
+                self.parts.add_counted(part.range, &page, self.part_keys_max());
+            }
             return None;
         }
         self.lanes_max.came(took_ms);
         self.lanes_max.met(page.size_bytes());
         let index = self.lanes.iter().position(|lane| lane.id == read.id && lane.is_reading)?;
         self.sizer.learn(&page, took_ms, self.options.page_bytes_max);
-        let Lane { id, rest: Part { mut range, is_new, .. }, is_ordered, .. } = self.lanes.remove(index);
-        let count = page.count.unsigned_abs();
+        let Lane { id, rest: part, is_ordered, .. } = self.lanes.remove(index);
+        let is_chunk = page.is_chunk();
+        self.chunks += usize::from(is_chunk);
+        let count = if is_chunk { part.keys().unwrap_or(0) } else { page.count.unsigned_abs() };
+        let Part { mut range, is_new, .. } = part;
         self.expected_keys += if is_new { count } else { 0 };
         if let (Some(rest), Some(last)) = (page.rest(range.clone()), page.kvs.last()) {
             range.end = rest.start.clone();
+            let (left, keys_max) = (count.saturating_sub(page.kvs.len() as u64), self.part_keys_max());
+            let mut rest = Part::counted(rest, left);
+            rest.is_streamed = is_chunk || (is_new && self.should_stream(left));
             // Cutting a part again takes round trips in which no further lane starts.
-            let keys_max = self.part_keys_max().saturating_mul(if is_new { 1 } else { 2 });
-            let is_long = !is_ordered && count > page.kvs.len() as u64 + keys_max;
-            if !is_long || !self.parts.add_cut(&rest, &last.key) {
-                let (rest, limit) = (Part::rest(rest), self.sizer.limit);
-                self.lanes.insert(index, Lane { id, rest, is_reading: false, is_ordered, limit });
+            let is_long = !is_ordered && !rest.is_streamed && left > keys_max * if is_new { 1 } else { 2 };
+            if !is_long || !self.parts.add_cut(&rest.range, &last.key, left * PART_PAGES_MAX / keys_max) {
+                self.lanes.insert(index, Lane::new(id, rest, is_ordered, self.sizer.limit));
             }
         }
         Some(RangePage { range, revision: page.read_at(self.options.revision), kvs: page.kvs, is_ordered })
@@ -209,6 +263,23 @@ impl Pager {
         }
     }
 
+    /// Reads long ranges as [streams](ReadId::stream). Even at revision 0, the pages of a stream have the revision of its first.
+    pub fn use_streams(&mut self) {
+        self.uses_streams = true;
+    }
+
+    /// Continues every stream as a new one, so that its next page is read at the newest revision. Streams that did not get
+    /// far continue as pages. No request may be in flight.
+    pub fn reopen_streams(&mut self) {
+        debug_assert!(self.is_idle(), "the response to a request in flight would be ignored");
+        let is_worthwhile = std::mem::take(&mut self.chunks) >= REOPEN_CHUNKS_LEAST;
+        for lane in &mut self.lanes {
+            lane.rest.is_streamed &= is_worthwhile;
+            self.last_id += 1;
+            lane.id = self.last_id;
+        }
+    }
+
     /// The current page size and number of lanes, for a later pager to start with.
     pub fn budget(&self) -> PageBudget {
         PageBudget { bytes: self.sizer.bytes(), lanes: self.lanes_max.now() }
@@ -231,12 +302,17 @@ impl Pager {
 
     /// Whether the page that covers `key` is still to be returned.
     pub fn is_unread(&self, key: &[u8]) -> bool {
-        let started = self.lanes.iter().map(|lane| &lane.rest);
-        started.chain(&self.ordered).any(|part| part.range.contains(key)) || self.parts.contains(key)
+        self.is_requested(key) || self.ordered.iter().any(|part| part.range.contains(key)) || self.parts.contains(key)
     }
 
-    fn next_page(&mut self, backlog: Backlog) -> Option<(u64, ReadRange)> {
-        let in_flight = self.lanes.iter().filter(|lane| lane.is_reading).count();
+    /// Whether that page may have been read already, by a request in flight or by an open stream.
+    pub fn is_requested(&self, key: &[u8]) -> bool {
+        self.lanes.iter().any(|lane| lane.rest.range.contains(key))
+    }
+
+    fn next_page(&mut self, backlog: Backlog) -> Option<(ReadId, ReadRange)> {
+        let load: usize = self.lanes.iter().filter(|lane| lane.is_reading).map(|lane| lane.load).sum();
+        let in_flight = load.div_ceil(LOAD_FULL);
         let lanes_max = self.lanes_max.within(self.options.page_bytes_max);
         let pages_max = lanes_max + usize::from(self.options.prefetch);
         if in_flight >= lanes_max || backlog.pages + in_flight >= pages_max || backlog.pages > self.options.backlog_max
@@ -245,14 +321,25 @@ impl Pager {
         }
         // The caller may want to pause after the last page of an ordered range, before anything else is read.
         let must_wait = backlog.has_ordered || self.lanes.iter().any(|lane| lane.is_ordered);
-        if in_flight == self.lanes.len() && !must_wait {
+        if self.lanes.iter().all(|lane| lane.is_reading) && !must_wait && !self.streams_fill(lanes_max) {
             self.open_lane();
         }
         let lane = self.lanes.iter_mut().find(|lane| !lane.is_reading)?;
-        lane.is_reading = true;
         let PagerOptions { keys_only, revision, .. } = self.options;
-        let limit = lane.limit.min(self.sizer.limit);
-        Some((lane.id, ReadRange { range: lane.rest.range.clone(), limit, keys_only, revision }))
+        let (limit, is_streamed) = (lane.limit.min(self.sizer.limit), lane.rest.is_streamed);
+        // A low limit means that the values are large, or of unknown size.
+        let keys = lane.rest.keys().filter(|_| limit > PageSizer::FIRST);
+        let load = keys.map_or(LOAD_FULL, |keys| keys as usize * LOAD_FULL / limit as usize);
+        (lane.is_reading, lane.load) = (true, load.clamp(LOAD_LEAST, LOAD_FULL));
+        let request = ReadRange { range: lane.rest.range.clone(), limit, keys_only, revision };
+        Some((ReadId { id: lane.id, limit, is_streamed }, request))
+    }
+
+    /// Whether the open streams keep the link as busy as so many pages would. A further lane would only mix up the key order.
+    fn streams_fill(&self, pages: usize) -> bool {
+        let streams = || self.lanes.iter().filter(|lane| lane.rest.is_streamed);
+        let keys: u64 = streams().filter_map(|lane| lane.rest.keys()).sum();
+        streams().count() >= STREAMS_MAX || keys > pages as u64 * self.sizer.full.unsigned_abs()
     }
 
     /// Starts the next part, if its size is known.
@@ -260,7 +347,7 @@ impl Pager {
         let (is_ordered, keys_max) = (!self.ordered.is_empty(), self.part_keys_max() / PART_PAGES_MAX);
         if let Some(rest) = self.ordered.pop_front().or_else(|| self.parts.take(keys_max)) {
             let limit = self.sizer.limit_at(&rest.sample);
-            self.lanes.push(Lane { id: self.last_id, rest, is_reading: false, is_ordered, limit });
+            self.lanes.push(Lane::new(self.last_id, rest, is_ordered, limit));
         }
     }
 
@@ -271,7 +358,13 @@ impl Pager {
         for lane in self.lanes.iter_mut().filter(|lane| lane.id == read.id) {
             // Pages of other lanes may raise the common limit again.
             (lane.is_reading, lane.limit) = (false, (lane.limit / 4).max(1));
+            lane.rest.is_streamed = false;
         }
+    }
+
+    /// The server chooses the size of a stream's chunks, so a link that needs small pages gets none.
+    fn should_stream(&self, keys: u64) -> bool {
+        self.uses_streams && keys > self.part_keys_max() && self.sizer.bytes() >= self.options.page_bytes_max
     }
 
     fn part_keys_max(&self) -> u64 {

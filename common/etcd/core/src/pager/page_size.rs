@@ -49,7 +49,7 @@ pub struct PageSizer {
 }
 
 impl PageSizer {
-    const FIRST: i64 = 100;
+    pub(super) const FIRST: i64 = 100;
     /// Pages whose directory is remembered: more than there are lanes.
     const KNOWN: usize = 16;
     /// Without values a page cannot surprise by its size.

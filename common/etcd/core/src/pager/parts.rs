@@ -12,6 +12,9 @@ use super::cuts::cuts;
 use crate::kv::KeyRange;
 use crate::request::Page;
 
+/// A range of more pages is cut.
+pub(super) const PART_PAGES_MAX: u64 = 3;
+
 /// Probes under way at once, at most. Their ranges are disjoint: together they count no key twice.
 const PROBES_MAX: usize = 64;
 
@@ -34,6 +37,8 @@ pub(super) struct Part {
     pub(super) is_new: bool,
     /// The last key of it that was seen; empty when none was.
     pub(super) sample: Bytes,
+    /// It is long, and is read as one stream instead of being cut.
+    pub(super) is_streamed: bool,
     size: Size,
 }
 
@@ -48,12 +53,27 @@ enum Size {
 
 impl Part {
     pub(super) fn new(range: KeyRange) -> Self {
-        Part { range, is_new: true, sample: Bytes::new(), size: Size::Unknown }
+        Part { range, is_new: true, sample: Bytes::new(), is_streamed: false, size: Size::Unknown }
     }
 
     /// What is left of a range that was counted.
     pub(super) fn rest(range: KeyRange) -> Self {
         Part { is_new: false, ..Part::new(range) }
+    }
+
+    /// The rest of a range, with so many keys.
+    pub(super) fn counted(range: KeyRange, keys: u64) -> Self {
+        Part { size: Size::Keys(keys), ..Part::rest(range) }
+    }
+
+    /// The same, read as one stream.
+    pub(super) fn streamed(self) -> Self {
+        Part { is_streamed: true, ..self }
+    }
+
+    /// Its keys when they were counted.
+    pub(super) fn keys(&self) -> Option<u64> {
+        if let Size::Keys(keys) = self.size { Some(keys) } else { None }
     }
 
     /// The same, probed before it is read.
@@ -70,9 +90,9 @@ impl Parts {
         }
     }
 
-    /// Adds a long range in parts; no key of it comes before `first`. False when it cannot be cut.
-    pub(super) fn add_cut(&mut self, range: &KeyRange, first: &[u8]) -> bool {
-        let parts = range.cut(&cuts(range, first));
+    /// Adds a range of so many `pages` in parts; no key of it comes before `first`. False when it cannot be cut.
+    pub(super) fn add_cut(&mut self, range: &KeyRange, first: &[u8], pages: u64) -> bool {
+        let parts = range.cut(&cuts(range, first, (pages as usize * 3 / 2).min(PROBES_MAX)));
         if parts.len() == 1 {
             return false;
         }
@@ -108,8 +128,8 @@ impl Parts {
     pub(super) fn add_counted(&mut self, range: KeyRange, probe: &Page, keys_max: u64) {
         let sample = probe.kvs.first().map(|kv| Bytes::copy_from_slice(&kv.key)).unwrap_or_default();
         let keys = probe.count.unsigned_abs();
-        if keys <= keys_max || !self.add_cut(&range, &sample) {
-            self.add(Part { sample, size: Size::Keys(keys), ..Part::rest(range) });
+        if keys <= keys_max || !self.add_cut(&range, &sample, keys * PART_PAGES_MAX / keys_max) {
+            self.add(Part { sample, ..Part::counted(range, keys) });
         }
     }
 
@@ -137,6 +157,8 @@ impl Parts {
         taken.map(|(_, part)| part).reduce(|all, next| Part {
             range: all.range.span(next.range),
             sample: all.sample.max(next.sample),
+            is_streamed: all.is_streamed || next.is_streamed,
+            size: Size::Keys(sum),
             ..all
         })
     }

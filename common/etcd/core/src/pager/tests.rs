@@ -26,16 +26,21 @@ proptest! {
         numbers in prop::collection::btree_set(0..5_000_u32, 0..600),
         lanes in 1..6_usize,
         ordered_ranges in 0..3_usize,
+        streams: bool,
         part_keys_max in 10..200_u64,
         choices in prop::collection::vec(any::<u8>(), 0..100),
     ) {
         let keys: BTreeSet<Bytes> = numbers.iter().map(|n| format!("/{}/key-{n}", n % 3).into()).collect();
         let ranges = [KeyRange::prefix(b"/2/"), KeyRange::prefix(b"/0/")];
         let mut pager = Pager::new(&ranges, PagerOptions { lanes, ordered_ranges, part_keys_max, ..PagerOptions::default() });
+        if streams {
+            pager.use_streams();
+        }
         let (mut in_flight, mut seen, mut choices) = (Vec::new(), Vec::new(), choices.into_iter());
         while !pager.is_finished() {
             in_flight.extend(std::iter::from_fn(|| pager.next_read(Backlog::default())));
             prop_assert!(!in_flight.is_empty(), "the pager is stuck");
+            prop_assert!(in_flight.iter().filter_map(|(id, _)| id.stream()).count() <= STREAMS_MAX);
             let choice = usize::from(choices.next().unwrap_or(u8::MAX));
             let (id, request) = in_flight.swap_remove(choice % in_flight.len());
             match choice {
@@ -46,7 +51,11 @@ proptest! {
                     in_flight.clear();
                 }
                 _ => {
-                    let Some(page) = pager.on_response(id, serve(&keys, &request), 0) else { continue };
+                    let response = match id.stream() {
+                        Some(_) if choice > 60 => Page { count: Page::UNCOUNTED, ..serve(&keys, &ReadRange { limit: 10, ..request }) },
+                        _ => serve(&keys, &request),
+                    };
+                    let Some(page) = pager.on_response(id, response, 0) else { continue };
                     prop_assert!(page.revision == 7 && page.kvs.iter().all(|kv| !pager.is_unread(&kv.key)));
                     seen.extend(page.kvs.into_iter().map(|kv| kv.key));
                 }

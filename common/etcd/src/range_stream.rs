@@ -1,0 +1,142 @@
+//! `RangeStream` of etcd 3.7: a range in chunks at one revision, without a round trip or a count for each page.
+
+use std::collections::HashMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use common_etcd_core::kv::Revision;
+use common_etcd_core::pager::StreamId;
+use common_etcd_core::request::{Page, ReadRange};
+use tokio::time::{Instant, timeout};
+use tonic::{Status, Streaming};
+
+use crate::cluster::Etcd;
+use crate::connection::{Connection, Method};
+use crate::convert::{bounds, key_value};
+use crate::error::Error;
+use crate::fault::Fault;
+use crate::pool::Member;
+use crate::proto::{RangeRequest, RangeResponse, RangeStreamResponse};
+use crate::read::RANGE;
+
+/// etcd aims at chunks of its `--max-request-bytes`, 1.5 MiB by default, and accepts twice that size.
+const RANGE_STREAM: Method = Method { path: "/etcdserverpb.KV/RangeStream", answer_bytes_max: 4 << 20, ..RANGE };
+
+/// A link that needs longer for a chunk is better served by pages, whose size adapts to it.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The open streams of one pager. Clones share them, and dropping the last clone cancels them.
+#[derive(Clone, Default)]
+pub struct RangeStreams {
+    /// By the end of their ranges, so that any other read of the rest of a range cancels its stream.
+    open: Arc<Mutex<HashMap<Bytes, (StreamId, Cursor)>>>,
+}
+
+impl RangeStreams {
+    /// Returns the next chunk of a stream, which starts where `request` does. A request for revision 0 survives a compaction: the stream
+    /// continues at the newest revision. The page's revision is the one that it was read at.
+    ///
+    /// Returns `None` without an `id`, after any other failure, and if a new stream would start before the revision `seen`, as on a
+    /// restored cluster. Send `request` as an ordinary read then, which tries other members and shows the cause.
+    pub async fn next(&self, etcd: &Etcd, id: Option<StreamId>, request: &ReadRange, seen: Revision) -> Option<Page> {
+        let open = self.open().remove(&request.range.end);
+        let id = id?;
+        let open =
+            open.filter(|(open, cursor)| *open == id && cursor.compresses == etcd.inner.dialer.wire.compresses());
+        let chunk = async {
+            if let Some((_, mut cursor)) = open {
+                match cursor.next(etcd).await {
+                    Err(Error::Compacted { .. }) if request.revision == 0 => {}
+                    page => return Ok::<_, Error>((page?, cursor)),
+                }
+            }
+            let mut cursor = Cursor::open(etcd, request).await?;
+            if cursor.revision < seen {
+                return Err(Error::FutureRevision { labels: etcd.labels() });
+            }
+            Ok((cursor.next(etcd).await?, cursor))
+        };
+        let cause = match timeout(CHUNK_TIMEOUT, Box::pin(chunk)).await {
+            Ok(Ok((page, cursor))) => {
+                if page.more {
+                    self.open().insert(request.range.end.clone(), (id, cursor));
+                }
+                return Some(page);
+            }
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("no chunk within {CHUNK_TIMEOUT:?}"),
+        };
+        tracing::debug!(cause, "a range stream ended early; continuing in pages");
+        None
+    }
+
+    fn open(&self) -> MutexGuard<'_, HashMap<Bytes, (StreamId, Cursor)>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Etcd {
+    /// Whether the options allow `RangeStream`, and a member that has responded so far has it.
+    pub fn has_range_stream(&self) -> bool {
+        self.inner.options.range_stream && self.inner.has_range_stream.load(Ordering::Relaxed)
+    }
+}
+
+/// One stream from one member.
+struct Cursor {
+    member: Arc<Member>,
+    connection: Arc<Connection>,
+    chunks: Streaming<RangeStreamResponse>,
+    revision: Revision,
+    keys_only: bool,
+    compresses: bool,
+}
+
+impl Cursor {
+    async fn open(etcd: &Etcd, request: &ReadRange) -> Result<Cursor, Error> {
+        let inner = &etcd.inner;
+        // Only the last chunk has a header, so the revision must be chosen first.
+        let revision = if request.revision == 0 { etcd.identity().await?.revision } else { request.revision };
+        let member = inner.pool.pick(&[]).ok_or(Error::NoEndpoints { labels: inner.labels() })?;
+        let connection = inner.verified_connection(&member, RANGE.call).await.map_err(|fault| fault.error)?;
+        let token = inner.token(&member, &connection, inner.request_timeout).await.map_err(|fault| fault.error)?;
+        let ((key, range_end), keys_only) = (bounds(&request.range), request.keys_only);
+        let requests = [RangeRequest { key, range_end, revision, keys_only, ..Default::default() }];
+        let compresses = inner.dialer.wire.compresses();
+        let chunks = connection.streaming(RANGE_STREAM, futures_util::stream::iter(requests), token).await;
+        let chunks = chunks.map_err(|status| error(etcd, &member, &status))?;
+        Ok(Cursor { member, connection, chunks, revision, keys_only, compresses })
+    }
+
+    async fn next(&mut self, etcd: &Etcd) -> Result<Page, Error> {
+        let (began, before) = (Instant::now(), self.connection.received().bytes());
+        let mut chunk = self.receive().await.map_err(|status| error(etcd, &self.member, &status))?;
+        // With gzip, this would measure the server and not the link.
+        if !self.compresses {
+            etcd.inner.dialer.wire.on_body(self.connection.received().bytes() - before, began.elapsed());
+        }
+        etcd.inner.check_cluster(&self.member, chunk.header.as_ref())?;
+        if self.keys_only {
+            chunk = etcd.with_leases(Method { path: RANGE.path, ..RANGE_STREAM }, chunk, self.revision).await?;
+        }
+        let kvs = chunk.kvs.into_iter().map(key_value).collect();
+        Ok(Page { kvs, more: chunk.header.is_none(), count: Page::UNCOUNTED, revision: self.revision })
+    }
+
+    /// A stream that ends without a header is incomplete.
+    async fn receive(&mut self) -> Result<RangeResponse, Status> {
+        let chunk = self.chunks.message().await?.and_then(|message| message.range_response);
+        let chunk = chunk.filter(|chunk| chunk.header.is_some() || !chunk.kvs.is_empty());
+        let chunk = chunk.ok_or_else(|| Status::internal("the stream ended before its last chunk"))?;
+        if chunk.header.is_some() {
+            self.chunks.trailers().await?;
+        }
+        Ok(chunk)
+    }
+}
+
+fn error(etcd: &Etcd, member: &Member, status: &Status) -> Error {
+    Fault::from_status(etcd.inner.at(member, RANGE.call), status).error
+}

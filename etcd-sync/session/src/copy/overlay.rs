@@ -1,0 +1,67 @@
+//! Changes to keys whose page is on its way. A copy applies changes without waiting for those pages, which may then be older than
+//! the applied changes. The overlay brings such a page up to date when it arrives.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use etcd_sync_core::walk::Chunk;
+
+/// The memory of an entry beside its key and value, roughly.
+const ENTRY_BYTES: usize = 192;
+
+/// The newest change of each key.
+#[derive(Debug, Default)]
+pub(super) struct Overlay {
+    changes: BTreeMap<Bytes, Event>,
+    bytes: usize,
+}
+
+impl Overlay {
+    /// Adds a change whose key is in scope. It is copied, because a slice would keep a whole watch response in memory.
+    pub(super) fn add(&mut self, event: &Event) {
+        let key = Bytes::copy_from_slice(event.key());
+        let change = match event {
+            Event::Put(kv) if kv.lease == 0 => {
+                Event::Put(KeyValue { key: key.clone(), value: Bytes::copy_from_slice(&kv.value), ..*kv })
+            }
+            // A chunk has no leased keys.
+            _ => Event::Delete { key: key.clone(), revision: event.revision() },
+        };
+        self.bytes += size(&change);
+        self.bytes -= self.changes.insert(key, change).as_ref().map_or(0, size);
+    }
+
+    /// Makes the primary's side of a chunk what it was at `settled`, unless it is newer. Returns the newest revision that it holds then,
+    /// which is later than `settled` if a part of the next revision was added.
+    pub(super) fn update(&mut self, chunk: &mut Chunk, settled: Revision) -> Revision {
+        let read_at = chunk.lead_revision;
+        chunk.lead_revision = read_at.max(settled);
+        let mut newest = chunk.lead_revision;
+        let KeyRange { start, end } = chunk.range.clone();
+        let end = if end.is_empty() { Bound::Unbounded } else { Bound::Excluded(end) };
+        for (key, change) in self.changes.extract_if((Bound::Included(start), end), |_, _| true) {
+            self.bytes -= size(&change);
+            if change.revision() <= read_at {
+                continue;
+            }
+            newest = newest.max(change.revision());
+            match (chunk.lead.binary_search_by(|kv| kv.key.cmp(&key)), change) {
+                (Ok(at), Event::Put(kv)) => chunk.lead[at] = kv,
+                (Err(at), Event::Put(kv)) => chunk.lead.insert(at, kv),
+                (Ok(at), Event::Delete { .. }) => drop(chunk.lead.remove(at)),
+                (Err(_), Event::Delete { .. }) => {}
+            }
+        }
+        newest
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
+fn size(change: &Event) -> usize {
+    ENTRY_BYTES + change.size_bytes()
+}

@@ -1,0 +1,115 @@
+//! Copies and comparisons with the `RangeStream` of etcd 3.7.
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use common_etcd::RangeStreams;
+use etcd_sync_core::etcd::pager::{Backlog, Pager, PagerOptions, RangePage};
+use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::exact::{PATIENCE, single};
+use etcd_sync_harness::link::{Link, registry};
+use etcd_sync_harness::load::{Writer, WriterOptions, load};
+use etcd_sync_harness::tools::EtcdVersion::{V3_6, V3_7};
+use etcd_sync_store::Side;
+
+async fn fill(cluster: &Cluster, count: usize, value_bytes: impl Fn(usize) -> usize) -> Result<Vec<Bytes>> {
+    let keys: Vec<Bytes> = (0..count).map(|number| format!("/registry/configmaps/apps/{number:05}").into()).collect();
+    let items = keys.iter().enumerate().map(|(number, key)| (key.to_vec(), vec![b'v'; value_bytes(number)]));
+    load(&cluster.client(), items.collect::<Vec<_>>(), 4).await?;
+    Ok(keys)
+}
+
+/// The number of streams that etcd has started.
+async fn streams(cluster: &Cluster) -> Result<u64> {
+    let url = format!("{}/metrics", cluster.endpoint(0));
+    let page = tokio::process::Command::new("curl").args(["-sSf", "--noproxy", "*", &url]).output().await?.stdout;
+    let page = String::from_utf8(page)?;
+    let line = page.lines().find(|line| line.starts_with(r#"grpc_server_started_total{grpc_method="RangeStream""#));
+    Ok(line.and_then(|line| line.rsplit(' ').next()).context("etcd has no such metric")?.parse()?)
+}
+
+/// Reads everything with a pager, and calls `interrupt` after the first chunk. Returns the pages, and whether each was a chunk.
+async fn read_all(
+    cluster: &Cluster,
+    keys_only: bool,
+    interrupt: impl AsyncFnOnce() -> Result<()>,
+) -> Result<Vec<(RangePage, bool)>> {
+    let (etcd, open, mut interrupt) = (cluster.store(Side::Primary)?, RangeStreams::default(), Some(interrupt));
+    let mut pager = Pager::new(&[registry()], PagerOptions { keys_only, part_keys_max: 500, ..Default::default() });
+    pager.use_streams();
+    let mut pages = Vec::new();
+    while let Some((id, request)) = pager.next_read(Backlog::default()) {
+        let chunk = open.next(&etcd, id.stream(), &request, 0).await;
+        let is_chunk = chunk.is_some();
+        let page = if let Some(chunk) = chunk { chunk } else { etcd.read(request).await? };
+        pages.extend(pager.on_response(id, page, 0).map(|page| (page, is_chunk)));
+        if let Some(interrupt) = interrupt.take_if(|_| is_chunk) {
+            interrupt().await?;
+        }
+    }
+    Ok(pages)
+}
+
+fn keys_of(pages: &[(RangePage, bool)]) -> Vec<Bytes> {
+    pages.iter().flat_map(|(page, _)| &page.kvs).map(|kv| kv.key.clone()).collect()
+}
+
+#[tokio::test]
+async fn a_stream_continues_from_its_last_key_after_a_compaction() -> Result<()> {
+    let cluster = Cluster::start(single(V3_7)).await?;
+    // Far more than etcd can send ahead.
+    let mut keys = fill(&cluster, 2_500, |_| 8_000).await?;
+    let last = keys.pop().context("no key")?;
+    let pages = read_all(&cluster, false, async || cluster.compact(cluster.delete(&last).await?).await).await?;
+    ensure!(keys_of(&pages) == keys);
+    ensure!(pages[1..].iter().all(|(_, is_chunk)| *is_chunk) && streams(&cluster).await? == 2);
+    let newest = cluster.revision().await?;
+    ensure!(pages[2].0.revision < newest && pages[pages.len() - 1].0.revision == newest);
+    Ok(())
+}
+
+#[tokio::test]
+async fn pages_take_over_after_a_chunk_that_is_too_large_and_on_an_older_etcd() -> Result<()> {
+    for version in [V3_7, V3_6] {
+        let cluster = Cluster::start(single(version)).await?;
+        let keys = fill(&cluster, 2_600, |number| if number < 1_700 { 10 } else { 8_000 }).await?;
+        let pages = read_all(&cluster, false, async || Ok(())).await?;
+        ensure!(keys_of(&pages) == keys);
+        ensure!(pages[1].1 == (version == V3_7) && !pages[pages.len() - 1].1, "{version:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn chunks_without_values_have_leases() -> Result<()> {
+    const LEASED: &str = "/registry/configmaps/apps/leased";
+    let cluster = Cluster::start(single(V3_7)).await?;
+    fill(&cluster, 2_500, |_| 10).await?;
+    let granted = cluster.etcdctl(&["lease", "grant", "3600"]).await?;
+    cluster.etcdctl(&["put", "--lease", granted.split(' ').nth(1).context("no lease")?, LEASED, "v"]).await?;
+    let pages = read_all(&cluster, true, async || Ok(())).await?;
+    let streamed = pages.iter().filter(|(_, is_chunk)| *is_chunk).flat_map(|(page, _)| &page.kvs);
+    ensure!(streamed.filter(|kv| kv.lease != 0).map(|kv| &kv.key).eq([LEASED]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_first_sync_under_load_and_a_check_use_streams_unless_they_are_off() -> Result<()> {
+    let link = Link::start(single(V3_7), single(V3_6)).await?;
+    let keys = fill(&link.primary, 7_000, |_| 100).await?;
+    let options = WriterOptions { per_second: 100.0, delete_percent: 30, ..WriterOptions::new(keys[..500].to_vec()) };
+    let writer = Writer::start(link.primary.client(), options);
+    let daemon = link.daemon(&["--primary-compression=gzip"])?;
+    daemon.wait_line("Start Sync update", PATIENCE).await?;
+    writer.stop().await?;
+    link.await_equal(PATIENCE).await?;
+    ensure!(streams(&link.primary).await? == 1);
+
+    daemon.terminate(PATIENCE).await?;
+    link.standby.delete(&keys[6_900]).await?;
+    for flag in ["--range-stream=auto", "--range-stream=off"] {
+        let check = link.run("check", &["--deep", "--primary-compression=none", flag]).await?;
+        ensure!(check.says("apps/06900"), "{check:?}");
+        ensure!(streams(&link.primary).await? == 2, "{flag}");
+    }
+    Ok(())
+}
