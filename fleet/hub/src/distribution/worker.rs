@@ -124,7 +124,9 @@ async fn read_and_plan(
         if planned.unread_secrets.is_empty() {
             // The reads are not a snapshot. For example, an old selector with new labels would uninstall although the
             // cluster matched at all times. Each such change triggers another plan.
-            planned.clusters.retain(|namespace, _| clusters.get(namespace) == input.clusters.get(namespace));
+            if input.subscription.is_some() {
+                planned.clusters.retain(|namespace, _| clusters.get(namespace) == input.clusters.get(namespace));
+            }
             if !planned.clusters.is_empty() && version(reader.subscription(name).await?) != version(input.subscription)
             {
                 planned.clusters.clear();
