@@ -76,7 +76,8 @@ pub enum Part {
 impl Args {
     /// The selected parts, in the order in which they run.
     pub fn parts(&self) -> impl Iterator<Item = Part> {
-        let is_selected = |part: &Part| if self.only.is_empty() { part.is_default() } else { self.only.contains(part) };
+        let is_selected =
+            |part: &Part| if self.only.is_empty() { !part.is_diagnostic() } else { self.only.contains(part) };
         Part::value_variants().iter().copied().filter(is_selected)
     }
 
@@ -139,8 +140,8 @@ impl Args {
 }
 
 impl Part {
-    /// Whether the part runs without `BENCH_ONLY`, and appears in benchmarks.md.
-    pub fn is_default(self) -> bool {
+    /// Whether the part appears in benchmarks.md.
+    pub fn is_on_main_page(self) -> bool {
         !self.is_diagnostic() && !matches!(self, Part::Catalog | Part::Fleet)
     }
 

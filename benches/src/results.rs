@@ -57,7 +57,7 @@ impl Results {
 
     fn write_pages(&self, docs: &Path) -> Result<()> {
         let main: Vec<&PartResult> =
-            self.parts.iter().filter(|(part, _)| part.is_default()).map(|(_, result)| result).collect();
+            self.parts.iter().filter(|(part, _)| part.is_on_main_page()).map(|(_, result)| result).collect();
         let rows: String = main.iter().flat_map(|result| &result.sections).map(Section::summary_rows).collect();
         replace_generated(&docs.join("benchmarks.md"), &format!("{}\n{SUMMARY_HEADER}{rows}\n", describe_runs(&main)))?;
         for part in [Part::Catalog, Part::Fleet] {
