@@ -90,7 +90,6 @@ struct Cursor {
     connection: Arc<Connection>,
     chunks: Streaming<RangeStreamResponse>,
     revision: Revision,
-    keys_only: bool,
     compresses: bool,
 }
 
@@ -102,25 +101,22 @@ impl Cursor {
         let member = inner.pool.pick(&[]).ok_or(Error::NoEndpoints { labels: inner.labels() })?;
         let connection = inner.verified_connection(&member, RANGE.call).await.map_err(|fault| fault.error)?;
         let token = inner.token(&member, &connection, inner.request_timeout).await.map_err(|fault| fault.error)?;
-        let ((key, range_end), keys_only) = (bounds(&request.range), request.keys_only);
-        let requests = [RangeRequest { key, range_end, revision, keys_only, ..Default::default() }];
+        let (key, range_end) = bounds(&request.range);
+        let requests = [RangeRequest { key, range_end, revision, ..Default::default() }];
         let compresses = inner.dialer.wire.compresses();
         let chunks = connection.streaming(RANGE_STREAM, futures_util::stream::iter(requests), token).await;
         let chunks = chunks.map_err(|status| error(etcd, &member, &status))?;
-        Ok(Cursor { member, connection, chunks, revision, keys_only, compresses })
+        Ok(Cursor { member, connection, chunks, revision, compresses })
     }
 
     async fn next(&mut self, etcd: &Etcd) -> Result<Page, Error> {
         let (began, before) = (Instant::now(), self.connection.received().bytes());
-        let mut chunk = self.receive().await.map_err(|status| error(etcd, &self.member, &status))?;
+        let chunk = self.receive().await.map_err(|status| error(etcd, &self.member, &status))?;
         // With gzip, this would measure the server and not the link.
         if !self.compresses {
             etcd.inner.dialer.wire.on_body(self.connection.received().bytes() - before, began.elapsed());
         }
         etcd.inner.check_cluster(&self.member, chunk.header.as_ref())?;
-        if self.keys_only {
-            chunk = etcd.with_leases(Method { path: RANGE.path, ..RANGE_STREAM }, chunk, self.revision).await?;
-        }
         let kvs = chunk.kvs.into_iter().map(key_value).collect();
         Ok(Page { kvs, more: chunk.header.is_none(), count: Page::UNCOUNTED, revision: self.revision })
     }

@@ -116,7 +116,7 @@ impl Etcd {
 
     /// Reads the keys of a key-only page again, with their leases. Since 3.7 etcd answers such a request from its index, which has no
     /// leases, unless it must sort by value. A sorted request must not have a limit, so it covers exactly the keys of the page.
-    pub(crate) async fn with_leases(
+    async fn with_leases(
         &self,
         method: Method,
         page: RangeResponse,

@@ -80,15 +80,16 @@ async fn pages_take_over_after_a_chunk_that_is_too_large_and_on_an_older_etcd() 
 }
 
 #[tokio::test]
-async fn chunks_without_values_have_leases() -> Result<()> {
+async fn keys_without_values_are_read_in_pages_with_their_leases() -> Result<()> {
     const LEASED: &str = "/registry/configmaps/apps/leased";
     let cluster = Cluster::start(single(V3_7)).await?;
     fill(&cluster, 2_500, |_| 10).await?;
     let granted = cluster.etcdctl(&["lease", "grant", "3600"]).await?;
     cluster.etcdctl(&["put", "--lease", granted.split(' ').nth(1).context("no lease")?, LEASED, "v"]).await?;
     let pages = read_all(&cluster, true, async || Ok(())).await?;
-    let streamed = pages.iter().filter(|(_, is_chunk)| *is_chunk).flat_map(|(page, _)| &page.kvs);
-    ensure!(streamed.filter(|kv| kv.lease != 0).map(|kv| &kv.key).eq([LEASED]));
+    ensure!(pages.iter().all(|(_, is_chunk)| !is_chunk));
+    let kvs = pages.iter().flat_map(|(page, _)| &page.kvs);
+    ensure!(kvs.filter(|kv| kv.lease != 0).map(|kv| &kv.key).eq([LEASED]));
     Ok(())
 }
 

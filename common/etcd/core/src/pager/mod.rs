@@ -264,8 +264,9 @@ impl Pager {
     }
 
     /// Reads long ranges as [streams](ReadId::stream). Even at revision 0, the pages of a stream have the revision of its first.
+    /// Keys without values are never streamed, because etcd would omit their leases.
     pub fn use_streams(&mut self) {
-        self.uses_streams = true;
+        self.uses_streams = !self.options.keys_only;
     }
 
     /// Continues every stream as a new one, so that its next page is read at the newest revision. Streams that did not get
@@ -327,8 +328,8 @@ impl Pager {
         let lane = self.lanes.iter_mut().find(|lane| !lane.is_reading)?;
         let PagerOptions { keys_only, revision, .. } = self.options;
         let (limit, is_streamed) = (lane.limit.min(self.sizer.limit), lane.rest.is_streamed);
-        // A low limit means that the values are large, or of unknown size.
-        let keys = lane.rest.keys().filter(|_| limit > PageSizer::FIRST);
+        // The number of keys says little about a page whose values are of unknown or very uneven size.
+        let keys = lane.rest.keys().filter(|_| limit > PageSizer::FIRST && lanes_max == self.options.lanes);
         let load = keys.map_or(LOAD_FULL, |keys| keys as usize * LOAD_FULL / limit as usize);
         (lane.is_reading, lane.load) = (true, load.clamp(LOAD_LEAST, LOAD_FULL));
         let request = ReadRange { range: lane.rest.range.clone(), limit, keys_only, revision };
