@@ -37,7 +37,7 @@ pub(super) struct Part {
     pub(super) is_new: bool,
     /// The last key of it that was seen; empty when none was.
     pub(super) sample: Bytes,
-    /// It is long, and is read as one stream instead of being cut.
+    /// Whether the part is read as one stream instead of being cut.
     pub(super) is_streamed: bool,
     size: Size,
 }
@@ -71,7 +71,7 @@ impl Part {
         Part { is_streamed: true, ..self }
     }
 
-    /// Its keys when they were counted.
+    /// The number of keys in the part at its last count.
     pub(super) fn keys(&self) -> Option<u64> {
         if let Size::Keys(keys) = self.size { Some(keys) } else { None }
     }
