@@ -67,3 +67,4 @@ spec:
                 verdictAt: {type: string, format: date-time, description: The end of the comparison that gave the counts.}
                 verdict: {type: string, enum: [Consistent, NotConsistent, CannotTell], description: The result of the newest comparison.}
                 message: {type: string, maxLength: 1024, description: The reason for the verdict CannotTell.}
+                rank: {type: integer, minimum: 0, description: A sort key that is lowest for the worst state.}

@@ -52,7 +52,9 @@ pub async fn run(args: Args, session: Session) -> Result<()> {
 async fn write(session: &Session, spec: &LinkSpec, status: &LinkStatus, is_labelled: bool) -> kube::Result<()> {
     let api = Api::<UntrustedLink>::namespaced(session.parent(), &session.namespace);
     let params = PatchParams::apply(FIELD_MANAGER).force();
-    let status = apply(json!({"status": status}));
+    let mut fields = json!({"status": status});
+    fields["status"]["rank"] = status.rank().into();
+    let status = apply(fields);
     match api.patch_status(LINK_NAME, &params, &status).await {
         Ok(link) if is_labelled && link.report().spec == *spec => return Ok(()),
         Ok(_) => {}

@@ -75,6 +75,13 @@ impl State {
     }
 }
 
+impl LinkStatus {
+    /// The sort key for `kubectl get --sort-by`, lowest for the worst state. It describes the time of the observation.
+    pub fn rank(&self) -> u8 {
+        classify(self, self.observed_ms().unwrap_or_default()).0 as u8
+    }
+}
+
 /// The state of a valid Link whose agent sends heartbeats, with the reason.
 pub(super) fn classify(status: &LinkStatus, now_ms: u64) -> (State, String) {
     let cannot_tell = |default: &str| (State::CannotTell, status.message.as_deref().unwrap_or(default).to_owned());

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::process::Command;
 
 use anyhow::Result;
+use etcd_sync_fleet_api::link::LinkStatus;
 use etcd_sync_harness::tools;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
@@ -15,7 +16,9 @@ pub async fn are_ranked(parent: &Parent) -> Result<Vec<String>> {
     let links = links();
     try_join_all(links.iter().enumerate().map(async |(number, (name, state, changes))| {
         parent.add_cluster(name, number, *state == "Silent").await?;
-        parent.create(link(name, "etcd-sync", changes.clone())).await
+        let mut link = link(name, "etcd-sync", changes.clone());
+        link["status"]["rank"] = serde_json::from_value::<LinkStatus>(link["status"].clone())?.rank().into();
+        parent.create(link).await
     }))
     .await?;
     let expected: Vec<Value> = links.iter().map(|(name, state, _)| json!([name, state])).collect();
@@ -33,6 +36,12 @@ pub async fn are_ranked(parent: &Parent) -> Result<Vec<String>> {
     {
         assert!(text.contains(part), "{text}");
     }
+
+    let table = parent.site.plane.kubectl(&["get", "lnk", "-A", "--sort-by=.status.rank"]).await?;
+    let mut sorted = Vec::from_iter(table.split_whitespace().filter_map(|cell| cell.strip_prefix("clusternet-")));
+    // The first two have the same rank.
+    sorted[..2].sort_unstable();
+    assert_eq!(sorted[..6], ["madrid", "tokyo", "oslo", "sydney", "dublin", "toronto"]);
 
     let names: Vec<String> = links.into_iter().map(|(name, ..)| name).collect();
     check_metrics(parent, &names).await?;
