@@ -39,11 +39,11 @@ use crate::tls::Flaw;
 use crate::{MAX_ANSWER_BYTES, tls};
 
 /// The HTTP/2 window of a stream: the data in flight per round trip, and the memory of a stream that is not being read. It allows
-/// 40 MiB/s at 100 ms.
-const STREAM_WINDOW_BYTES: u32 = 4 << 20;
+/// 30 MiB/s at 100 ms.
+const STREAM_WINDOW_BYTES: u32 = 3 << 20;
 
-/// Two unread range streams leave half of this to the other requests.
-const CONNECTION_WINDOW_BYTES: u32 = 4 * STREAM_WINDOW_BYTES;
+/// Two unread range streams leave more than half of this to the other requests.
+const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 
 /// etcd answers pings that come more often than every 5 s, or on a connection without streams, by closing it
 /// (`PermitWithoutStream: false` in its embed/etcd.go). So an idle connection is not pinged but dropped, see below.

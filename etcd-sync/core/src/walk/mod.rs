@@ -263,12 +263,12 @@ impl Walk {
 
     /// Whether the chunk with `key`'s place is pending, but its leading side may have been read already.
     pub fn is_requested(&self, key: &[u8]) -> bool {
-        self.lead.is_requested(key) || self.lead_pages.iter().any(|lead| lead.page.range.contains(key))
+        self.lead.is_requested(key) || self.is_buffered(key)
     }
 
     /// Whether no chunk with `key`'s place has been given out yet.
     pub fn is_pending(&self, key: &[u8]) -> bool {
-        self.lead.is_unread(key) || self.is_requested(key)
+        self.lead.is_unread(key) || self.is_buffered(key)
     }
 
     /// (keys of the leading side walked, keys it has in all as far as known)
@@ -287,6 +287,10 @@ impl Walk {
             Side::Primary => Side::Standby,
             Side::Standby => Side::Primary,
         }
+    }
+
+    fn is_buffered(&self, key: &[u8]) -> bool {
+        self.lead_pages.iter().any(|lead| lead.page.range.contains(key))
     }
 
     fn backlog(&self) -> Backlog {

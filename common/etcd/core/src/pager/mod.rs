@@ -25,6 +25,9 @@ const PART_KEYS_LEAST: u64 = 500;
 /// Streams that are open at once. The next one opens shortly before the previous one ends.
 const STREAMS_MAX: usize = 2;
 
+/// No chunk is taken while the caller holds more pages. A stream reads ahead in its flow-control window, and chunks are large.
+const STREAM_BACKLOG_MAX: usize = 1;
+
 /// Reopening a stream discards the chunks on their way, and its first chunks are small.
 const REOPEN_CHUNKS_LEAST: usize = 24;
 
@@ -220,7 +223,7 @@ impl Pager {
             rest.is_streamed = is_chunk || (is_new && self.should_stream(left));
             // Cutting a part again takes round trips in which no further lane starts.
             let is_long = !is_ordered && !rest.is_streamed && left > keys_max * if is_new { 1 } else { 2 };
-            if !is_long || !self.parts.add_cut(&rest.range, &last.key, left * PART_PAGES_MAX / keys_max) {
+            if !is_long || !self.parts.add_cut(&rest.range, &last.key, left, keys_max) {
                 self.lanes.insert(index, Lane::new(id, rest, is_ordered, self.sizer.limit));
             }
         }
@@ -325,7 +328,8 @@ impl Pager {
         if self.lanes.iter().all(|lane| lane.is_reading) && !must_wait && !self.streams_fill(lanes_max) {
             self.open_lane();
         }
-        let lane = self.lanes.iter_mut().find(|lane| !lane.is_reading)?;
+        let takes_chunk = backlog.pages <= STREAM_BACKLOG_MAX;
+        let lane = self.lanes.iter_mut().find(|lane| !lane.is_reading && (takes_chunk || !lane.rest.is_streamed))?;
         let PagerOptions { keys_only, revision, .. } = self.options;
         let (limit, is_streamed) = (lane.limit.min(self.sizer.limit), lane.rest.is_streamed);
         // The number of keys says little about a page whose values are of unknown or very uneven size.

@@ -90,8 +90,9 @@ impl Parts {
         }
     }
 
-    /// Adds a range of so many `pages` in parts; no key of it comes before `first`. False when it cannot be cut.
-    pub(super) fn add_cut(&mut self, range: &KeyRange, first: &[u8], pages: u64) -> bool {
+    /// Adds a range of so many `keys` in parts; no key of it comes before `first`. False when it cannot be cut.
+    pub(super) fn add_cut(&mut self, range: &KeyRange, first: &[u8], keys: u64, keys_max: u64) -> bool {
+        let pages = keys * PART_PAGES_MAX / keys_max;
         let parts = range.cut(&cuts(range, first, (pages as usize * 3 / 2).min(PROBES_MAX)));
         if parts.len() == 1 {
             return false;
@@ -128,7 +129,7 @@ impl Parts {
     pub(super) fn add_counted(&mut self, range: KeyRange, probe: &Page, keys_max: u64) {
         let sample = probe.kvs.first().map(|kv| Bytes::copy_from_slice(&kv.key)).unwrap_or_default();
         let keys = probe.count.unsigned_abs();
-        if keys <= keys_max || !self.add_cut(&range, &sample, keys * PART_PAGES_MAX / keys_max) {
+        if keys <= keys_max || !self.add_cut(&range, &sample, keys, keys_max) {
             self.add(Part { sample, ..Part::counted(range, keys) });
         }
     }

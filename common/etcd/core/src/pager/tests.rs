@@ -20,6 +20,19 @@ fn serve(keys: &BTreeSet<Bytes>, request: &ReadRange) -> Page {
     Page { more: kvs.len() < found.len(), kvs, count: found.len() as i64, revision: 7 }
 }
 
+#[test]
+fn a_stream_waits_for_a_caller_that_is_behind() {
+    let keys: BTreeSet<Bytes> = (0..1_000).map(|n| format!("/key-{n}").into()).collect();
+    let options = PagerOptions { lanes: 9, part_keys_max: 200, ..PagerOptions::default() };
+    let mut pager = Pager::new(&[KeyRange::prefix(b"/")], options);
+    pager.use_streams();
+    let (id, request) = pager.next_read(Backlog::default()).unwrap();
+    pager.on_response(id, serve(&keys, &request), 0);
+    let mut next_read = |pages| pager.next_read(Backlog { pages, has_ordered: false });
+    assert!(next_read(STREAM_BACKLOG_MAX + 1).is_none());
+    assert!(next_read(STREAM_BACKLOG_MAX).unwrap().0.stream().is_some());
+}
+
 proptest! {
     #[test]
     fn every_key_is_returned_once_in_any_order_of_responses_and_failures(
