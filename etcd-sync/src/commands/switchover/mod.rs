@@ -68,10 +68,13 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Outcom
     }
     let take = async |step: Step, journal: &mut Journal| -> Result<Ended> {
         match step {
-            Step::Preflight => {
-                // The operator may have confirmed the plan long after the checks.
-                incremental.restart_if_lost(&context).await;
-                Ok(decide::preflight_outcome(findings.as_deref()))
+            // Both the confirmation and the restart can take minutes.
+            Step::Preflight | Step::RestartFirst => {
+                let outcome = match step {
+                    Step::Preflight => decide::preflight_outcome(findings.as_deref()),
+                    _ => steps::tail(&context, step, journal).await?,
+                };
+                Ok(steps::refresh_comparison(&context, options.accept_mismatched, &mut incremental, outcome).await)
             }
             Step::Drain => steps::drain(&context, &streaming, options.drain_timeout).await,
             Step::Compare => {

@@ -32,17 +32,22 @@ impl IncrementalComparison {
         Self(base.inspect_err(log_fallback).map(|base| Task::spawn(context, base)))
     }
 
-    /// Compares all values again if the follower has failed. Call it while the primary still accepts writes.
-    pub async fn restart_if_lost(&mut self, context: &Context<'_>) {
-        if !self.0.as_ref().is_ok_and(|task| task.handle.is_finished()) {
-            return;
+    /// Compares all values again if the follower has failed or the comparison was interrupted, and returns the new report.
+    /// Call it while the primary still accepts writes.
+    pub async fn restart_if_lost(&mut self, context: &Context<'_>) -> Option<Report> {
+        match &self.0 {
+            Ok(task) if task.handle.is_finished() => {}
+            Err(Lost::Interrupted) => {}
+            _ => return None,
         }
         info!("comparing all keys again before the writers are stopped");
         let Context { pair, scope, encryption, procedure, .. } = context;
-        match Box::pin(compare_values(pair, scope, encryption, procedure.readiness.timeout)).await {
-            Ok((_, base)) => *self = Self::start(context, base),
-            Err(error) => warn!(%error, "the comparison failed; the step compare repeats it"),
-        }
+        let (report, base) = Box::pin(compare_values(pair, scope, encryption, procedure.readiness.timeout))
+            .await
+            .inspect_err(|error| warn!(%error, "the comparison failed; the step compare repeats it"))
+            .ok()?;
+        *self = Self::start(context, base);
+        Some(report)
     }
 
     /// Returns the result at the current checkpoint.

@@ -104,7 +104,7 @@ impl Pair {
             let report = comparison.report(ComparedAt { moments, ..moment.compared_at(known.changed, began) });
             let is_whole = report.unproved == 0 && standing.others().len() < FOLLOWED_MAX;
             let base = lost_if(moment.basis != Basis::Checkpoint, "no synchronizer was streaming")
-                .and(lost_if(moments > 1, "a compaction or a copy interrupted the previous comparison"))
+                .and(if moments > 1 { Err(Lost::Interrupted) } else { Ok(()) })
                 .and(lost_if(!is_whole, "too many keys differ, wait or are filtered"))
                 .map(|()| Base { standing, moment, known, deep: options.deep });
             return Ok((report, base));

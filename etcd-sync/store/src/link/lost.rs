@@ -16,6 +16,9 @@ pub enum Lost {
     /// The clusters cannot be compared at present.
     #[error(transparent)]
     Check(#[from] CheckError),
+    /// The comparison spans several moments. Another one can succeed.
+    #[error("{INTERRUPTED}")]
+    Interrupted,
     /// The changes are inconclusive.
     #[error("{0}")]
     Unclear(&'static str),
@@ -31,11 +34,13 @@ impl Lost {
             Lost::Check(CheckError::OtherScope) => "the scope changed",
             Lost::Check(CheckError::OtherPrimary { .. } | CheckError::OtherHistory) => "the primary's history changed",
             Lost::Check(_) => "the checkpoint could not be used",
+            Lost::Interrupted => INTERRUPTED,
             Lost::Unclear(why) => why,
         }
     }
 }
 
+const INTERRUPTED: &str = "a compaction or a copy interrupted the previous comparison";
 pub(super) const COMPACTED: &str = "a needed revision was compacted";
 
 pub(super) fn lost_if(is_so: bool, why: &'static str) -> Result<(), Lost> {

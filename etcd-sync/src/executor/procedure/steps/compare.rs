@@ -42,6 +42,23 @@ pub async fn compare(
     Ok(judge(&report, accepted, &method))
 }
 
+/// Ends a step that precedes the write pause. If a lost comparison is repeated and finds a difference, the step fails, which spares
+/// the users a pause that would lead to no promotion.
+pub async fn refresh_comparison(
+    context: &Context<'_>,
+    accepted: Option<u64>,
+    incremental: &mut IncrementalComparison,
+    outcome: Outcome,
+) -> Outcome {
+    if !matches!(outcome, Outcome::Failed(_))
+        && let Some(report) = incremental.restart_if_lost(context).await
+        && let failed @ Outcome::Failed(_) = judge(&report, accepted, "the preflight's comparison was repeated")
+    {
+        return failed;
+    }
+    outcome
+}
+
 /// The revisions that were compared.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Proved {

@@ -19,7 +19,7 @@ use super::journal::Journal;
 use super::{Context, Steps};
 
 use activate::activate;
-pub use compare::compare;
+pub use compare::{compare, refresh_comparison};
 pub use demote::{EarlierMark, clear_demoted, demoted_by, mark_primary_demoted};
 pub use dns::inside;
 use dns::{dns_inside, dns_switch, dns_verify};

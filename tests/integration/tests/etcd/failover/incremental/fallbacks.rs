@@ -86,11 +86,23 @@ async fn a_watch_that_breaks_at_the_prompt_is_replaced_before_the_writers_stop()
     let switchover = Switchover::at_prompt(&link, &[]).await?;
     link.primary.kill_all()?;
     switchover.await_fallback().await?;
-    link.standby.delete(&config_keys(1)[0]).await?;
     link.primary.restart_all().await?;
     let switchover = switchover.confirm().await?;
+    link.standby.delete(&config_keys(1)[0]).await?;
     skip_changes(&link).await?;
     switchover.finish("standby", &["1 keys are missing", INCREMENTAL]).await
+}
+
+#[tokio::test]
+async fn a_key_lost_while_no_watch_ran_ends_the_run_before_the_writers_stop() -> Result<()> {
+    let (link, daemon) = caught_up().await?;
+    freeze(&link, &daemon).await?;
+    let switchover = Switchover::at_prompt(&link, &[]).await?;
+    link.primary.kill_all()?;
+    switchover.await_fallback().await?;
+    link.standby.delete(&config_keys(1)[0]).await?;
+    link.primary.restart_all().await?;
+    switchover.confirm_and_fail_preflight("1 keys are missing").await
 }
 
 /// Checks that `event` causes a full comparison for this `reason`, whose `result` prevents the promotion.

@@ -45,6 +45,19 @@ impl<'a> Switchover<'a> {
         Ok(self)
     }
 
+    /// Confirms the plan, and checks that the run ends without touching the primary.
+    pub async fn confirm_and_fail_preflight(mut self, expected: &str) -> Result<()> {
+        self.terminal.type_line("switchover")?;
+        let (_, shown) = self.terminal.wait(PATIENCE).await?;
+        let run = journal(self.link).await?.pop().context("the journal is empty")?;
+        ensure!(
+            matches!(run.outcome(Step::Preflight), Some(Outcome::Failed(what)) if what.contains(expected)),
+            "{shown}"
+        );
+        ensure!(run.last(Step::MarkPrimaryDemoted).is_none(), "{shown}");
+        Ok(())
+    }
+
     pub async fn await_fallback(&self) -> Result<()> {
         self.terminal.wait_for("changes cannot be followed", PATIENCE).await
     }
