@@ -337,7 +337,10 @@ impl Copying {
     }
 
     fn read_ahead(&mut self, shared: &mut Shared) {
-        if self.reading == Reading::Standby || self.release_due {
+        // No family is released while the watch is behind, but a full overlay still moves the requested pages into the buffer.
+        let is_overfull =
+            self.settled < self.newest_page && self.families.bytes() / 3 > shared.ctx.config.buffered_bytes_max / 2;
+        if self.reading == Reading::Standby || self.release_due || is_overfull {
             self.walk.pause();
         } else {
             self.walk.resume();
