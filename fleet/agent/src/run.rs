@@ -19,7 +19,7 @@ use futures_util::future::{FutureExt, try_join, try_join4};
 use tokio::sync::watch;
 
 use crate::context::Session;
-use crate::parent::{Connection, ParentArgs, Reporter};
+use crate::parent::{Connection, ParentArgs, Reporter, publish_failures};
 use crate::status::StatusArgs;
 use crate::storage::Storage;
 use crate::{deploy, exports, link, status, tunnel};
@@ -81,14 +81,17 @@ pub async fn run(args: RunArgs) -> Result<()> {
 }
 
 async fn as_leader(args: &RunArgs, gates: Gates, child: &Cluster) -> Result<()> {
-    let storage = Storage::new(child.clone(), &args.election.leader_elect_resource_namespace);
+    let namespace = &args.election.leader_elect_resource_namespace;
+    let storage = Storage::new(child.clone(), namespace);
     let (identity, credentials) = storage.load().await;
     let (statuses, latest) = watch::channel(None);
     let reporter = Reporter::new(&args.status, latest, args.status.api_server(child)?);
     let sessions = reporter.sessions();
+    let failures = watch::Sender::new(None);
     tokio::select! {
+        () = publish_failures(child, namespace, identity.cluster_id.clone(), failures.subscribe()) => Ok(()),
         () = status::collect(&args.status, gates, child, statuses) => Ok(()),
-        () = Connection::new(&args.parent, storage, identity, credentials, reporter).run() => Ok(()),
+        () = Connection::new(&args.parent, storage, identity, credentials, reporter).run(failures) => Ok(()),
         result = follow_sessions(args, gates, child, sessions) => result,
     }
 }

@@ -19,6 +19,11 @@ impl StateLog {
         }
     }
 
+    /// The text of the failure that no success has ended.
+    pub fn current(&self) -> Option<&str> {
+        self.0.as_deref()
+    }
+
     /// Records a success, and returns whether it ends a failure.
     pub fn success(&mut self) -> bool {
         self.0.take().is_some()

@@ -14,6 +14,7 @@ rules:
   - {apiGroups: [""], resources: [secrets], resourceNames: [etcd-sync-agent-key, parent-cluster], verbs: [get, patch]}
   - {apiGroups: [""], resources: [secrets], resourceNames: [clusternet-agent-cluster-registration], verbs: [get]}
   - {apiGroups: [""], resources: [serviceaccounts/token], resourceNames: [etcd-sync-deployer], verbs: [create]}
+  - {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}
 {{ include "fleet.role" (merge (dict "name" $name "namespace" "kube-system") $agent) }}
 rules:
   # The flags of the control plane's pods have the cluster's address ranges.

@@ -1,12 +1,13 @@
 //! The loop that keeps the agent registered.
 
-use std::mem::discriminant;
+use std::mem::{discriminant, replace};
 use std::time::{Duration, Instant};
 
 use common_runtime::pem;
 use common_runtime::retry::Backoff;
 use etcd_sync_fleet_api::StateLog;
 use kube::Client;
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::info;
 
@@ -46,8 +47,11 @@ impl<'a> Connection<'a> {
         Connection { args, storage, identity, reporter, settings, credentials, settings_log, renewal_log }
     }
 
-    /// Registers and sends heartbeats. Never returns.
-    pub async fn run(mut self) {
+    /// Registers and sends heartbeats, and keeps the current failure in `failures`. Never returns.
+    pub async fn run(mut self, failures: watch::Sender<Option<String>>) {
+        let share = |log: &StateLog| {
+            failures.send_if_modified(|shared| replace(shared, log.current().map(str::to_owned)) != *shared);
+        };
         let (mut log, mut storage_log) = (StateLog::default(), StateLog::default());
         let (mut saved, mut open, mut retry) = (self.credentials.clone(), None, None);
         loop {
@@ -65,11 +69,13 @@ impl<'a> Connection<'a> {
                 if log.success() {
                     info!("the parent accepts heartbeats");
                 }
+                share(&log);
                 retry = None;
                 self.reporter.due(started).await;
                 continue;
             };
             log.failure(&failure);
+            share(&log);
             let (kind, max) = (
                 discriminant(&failure),
                 if matches!(failure, Failure::Refused(_)) { RETRY_REFUSED } else { RETRY_UNREACHABLE },

@@ -3,10 +3,12 @@
 mod args;
 mod client;
 mod connection;
+mod events;
 mod register;
 mod report;
 mod trust;
 
 pub use args::ParentArgs;
 pub use connection::Connection;
+pub use events::publish_failures;
 pub use report::Reporter;

@@ -30,6 +30,11 @@ pub async fn only_pinned_authorities_are_accepted(parent: &Parent, agent: &mut P
         restart_until(agent, args, "TLS error").await?;
         assert_eq!(count(agent, REGISTERED), 0, "{}", agent.tail());
     }
+    let has_event = || async {
+        let events = parent.api().need("/api/v1/namespaces/clusternet-system/events").await?.to_string();
+        Ok((!events.contains("TLS error")).then_some(events))
+    };
+    agent.await_until("an Event in the child names the failure", has_event).await?;
     let secret = "/api/v1/namespaces/clusternet-system/secrets/clusternet-agent-cluster-registration";
     parent.api().patch(secret, &json!({"stringData": {"caHash": format!("{wrong_hash}, {hash}\n")}})).await?;
     restart_until(agent, &[], REGISTERED).await?;

@@ -1,0 +1,48 @@
+//! Publishes the failures to reach the parent as Events in the child. The parent cannot show them.
+
+use std::time::Duration;
+
+use common_kube::Cluster;
+use etcd_sync_fleet_api::StateLog;
+use etcd_sync_fleet_core::names;
+use k8s_openapi::api::core::v1::ObjectReference;
+use kube::runtime::events::{Event, EventType, Recorder};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+/// The API server's limit.
+const NOTE_BYTES_MAX: usize = 1_024;
+/// The shortest time between two Events.
+const PAUSE: Duration = Duration::from_secs(10);
+/// An Event expires after an hour by default, so a lasting failure is published again.
+const REPEAT_INTERVAL: Duration = Duration::from_mins(30);
+
+/// Publishes each failure on the agent's Lease, whose UID is the cluster's ID. Returns when the sender is dropped.
+pub async fn publish_failures(
+    child: &Cluster,
+    namespace: &str,
+    cluster_id: String,
+    mut failures: watch::Receiver<Option<String>>,
+) {
+    let lease = ObjectReference {
+        api_version: Some("coordination.k8s.io/v1".into()),
+        kind: Some("Lease".into()),
+        namespace: Some(namespace.into()),
+        name: Some(names::AGENT_LEASE.into()),
+        uid: Some(cluster_id),
+        ..ObjectReference::default()
+    };
+    let mut log = StateLog::default();
+    while !matches!(timeout(REPEAT_INTERVAL, failures.changed()).await, Ok(Err(_))) {
+        let Some(mut note) = failures.borrow_and_update().clone() else { continue };
+        note.truncate(note.floor_char_boundary(NOTE_BYTES_MAX));
+        let (reason, action) = ("NotConnected".to_owned(), "Connect".to_owned());
+        let event = Event { type_: EventType::Warning, reason, note: Some(note), action, secondary: None };
+        // One recorder would merge Events with different notes into a series.
+        let recorder = Recorder::new(child.client(), "etcd-sync-agent".into());
+        if log.record(child.request("publish an Event", recorder.publish(&event, &lease)).await).is_none() {
+            failures.mark_changed();
+        }
+        sleep(PAUSE).await;
+    }
+}
