@@ -5,6 +5,7 @@ use std::time::Duration;
 use common_kube::role::{self, Observation};
 use etcd_sync_fleet_api::{StateLog, flags};
 use k8s_openapi::jiff::Timestamp;
+use kube::Client;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::info;
@@ -54,6 +55,18 @@ impl RoleArgs {
         let is_pair = self.role_from.map_or(is_implied, |source| source == RoleFrom::Configmap);
         is_pair.then(|| self.role_namespace.as_deref().unwrap_or(NAMESPACES[0]))
     }
+
+    /// The namespace from the flags, or else the usual one with the newest role. A catalog that moves leaves its ConfigMap behind.
+    pub async fn find_namespace(&self, parent: &Client) -> Result<Option<&str>, common_kube::Error> {
+        if self.namespace().is_some() || self.role_from.is_some() {
+            return Ok(self.namespace());
+        }
+        let mut newest = None;
+        for namespace in NAMESPACES {
+            newest = newest.max(read(parent, namespace).await?.map(|seen| (seen.observed_at, namespace)));
+        }
+        Ok(newest.map(|(_, namespace)| namespace))
+    }
 }
 
 /// Finds out whether the cluster is part of a pair, and returns the future that keeps [`Hub::writable`] current and never ends.
@@ -85,22 +98,20 @@ pub fn describe(seen: Option<&Observation>, namespace: &str) -> Result<String, S
 
 /// Returns the namespace of the role ConfigMap, or allows writes if there is none. Only the catalog of a pair publishes one.
 async fn detect<'a>(hub: &Hub, args: &'a RoleArgs) -> Result<Option<&'a str>, common_kube::Error> {
-    if let Some(namespace) = args.namespace() {
-        return Ok(Some(namespace));
-    }
-    for namespace in NAMESPACES.into_iter().filter(|_| args.role_from.is_none()) {
-        if read(hub, namespace).await?.is_some() {
+    let found = args.find_namespace(&hub.client).await?;
+    match found {
+        Some(namespace) if args.namespace().is_none() => {
             info!("found the ConfigMap {namespace}/{}; outside a pair, set --role-from=none", role::NAME);
-            return Ok(Some(namespace));
         }
+        Some(_) => {}
+        None => _ = hub.writable.send_if_modified(|writable| !std::mem::replace(writable, true)),
     }
-    hub.writable.send_if_modified(|writable| !std::mem::replace(writable, true));
-    Ok(None)
+    Ok(found)
 }
 
-async fn read(hub: &Hub, namespace: &str) -> Result<Option<Observation>, common_kube::Error> {
+async fn read(parent: &Client, namespace: &str) -> Result<Option<Observation>, common_kube::Error> {
     let what = format!("read the ConfigMap {namespace}/{}", role::NAME);
-    common_kube::request("parent", &what, role::read(hub.client.clone(), namespace)).await
+    common_kube::request("parent", &what, role::read(parent.clone(), namespace)).await
 }
 
 async fn follow(hub: &Hub, namespace: &str) {
@@ -108,7 +119,7 @@ async fn follow(hub: &Hub, namespace: &str) {
     let poll = async {
         let mut log = StateLog::default();
         loop {
-            if let Some(seen) = log.record(read(hub, namespace).await) {
+            if let Some(seen) = log.record(read(&hub.client, namespace).await) {
                 sender.send_replace(seen);
             }
             sleep(READ_INTERVAL).await;

@@ -200,7 +200,7 @@ async fn registration_tokens(parent: &Cluster, namespace: &str) -> Result<Vec<St
 }
 
 async fn published_role(parent: &Cluster, args: &RoleArgs) -> Result<Finding> {
-    let Some(namespace) = args.namespace() else {
+    let Some(namespace) = args.find_namespace(&parent.client()).await? else {
         let found =
             get(parent, &format!("/api/v1/configmaps?fieldSelector=metadata.name%3D{}", common_kube::role::NAME))
                 .await?;

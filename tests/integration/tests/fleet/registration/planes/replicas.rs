@@ -80,8 +80,17 @@ async fn a_pair_is_detected_without_flags(parent: &Parent) -> Result<()> {
     parent.site.create_missing(&[objects::namespace("cpaas-system"), config_map.clone()]).await?;
     let log = &parent.hub.process;
     log.wait_line("\"standby\"; writing only cluster-local objects", PATIENCE).await?;
+    let mut leftover = objects::config_map("clusterpedia-system", "etcd-sync-role", &[]);
+    leftover["data"] = json!({"role": "primary", "observedAt": Timestamp::UNIX_EPOCH});
+    parent.site.create_missing(&[objects::namespace("clusterpedia-system"), leftover.clone()]).await?;
+    let current = parent.site.hub_command(&["check"]).await?;
+    assert!(current.says("role is \"standby\""), "{current:?}");
+
     let mark = log.mark();
     parent.api().delete(&path(&config_map)?).await?;
+    let stale = parent.site.hub_command(&["check"]).await?;
+    assert!(stale.code == Some(1) && stale.says("is stale"), "{stale:?}");
+    parent.api().delete(&path(&leftover)?).await?;
     assert!(log.wait_line_from(mark, "is missing", PATIENCE).await?.contains("only cluster-local objects"));
     Ok(())
 }
