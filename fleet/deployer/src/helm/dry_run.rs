@@ -22,7 +22,8 @@ pub(super) async fn check(child: &Child, spec: &HelmReleaseSpec, output: Vec<u8>
     let feeds = Vec::from_iter(release.objects().map(|object| Feed::of(&object)));
     let resources = Resources::discover(child, &feeds).await?;
     for (feed, mut object) in feeds.into_iter().zip(release.objects()) {
-        let may_get_new_schema = (has_hook && feed.group().contains('.')) || crds.iter().any(|crd| defines(crd, &feed));
+        let may_get_new_schema =
+            (has_hook && may_be_custom(feed.group())) || crds.iter().any(|crd| defines(crd, &feed));
         let Some(path) = path(&resources, &feed, spec).filter(|_| !may_get_new_schema) else { continue };
         add_ownership(&mut object, spec);
         let what = format!("apply {feed}");
@@ -35,6 +36,11 @@ pub(super) async fn check(child: &Child, spec: &HelmReleaseSpec, output: Vec<u8>
         }
     }
     Ok(())
+}
+
+/// Whether a CRD can define the group. Some groups under `k8s.io` come from CRDs, so only the usual built-in ones are known.
+fn may_be_custom(group: &str) -> bool {
+    group.contains('.') && !matches!(group, "rbac.authorization.k8s.io" | "networking.k8s.io")
 }
 
 #[derive(Default, Deserialize)]
