@@ -12,6 +12,7 @@ use crate::error::{Error, Result};
 use crate::generic;
 use crate::helm::{Helm, Operation, Storage};
 use crate::parent::Parent;
+use crate::slots::Slot;
 
 /// Installs, upgrades or uninstalls a release, and reports the outcome. The chart's notes are omitted, as they can show values.
 pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm, name: &str) -> Result<()> {
@@ -76,7 +77,7 @@ async fn deploy(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRelea
     if history.0.is_empty() && spec.options.create_namespace {
         generic::await_namespace(parent, child, &spec.options.target_namespace).await?;
     }
-    let (login, slot) = (parent.login(&spec.options).await?, helm.slot(&release.metadata, &spec.options).await?);
+    let (login, slot) = (parent.login(&spec.options).await?, await_slot(parent, helm, release).await?);
     Operation::new(helm, child, spec)?.deploy(slot, &parent.namespace, login).await?;
     let changed = || Error::Failed("another program changed the release during its deployment".into());
     storage.history().await?.deployed(&wanted).cloned().ok_or_else(changed)
@@ -91,8 +92,19 @@ async fn uninstall(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRe
     if history.0.is_empty() || history.is_foreign(&parent.namespace) || first_user(parent, release).await?.is_some() {
         return Ok(());
     }
-    let _slot = helm.slot(&release.metadata, &release.spec.options).await?;
+    let _slot = await_slot(parent, helm, release).await?;
+    // Another HelmRelease may have claimed the release during the wait.
+    if first_user(parent, release).await?.is_some() {
+        return Ok(());
+    }
     Operation::new(helm, child, &release.spec)?.uninstall().await
+}
+
+/// Waits for a Helm slot. That can take minutes, so the work is postponed if the user has changed the request since.
+async fn await_slot<'a>(parent: &Parent, helm: &'a Helm, release: &HelmRelease) -> Result<Slot<'a>> {
+    let slot = helm.slot(&release.metadata, &release.spec.options).await?;
+    let current = parent.get::<HelmRelease>(&release.name_any()).await?;
+    current.is_some_and(|current| current.spec == release.spec).then_some(slot).ok_or(Error::Postponed)
 }
 
 /// The oldest HelmRelease that wants the same release in the child.

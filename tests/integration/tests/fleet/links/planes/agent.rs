@@ -80,7 +80,8 @@ impl Agent<'_> {
             Daemon::start(&[wrong_primary.flags(Side::Primary), pair.standby.flags(Side::Standby)].concat(), &[])?;
         self.await_state("Paused", 1).await?;
         pair.primary.put(b"/registry/configmaps/apps/payroll", b"1").await?;
-        self.await_status(json!({"verdict": "NotConsistent", "missed": 1, "surplus": 0, "lagRevisions": 1, "rank": 0})).await?;
+        self.await_status(json!({"verdict": "NotConsistent", "missed": 1, "surplus": 0, "lagRevisions": 1, "rank": 0}))
+            .await?;
         self.await_state("NotConsistent", 1).await?;
         let has_reason = || async {
             let link = self.parent.site.api().need(self.path).await?.to_string();

@@ -1,16 +1,17 @@
 //! The limits of `helm` processes, and children that report bad settings.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use etcd_sync_harness::exact::PATIENCE;
 use etcd_sync_harness::fleet::NAMESPACE;
 use etcd_sync_harness::kube::{objects, path};
-use futures_util::future::select_all;
+use futures_util::future::{select_all, try_join_all};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::TcpListener;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::fixture::Fixture;
 
@@ -114,6 +115,39 @@ pub async fn processes(it: &Fixture) -> Result<()> {
     drop(requests);
     while next_request().await?.0 != wanted {}
     it.parent.hub.stop().await
+}
+
+/// An uninstallation that is taken back while it waits for a slot never runs.
+pub async fn withdrawal_in_the_queue(it: &Fixture) -> Result<()> {
+    let (url, token) = (it.parent.site.url(), it.api().token(NAMESPACE, "etcd-sync-deployer").await?);
+    let mut kept = it.release("withdrawn", json!({}));
+    kept["metadata"]["namespace"] = json!(add_cluster(it, 20, &url, &token).await?);
+    it.deploy(&kept, "deployed", "").await?;
+    let before = it.read("configmaps", "withdrawn").await?;
+
+    // Helm is never interrupted in a hook, so these keep all of the chart's slots.
+    let holders = try_join_all((21..28).map(async |number| {
+        let (namespace, mut release) = (add_cluster(it, number, &url, &token).await?, it.release("held", json!({})));
+        let mut hold = it.config_map("hold", "pre-install");
+        hold["metadata"]["namespace"] = json!(namespace);
+        it.put(&hold).await?;
+        (release["metadata"]["namespace"], release["spec"]["targetNamespace"]) = (json!(namespace), json!(namespace));
+        it.put(&release).await?;
+        it.child.await_object(&format!("/apis/batch/v1/namespaces/{namespace}/jobs/hold"), Value::is_object).await?;
+        anyhow::Ok(namespace)
+    }))
+    .await?;
+    it.api().patch(&path(&kept)?, &json!({"spec": {"uninstall": true}})).await?;
+    // The hub shows no sign of having read the request.
+    sleep(Duration::from_secs(2)).await;
+    it.api().patch(&path(&kept)?, &json!({"spec": {"uninstall": false}})).await?;
+    for name in holders {
+        let status = format!("/apis/clusters.clusternet.io/v1beta1/namespaces/{name}/managedclusters/{name}/status");
+        it.api().patch(&status, &json!({"status": {"appPusher": false}})).await?;
+    }
+    it.deploy(&kept, "deployed", "").await?;
+    assert!(before.is_object() && it.read("configmaps", "withdrawn").await? == before);
+    Ok(())
 }
 
 /// Registers the control plane as another child in Push mode, without an agent. Returns the dedicated namespace.
