@@ -41,6 +41,12 @@ struct Valid {
     resources: Resources,
 }
 
+impl Valid {
+    fn has_watches_of(&self, other: &Valid) -> bool {
+        self.resources.all().map(Arc::as_ptr).eq(other.resources.all().map(Arc::as_ptr))
+    }
+}
+
 impl Generation {
     /// The first reconciliation validates the policy.
     pub fn new(object: Arc<Object>) -> Generation {
@@ -59,7 +65,12 @@ impl Generation {
         if self.retry_at.take_if(|at| *at <= Instant::now()).is_some() {
             self.reconciler.retry();
             if self.needs_discovery() {
-                (self.valid, self.reconciler) = (self.validate(watches, policies).await, Reconciler::default());
+                let valid = self.validate(watches, policies).await;
+                // The renderings stay valid as long as the watches do.
+                if !matches!((&self.valid, &valid), (Ok(old), Ok(new)) if old.has_watches_of(new)) {
+                    self.reconciler = Reconciler::default();
+                }
+                self.valid = valid;
             }
         }
         if self.pass(policies).await {
