@@ -31,7 +31,7 @@ pub async fn measure(args: &Args, real_objects: &Items) -> Result<Section> {
     let mut section = Section::new("etcd 3.7 with RangeStream");
     let modes = [args.clone(), args.with_env("ETCD_SYNC_RANGE_STREAM", "off")];
     let turns = || (0..args.rounds).flat_map(|_| modes.iter().enumerate());
-    let [mut copies, mut checks, mut deep_checks, mut far_copies] = <[Rounds; 4]>::default();
+    let [mut copies, mut deep_checks, mut far_copies] = <[Rounds; 3]>::default();
 
     let keys = args.keys_or(KEYS);
     let mut pair = Pair::start(etcd_3_7(), data::with_namespaces(keys, VALUE_BYTES, Layout::USUAL)).await?;
@@ -42,8 +42,7 @@ pub async fn measure(args: &Args, real_objects: &Items) -> Result<Section> {
     }
     let daemon = pair.synchronize(args).await?;
     for (mode, args) in turns() {
-        checks[mode].push(check(args, &pair.link, &[]).await?);
-        deep_checks[mode].push(check(args, &pair.link, &["--deep"]).await?);
+        deep_checks[mode].push(deep_check(args, &pair.link).await?);
     }
     drop((daemon, pair));
 
@@ -58,7 +57,6 @@ pub async fn measure(args: &Args, real_objects: &Items) -> Result<Section> {
     let keys = thousands(keys as f64);
     add(&mut section, &format!("First sync of {keys} keys"), copies);
     add(&mut section, "First sync over the slow link under load", far_copies);
-    add(&mut section, &format!("`check` of {keys} keys"), checks);
     add(&mut section, &format!("`check --deep` of {keys} keys"), deep_checks);
     Ok(section)
 }
@@ -78,11 +76,11 @@ fn add(section: &mut Section, label: &str, rounds: Rounds) {
         .detail();
 }
 
-/// Measures `etcd-sync check`, which must find no difference.
-async fn check(args: &Args, link: &Link, flags: &[&str]) -> Result<Run> {
+/// Measures `etcd-sync check --deep`, which must find no difference.
+async fn deep_check(args: &Args, link: &Link) -> Result<Run> {
     let mut command = Command::new(tools::etcd_sync()?);
     command.env_clear().envs(args.env.iter().copied()).stdin(Stdio::null()).stdout(Stdio::null());
-    command.args(["check", "--timeout=10m"]).args(link.flags(flags));
+    command.args(["check", "--timeout=10m"]).args(link.flags(&["--deep"]));
     let (mut run, used) = timed(&link.primary, &link.standby, std::process::id(), last_usage(command)).await?;
     (run.cpu[2], run.rss_bytes) = (used.cpu.as_secs_f64(), used.rss_bytes);
     Ok(run)
