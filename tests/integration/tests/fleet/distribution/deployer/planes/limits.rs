@@ -127,7 +127,7 @@ pub async fn withdrawal_in_the_queue(it: &Fixture) -> Result<()> {
 
     // Helm is never interrupted in a hook, so these keep all of the chart's slots.
     let holders = try_join_all((21..28).map(async |number| {
-        let (namespace, mut release) = (add_cluster(it, number, &url, &token).await?, it.release("held", json!({})));
+        let (namespace, mut release) = (add_cluster(it, number, &url, &token).await?, it.release("hook", json!({})));
         let mut hold = it.config_map("hold", "pre-install");
         hold["metadata"]["namespace"] = json!(namespace);
         it.put(&hold).await?;
