@@ -317,10 +317,7 @@ fn closed(error: tonic::transport::Error) -> Status {
 
 async fn load(settings: &Arc<tls::Settings>) -> Result<tls::Material, Error> {
     let settings = Arc::clone(settings);
-    match tokio::task::spawn_blocking(move || settings.load()).await {
-        Ok(loaded) => loaded,
-        Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-    }
+    common_runtime::task::output(tokio::task::spawn_blocking(move || settings.load()).await).await
 }
 
 /// Makes the one connection of a channel.

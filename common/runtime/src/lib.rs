@@ -42,6 +42,7 @@ pub mod progress;
 mod restart;
 pub mod retry;
 mod shutdown;
+pub mod task;
 pub mod traces;
 
 pub use program::{EXIT_FAILURE, Program};

@@ -151,9 +151,8 @@ impl Driver<'_> {
             let handled = tokio::select! {
                 () = stop.requested() => return Outcome::Stopped,
                 () = self.leadership.lost() => return Outcome::LeadershipLost,
-                Some(answer) = answers.join_next() => match answer {
-                    Ok(answer) => self.on_answer(answer, session, &mut answers, &mut watches),
-                    Err(failed) => std::panic::resume_unwind(failed.into_panic()),
+                Some(answer) = answers.join_next() => {
+                    self.on_answer(common_runtime::task::output(answer).await, session, &mut answers, &mut watches)
                 },
                 message = next(&mut watches.primary), if session.wants(Side::Primary) && watches.preparing.primary.is_none() =>
                     self.take(Side::Primary, message, session, &mut answers, &mut watches),

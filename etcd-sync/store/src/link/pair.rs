@@ -29,7 +29,7 @@ impl Chunks<'_> {
         loop {
             self.ask();
             let Some(read) = self.reads.join_next().await else { return Ok(None) };
-            let (ask, page) = read.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()));
+            let (ask, page) = common_runtime::task::output(read).await;
             match page {
                 Ok(page) => {
                     if let Some(chunk) = self.walk.page(ask, page) {
