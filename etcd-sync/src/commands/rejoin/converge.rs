@@ -70,10 +70,7 @@ impl Synchronizer {
     /// Ends it, and hands the leadership over.
     pub async fn stop(self) -> Result<()> {
         drop(self.switch);
-        match self.task.await {
-            Ok(ended) => ended,
-            Err(panic) => std::panic::resume_unwind(panic.into_panic()),
-        }
+        common_runtime::task::output(self.task.await).await
     }
 }
 

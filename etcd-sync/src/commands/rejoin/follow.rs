@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use common_etcd::{Etcd, WatchError, WatchMessage};
 use common_runtime::retry;
+use common_runtime::task;
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_planner::saved::{FORMAT, Head, What};
 use tokio::sync::watch;
-use tokio::task::{JoinError, JoinHandle};
+use tokio::task::JoinHandle;
 use tokio::time::{Duration, timeout};
 use tracing::warn;
 
@@ -60,22 +61,15 @@ impl Follower {
         let done = tokio::select! {
             done = work => done,
             ended = &mut self.task => {
-                let error = joined(ended).err().context("the watch on the old primary ended early")?;
+                let error = task::output(ended).await.err().context("the watch on the old primary ended early")?;
                 return Err(error.context("new writes to the old primary cannot be saved, so the copy was stopped"));
             }
         };
         self.until.send_replace(end().await?);
         match timeout(END_LIMIT, &mut self.task).await {
-            Ok(ended) => Ok((done, joined(ended)?)),
+            Ok(ended) => Ok((done, task::output(ended).await?)),
             Err(_) => bail!("the old primary does not respond, so writes to it during the rejoin may not be saved"),
         }
-    }
-}
-
-fn joined<T>(ended: Result<Result<T>, JoinError>) -> Result<T> {
-    match ended {
-        Ok(told) => told,
-        Err(panic) => std::panic::resume_unwind(panic.into_panic()),
     }
 }
 
