@@ -2,6 +2,7 @@
 
 pub mod apps;
 pub mod cluster;
+mod events;
 pub mod flags;
 pub mod key;
 pub mod link;
@@ -14,6 +15,7 @@ pub mod url;
 mod watch_backoff;
 
 pub use cluster::ManagedCluster;
+pub use events::publish_event;
 pub use flags::Gates;
 pub use request::ClusterRegistrationRequest;
 pub use state_log::StateLog;

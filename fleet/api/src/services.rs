@@ -12,7 +12,7 @@ use futures_util::{Stream, StreamExt};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ApiResource, DynamicObject, ListMeta, ListParams, Patch};
 use kube::core::Request;
-use kube::runtime::events::{Event, EventType, Recorder};
+use kube::runtime::events::{Event, EventType};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource};
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -183,9 +183,9 @@ impl Collection {
                 action: "Reconcile".to_owned(),
                 secondary: None,
             };
-            let (recorder, reference) =
-                (Recorder::new(self.client.clone(), FIELD_MANAGER.into()), written.object_ref(&self.resource));
-            common_kube::request(self.cluster, "publish an event", recorder.publish(&event, &reference)).await?;
+            let reference = written.object_ref(&self.resource);
+            let publishing = crate::publish_event(self.client.clone(), FIELD_MANAGER, &reference, event);
+            common_kube::request(self.cluster, "publish an event", publishing).await?;
         }
         Ok(())
     }

@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use common_kube::Cluster;
-use etcd_sync_fleet_api::StateLog;
+use etcd_sync_fleet_api::{StateLog, publish_event};
 use etcd_sync_fleet_core::names;
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::runtime::events::{Event, EventType, Recorder};
+use kube::runtime::events::{Event, EventType};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// The API server's limit.
-const NOTE_BYTES_MAX: usize = 1_024;
 /// The shortest time between two Events.
 const PAUSE: Duration = Duration::from_secs(10);
 /// An Event expires after an hour by default, so a lasting failure is published again.
@@ -34,13 +32,11 @@ pub async fn publish_failures(
     };
     let mut log = StateLog::default();
     while !matches!(timeout(REPEAT_INTERVAL, failures.changed()).await, Ok(Err(_))) {
-        let Some(mut note) = failures.borrow_and_update().clone() else { continue };
-        note.truncate(note.floor_char_boundary(NOTE_BYTES_MAX));
+        let Some(note) = failures.borrow_and_update().clone() else { continue };
         let (reason, action) = ("NotConnected".to_owned(), "Connect".to_owned());
         let event = Event { type_: EventType::Warning, reason, note: Some(note), action, secondary: None };
-        // One recorder would merge Events with different notes into a series.
-        let recorder = Recorder::new(child.client(), "etcd-sync-agent".into());
-        if log.record(child.request("publish an Event", recorder.publish(&event, &lease)).await).is_none() {
+        let publishing = publish_event(child.client(), "etcd-sync-agent", &lease, event);
+        if log.record(child.request("publish an Event", publishing).await).is_none() {
             failures.mark_changed();
         }
         sleep(PAUSE).await;

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use common_kube::Cluster;
-use etcd_sync_fleet_api::apps;
+use etcd_sync_fleet_api::{apps, publish_event};
 use etcd_sync_fleet_core::distribution::planner::{Action, Change, Event, Kind, Plan, Stored, Subscription};
 use etcd_sync_fleet_core::names::FIELD_MANAGER;
 use futures_util::{StreamExt, stream};
@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{ObjectReference, Secret};
 use kube::Resource;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::Request;
-use kube::runtime::events::{self, EventType, Recorder};
+use kube::runtime::events::{self, EventType};
 use serde_json::json;
 use tracing::{debug, info, warn};
 
@@ -116,8 +116,8 @@ async fn publish(parent: &Cluster, object: &ObjectReference, event: &Event) {
         action: "Distribute".to_owned(),
         secondary: None,
     };
-    let recorder = Recorder::new(parent.client(), "etcd-sync-hub".into());
-    if let Err(error) = parent.request("publish an Event", recorder.publish(&event, object)).await {
+    let publishing = publish_event(parent.client(), "etcd-sync-hub", object, event);
+    if let Err(error) = parent.request("publish an Event", publishing).await {
         debug!("{error}");
     }
 }

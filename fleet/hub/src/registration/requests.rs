@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use common_kube::Cluster;
-use etcd_sync_fleet_api::ClusterRegistrationRequest as Request;
 use etcd_sync_fleet_api::request::{RequestResult, RequestStatus};
+use etcd_sync_fleet_api::{ClusterRegistrationRequest as Request, publish_event};
 use etcd_sync_fleet_core::names::CLUSTER_LOCAL_LABEL;
 use etcd_sync_fleet_core::registration::Denial;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
-use kube::runtime::events::{Event, EventType, Recorder};
+use kube::runtime::events::{Event, EventType};
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Api, Resource, ResourceExt};
 use serde_json::{Value, json};
@@ -74,8 +74,9 @@ impl Requests {
     pub async fn publish_key_change(&self, request: &Request, note: &str) -> Result<()> {
         let (reason, action) = ("KeyChanged".to_owned(), "Register".to_owned());
         let event = Event { type_: EventType::Warning, reason, note: Some(note.to_owned()), action, secondary: None };
-        let recorder = Recorder::new(self.parent.client(), "etcd-sync-hub".into());
-        Ok(self.parent.request("publish an Event", recorder.publish(&event, &request.object_ref(&()))).await?)
+        let reference = request.object_ref(&());
+        let publishing = publish_event(self.parent.client(), "etcd-sync-hub", &reference, event);
+        Ok(self.parent.request("publish an Event", publishing).await?)
     }
 
     async fn patch_status(&self, request: &Request, status: Value) -> Result<()> {
