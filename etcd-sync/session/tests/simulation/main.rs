@@ -20,6 +20,7 @@ mod pair;
 mod random;
 mod restored;
 mod saving;
+mod seeds;
 mod streams;
 mod waiting;
 mod world;
@@ -28,75 +29,19 @@ use histories::Histories;
 use links::Links;
 use world::World;
 
-/// The seeds to run: 0 to 199, or in `make soak` 1,000 from `ETCD_SYNC_SEED` on. `SIM_SEEDS` sets their number.
-fn seeds() -> std::ops::Range<u64> {
-    let number =
-        |name: &str| Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} must be a number")));
-    let is_soak = std::env::var_os("ETCD_SYNC_SOAK").is_some();
-    let (first, count) = if is_soak { (number("ETCD_SYNC_SEED").unwrap_or(0), 1_000) } else { (0, 200) };
-    first..first + number("SIM_SEEDS").unwrap_or(count)
-}
-
 #[test]
 fn any_order_of_faults_leaves_the_standby_exact() {
-    if let Ok(seed) = std::env::var("SIM_SEED") {
-        let counts = World::new(seed.parse().expect("SIM_SEED is a number")).run();
-        println!("seed {seed}: {counts}");
-        return;
-    }
-    let seeds = seeds();
-    let mut total = world::Counts::default();
-    for seed in seeds.clone() {
-        let run = std::panic::catch_unwind(|| World::new(seed).run());
-        let Ok(counts) = run else {
-            panic!("seed {seed} failed; replay: SIM_SEED={seed} cargo test -p etcd-sync-session --test simulation");
-        };
-        total += counts;
-    }
-    println!("seeds {seeds:?}: {total}");
-    total.must_have_tried_everything();
+    seeds::run("any_order_of_faults", |seed| World::new(seed).run(), world::Counts::must_have_tried_everything);
 }
 
 #[test]
 fn no_restore_loses_what_no_word_was_given_for() {
-    if let Ok(seed) = std::env::var("SIM_SEED") {
-        let counts = Histories::new(seed.parse().expect("SIM_SEED is a number")).run();
-        println!("seed {seed}: {counts}");
-        return;
-    }
-    let seeds = seeds();
-    let mut total = world::Counts::default();
-    for seed in seeds.clone() {
-        let run = std::panic::catch_unwind(|| Histories::new(seed).run());
-        let Ok(counts) = run else {
-            panic!(
-                "seed {seed} failed; replay: SIM_SEED={seed} cargo test -p etcd-sync-session --test simulation no_restore_loses"
-            );
-        };
-        total += counts;
-    }
-    println!("seeds {seeds:?} with restores: {total}");
-    histories::must_have_tried_everything(&total);
+    seeds::run("no_restore_loses", |seed| Histories::new(seed).run(), histories::must_have_tried_everything);
 }
 
 #[test]
 fn the_promotion_of_one_link_ends_all() {
-    let seeds = seeds();
-    let one = std::env::var("SIM_SEED").ok().map(|text| text.parse().expect("SIM_SEED is a number"));
-    let mut total = world::Counts::default();
-    for seed in one.map_or(seeds, |seed| seed..seed + 1) {
-        let run = std::panic::catch_unwind(|| Links::new(seed).run());
-        let Ok(counts) = run else {
-            panic!(
-                "seed {seed} failed; replay: SIM_SEED={seed} cargo test -p etcd-sync-session --test simulation the_promotion"
-            );
-        };
-        total += counts;
-    }
-    println!("two links: {total}");
-    if one.is_none() {
-        links::must_have_tried_everything(&total);
-    }
+    seeds::run("the_promotion_of_one_link", |seed| Links::new(seed).run(), links::must_have_tried_everything);
 }
 
 /// A key with an older entry in the ledger of edited keys is edited during a copy, and again before the next session.
