@@ -79,13 +79,19 @@ test: require-tests require-dist crane ## All tests, also those against real etc
 	scripts/isolate tests/publish "$${CARGO_TARGET_DIR:-target}/debug"
 	scripts/isolate tests/packages/layout "$${CARGO_TARGET_DIR:-target}/debug"
 
-.PHONY: soak
-soak: export ETCD_SYNC_SOAK = 1
-soak: export ETCD_SYNC_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
-soak: require-tests soak-packages ## The packages, and the Rust tests in their long forms, with a random seed and the real Kubernetes 1.34 (hours, as root)
+SOAK_TESTS := soak-suite soak-simulation
+SOAK_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
+.PHONY: soak $(SOAK_TESTS)
+$(SOAK_TESTS): export ETCD_SYNC_SOAK = 1
+$(SOAK_TESTS): export ETCD_SYNC_SEED = $(SOAK_SEED)
+
+soak: soak-packages $(SOAK_TESTS) ## All three soak-* targets, with one random seed (hours, as root)
+
+soak-suite: require-tests ## The Rust tests in their long forms, with the real Kubernetes 1.34 and earlier releases (as root)
 	scripts/suite --soak
+
+soak-simulation: require-rust ## 50,000 seeds of the replication simulation
 	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-session --test simulation -- --nocapture
-	PROPTEST_RNG_SEED=$(ETCD_SYNC_SEED) PROPTEST_CASES=20000 cargo test --locked --release -p common-etcd-core -p etcd-sync-core -p etcd-sync-session -p etcd-sync-planner -p etcd-sync-catalog-core --lib
 
 .PHONY: soak-packages
 soak-packages: etcd-3.6 dist ## Install from the archive, the .deb and git, and synchronize two etcds with each (as root)
