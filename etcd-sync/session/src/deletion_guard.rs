@@ -1,6 +1,6 @@
 //! How much a resync may take away without an approval.
 
-/// Losing this part of all mirrored keys needs an approval, from this number of keys on.
+/// Losing this part of all mirrored keys needs an approval, in a store of at least this many keys.
 const NEARLY_ALL_PERCENT: u64 = 90;
 const NEARLY_ALL_KEYS_MIN: u64 = 20;
 
@@ -21,8 +21,24 @@ impl DeletionGuard {
 
     /// Whether `losses` are nearly all of the `mirrored` keys. That needs an approval also in a store that is smaller than `count`.
     pub fn is_nearly_all(&self, losses: u64, mirrored: u64) -> bool {
-        losses >= NEARLY_ALL_KEYS_MIN
+        mirrored >= NEARLY_ALL_KEYS_MIN
             && losses * 100 >= mirrored * NEARLY_ALL_PERCENT
             && self.percent < NEARLY_ALL_PERCENT
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn losing_nearly_everything_needs_approval_from_twenty_keys() {
+        let guard = DeletionGuard { count: 1_000, percent: 10 };
+        for (losses, mirrored, expected) in
+            [(18, 20, true), (20, 20, true), (17, 20, false), (19, 19, false), (0, 0, false)]
+        {
+            assert_eq!(guard.is_nearly_all(losses, mirrored), expected, "{losses} of {mirrored}");
+        }
+        assert!(!DeletionGuard { percent: 90, ..guard }.is_nearly_all(20, 20));
     }
 }

@@ -250,7 +250,12 @@ async fn all_keys_of_a_plain_prefix_stay_until_it_is_accepted() -> Result<()> {
 
 #[tokio::test]
 async fn a_small_store_that_comes_back_empty_needs_approval() -> Result<()> {
-    let (link, daemon) = streaming(&objects("configmaps", "a", 31)).await?;
+    tokio::try_join!(comes_back_empty(31), comes_back_empty(20))?;
+    Ok(())
+}
+
+async fn comes_back_empty(keys: usize) -> Result<()> {
+    let (link, daemon) = streaming(&objects("configmaps", "a", keys)).await?;
     ensure!(daemon.terminate(PATIENCE).await?.success());
     link.primary.wipe().await?;
     for write in 0..40 {
@@ -259,7 +264,7 @@ async fn a_small_store_that_comes_back_empty_needs_approval() -> Result<()> {
     link.primary.compact(link.primary.revision().await?).await?;
     let daemon = link.daemon(&[])?;
     await_ready(&daemon, 503, "etcd-sync accept", PATIENCE).await?;
-    assert_eq!(count(&link, "/registry/configmaps/").await?, 31);
+    assert_eq!(count(&link, "/registry/configmaps/").await?, keys);
     Ok(())
 }
 
