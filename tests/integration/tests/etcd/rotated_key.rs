@@ -279,12 +279,21 @@ async fn a_failover_names_the_withheld_resource_and_can_accept_it() -> Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unreadable_namespace_pauses_the_whole_link() -> Result<()> {
+    pauses_the_whole_link("/registry/namespaces/team-b").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unreadable_crd_pauses_the_whole_link() -> Result<()> {
+    pauses_the_whole_link("/registry/apiextensions.k8s.io/customresourcedefinitions/widgets.example.com").await
+}
+
+async fn pauses_the_whole_link(unreadable_key: &str) -> Result<()> {
     let fixture = Fixture::start().await?;
     let link = &fixture.link;
     link.primary.put(name("old"), encrypted(1, "old")?).await?;
     let daemon = fixture.daemon()?;
     link.await_equal(PATIENCE).await?;
-    link.primary.put("/registry/namespaces/team-b", encrypted(2, "team-b")?).await?;
+    link.primary.put(unreadable_key, encrypted(2, "team-b")?).await?;
     link.primary.put("/registry/configmaps/team-b/settings", "x").await?;
     await_ready(&daemon, 503, LOCKED, PATIENCE).await?;
     ensure!(link.difference().await?.missed.len() == 2);

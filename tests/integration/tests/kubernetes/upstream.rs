@@ -87,5 +87,10 @@ async fn the_conversion_ca_of_a_crd_is_each_clusters_own() -> Result<()> {
     ensure!(standby.need(&path).await?["spec"]["conversion"] == own, "the standby's CA was overwritten");
     let report = pair.check(&["--deep"]).await?;
     ensure!(report["consistent"] == true, "{report:#}");
+    let kubeconfig = format!("--standby-kubeconfig={}", pair.standby.kubeconfig_file().display());
+    let encryption = format!("--encryption-config={}", pair.standby.encryption_file()?.display());
+    let flags = ["--dry-run", "--accept=revisions", "--stop-writers-command=true", &kubeconfig, &encryption];
+    let output = pair.link.run("switchover", &flags).await?;
+    ensure!(output.code == Some(0), "{output:?}");
     Ok(())
 }

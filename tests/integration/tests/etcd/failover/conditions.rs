@@ -67,7 +67,8 @@ async fn every_command_reads_past_a_member_that_is_cut_off() -> Result<()> {
     ];
     let outputs = futures_util::future::try_join_all(commands.map(|(name, flags)| link.run(name, flags))).await?;
     for ((name, _), output) in commands.iter().zip(outputs) {
-        ensure!(output.code != Some(2), "{name}: {output:?}");
+        // Preflight may report the member as a finding.
+        ensure!(output.code == Some(0) || *name == "preflight" && output.code == Some(1), "{name}: {output:?}");
     }
     fail_over(&link, &[]).await?;
     link.standby.kill_member(0)?;
