@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common_runtime::Shutdown;
+use common_runtime::{Shutdown, retry};
 use etcd_sync_catalog_core::feed::Source;
 use futures_util::{Stream, StreamExt};
 use kube::api::{ApiResource, DynamicObject};
@@ -112,7 +112,7 @@ fn objects(local: &kube::Client, resource: ApiResource) -> impl Stream<Item = Ob
         let update = is_update.then(|| current.clone());
         async move {
             if is_failure {
-                sleep(RETRY_PAUSE).await;
+                sleep(retry::jitter(RETRY_PAUSE)).await;
             }
             update
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use common_etcd::{Auth, Etcd, Labels, Options, TlsFiles, labels};
 use common_kube::role::{self, Observation};
+use common_runtime::retry;
 use common_text::causes;
 use etcd_sync_core::link::role::{DEMOTED, Role};
 use etcd_sync_core::link::state::ROLE;
@@ -174,7 +175,7 @@ async fn publish(local: kube::Client, namespace: &str, mut latest: watch::Receiv
         let write = role::publish(local.clone(), namespace, || latest.borrow().clone());
         match common_kube::request("local cluster", &what, write).await {
             Ok(seen) => (published, warned) = (seen.map(|seen| (seen, Instant::now())), None),
-            Err(error) if error.status() == Some(409) => sleep(READ_INTERVAL).await,
+            Err(error) if error.status() == Some(409) => sleep(retry::jitter(READ_INTERVAL)).await,
             Err(error) => {
                 let text = error.to_string();
                 if warned.replace(text.clone()).as_ref() != Some(&text) {
@@ -182,7 +183,7 @@ async fn publish(local: kube::Client, namespace: &str, mut latest: watch::Receiv
                 }
                 // The write may have been applied.
                 published = None;
-                sleep(RETRY_PAUSE).await;
+                sleep(retry::jitter(RETRY_PAUSE)).await;
             }
         }
     }

@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use common_runtime::retry;
 use sqlx::sqlite::{SqliteConnectOptions, SqlitePoolOptions};
 use sqlx::{ConnectOptions, Connection, SqlitePool};
 
@@ -37,7 +38,7 @@ pub(super) async fn writer(path: &Path) -> Result<SqlitePool, Error> {
         match initialize(&pool).await {
             // SQLite does not wait for this lock, which another process holds while it initializes the same file.
             Err(error) if code(&error) == SQLITE_BUSY && Instant::now() < deadline => {
-                tokio::time::sleep(Duration::from_millis(20)).await;
+                tokio::time::sleep(retry::jitter(Duration::from_millis(20))).await;
             }
             result => return Ok(result.map(|()| pool)?),
         }
