@@ -88,8 +88,7 @@ async fn the_conversion_ca_of_a_crd_is_each_clusters_own() -> Result<()> {
     let report = pair.check(&["--deep"]).await?;
     ensure!(report["consistent"] == true, "{report:#}");
     let kubeconfig = format!("--standby-kubeconfig={}", pair.standby.kubeconfig_file().display());
-    let encryption = format!("--encryption-config={}", pair.standby.encryption_file()?.display());
-    let flags = ["--dry-run", "--accept=revisions", "--stop-writers-command=true", &kubeconfig, &encryption];
+    let flags = ["--dry-run", "--accept=revisions", "--stop-writers-command=true", &kubeconfig];
     let output = pair.link.run("switchover", &flags).await?;
     ensure!(output.code == Some(0), "{output:?}");
     Ok(())
