@@ -125,6 +125,12 @@ impl Site {
                         if row.kind == "PersistentVolumeClaim" && live["status"] == json!({"phase": "Pending"}) {
                             live["status"] = json!({});
                         }
+                        // From the same stored bytes, 1.34 returns `devices: null` and 1.36 omits the field.
+                        if row.kind == "ResourceSlice"
+                            && let Some(spec) = live["spec"].as_object_mut()
+                        {
+                            spec.retain(|name, value| name != "devices" || !value.is_null());
+                        }
                         failures.extend(differences(&decoded, live)?.iter().map(|found| format!("{key}: {found}")));
                         self.compare_definition(&decoded).await?;
                         compared.insert(row.resource.clone());
