@@ -88,7 +88,7 @@ impl Repair {
         let Self { standby, keys, scope, encryption } = self;
         let history = History { standby, keys, scope, encryption };
         let known = damaged_keys(standby, keys).await?;
-        let Followed { trail, head, is_complete } = history.follow().await?;
+        let Followed { trail, head, is_complete, .. } = history.follow().await?;
         info!("replication is not running; repairing changes made on the standby from its own history");
         let mut work = Work {
             history,

@@ -18,9 +18,12 @@ use etcd_sync_planner::damage::{Damaged, Known, Trail};
 use etcd_sync_store::link::record::{Record, damaged_keys};
 use futures_util::FutureExt;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
+use tokio::time::{Instant, timeout};
 
 /// A standby that does not tell its history so long is not asked further.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// A failed read that took longer is not repeated, because it could block the standby again.
+const SLOW_READ: Duration = Duration::from_secs(5);
 /// Revisions looked at, the newest ones: an etcd that nobody compacts has all of them.
 const REVISIONS_MAX: Revision = 100_000;
 /// Keys looked at at once.
@@ -39,12 +42,48 @@ pub struct Found {
 /// # Errors
 /// Why the standby cannot be read.
 pub async fn damaged(standby: &Etcd, keys: &StateKeys, scope: &Scope, encryption: &Encryption) -> Result<Found> {
-    let history = History { standby, keys, scope, encryption };
-    let Ok(followed) = tokio::time::timeout(PATIENCE, history.follow()).await else {
-        bail!("the standby's history could not be read within {PATIENCE:?}");
-    };
-    let Followed { mut trail, is_complete, .. } = followed?;
-    Ok(Found { damaged: history.judge(&mut trail).await?, is_complete })
+    Scanner::new(History { standby, keys, scope, encryption }).scan().await
+}
+
+/// Finds damaged keys repeatedly without reading the same history again. etcd blocks all writes while it loads the history for a watch.
+pub struct Scanner<'a> {
+    history: History<'a>,
+    previous: Option<Followed<'a>>,
+}
+
+impl<'a> Scanner<'a> {
+    /// A scanner that has read nothing yet.
+    pub fn new(history: History<'a>) -> Self {
+        Scanner { history, previous: None }
+    }
+
+    /// Returns all keys that are damaged now, including those of earlier scans.
+    ///
+    /// # Errors
+    /// The standby cannot be read. After a slow failure, later scans skip that part of the history and are incomplete.
+    pub async fn scan(&mut self) -> Result<Found> {
+        let (history, previous) = (&self.history, self.previous.take());
+        let (known, head) = (history.known().await?, history.head().await?);
+        let reading = async {
+            if let Some(mut followed) = previous
+                && *followed.trail.known() == known
+                && history.extend(&mut followed, head).await.is_ok()
+            {
+                return Ok(followed);
+            }
+            history.follow_to(&known, head).await
+        };
+        let began = Instant::now();
+        let followed = timeout(PATIENCE, reading)
+            .await
+            .unwrap_or_else(|_| bail!("the standby's history could not be read within {PATIENCE:?}"));
+        if followed.is_err() && began.elapsed() > SLOW_READ {
+            let trail = Trail::new(history.scope, history.keys, known);
+            self.previous = Some(Followed { trail, head, is_complete: false, base: head });
+        }
+        let followed = self.previous.insert(followed?);
+        Ok(Found { damaged: history.judge(&mut followed.trail.clone()).await?, is_complete: followed.is_complete })
+    }
 }
 
 /// The standby's own history, and what tells the copies in it.
@@ -67,6 +106,8 @@ pub struct Followed<'a> {
     pub head: Revision,
     /// See [`Found::is_complete`].
     pub is_complete: bool,
+    /// The revision before the first one that was followed.
+    base: Revision,
 }
 
 impl<'a> History<'a> {
@@ -83,16 +124,32 @@ impl<'a> History<'a> {
     /// # Errors
     /// Why the standby cannot be read.
     pub async fn follow(&self) -> Result<Followed<'a>> {
-        let known = self.known().await?;
+        self.follow_to(&self.known().await?, self.head().await?).await
+    }
+
+    /// Continues up to `head`. Fails after a compaction that removed values which the trail may refer to.
+    async fn extend(&self, followed: &mut Followed<'a>, head: Revision) -> Result<()> {
+        self.follow_from(followed.head + 1, head, &mut followed.trail).await?;
+        self.standby.read(ReadRange::single(self.keys.checkpoint.clone(), true, followed.base.max(1))).await?;
+        followed.head = head;
+        Ok(())
+    }
+
+    async fn head(&self) -> Result<Revision> {
+        Ok(self.standby.identity().await.context("the standby cannot be read")?.revision)
+    }
+
+    async fn follow_to(&self, known: &Known, head: Revision) -> Result<Followed<'a>> {
         let (judged, is_new) = (known.judged, known.seen == 0);
-        let head = self.standby.identity().await.context("the standby cannot be read")?.revision;
         // What is on record as damaged was changed before that.
         let oldest = (head - REVISIONS_MAX).max(1);
         let mut from = if known.damaged.is_empty() { oldest.max(judged + 1) } else { oldest };
         loop {
             let mut trail = Trail::new(self.scope, self.keys, known.clone());
             match self.follow_from(from, head, &mut trail).await {
-                Ok(()) => return Ok(Followed { trail, head, is_complete: is_new || from <= judged + 1 }),
+                Ok(()) => {
+                    return Ok(Followed { trail, head, is_complete: is_new || from <= judged + 1, base: from - 1 });
+                }
                 // The value before a change must still be there, too.
                 Err(WatchError::Compacted { compact_revision, .. }) => from = compact_revision.max(from) + 1,
                 Err(error) => return Err(error).context("the standby's history cannot be read"),

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 /// Follows the standby's history, and keeps for each key when others changed it first since it was right. What a synchronizer writes
 /// makes a key right again.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Trail<'a> {
     scope: &'a Scope,
     keys: &'a StateKeys,
@@ -33,7 +33,7 @@ pub struct Trail<'a> {
 }
 
 /// What is known already of others' changes.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Known {
     /// Whose a key is that was made up to this revision, the record of local keys tells.
     pub seen: Revision,
@@ -48,6 +48,11 @@ impl<'a> Trail<'a> {
     pub fn new(scope: &'a Scope, keys: &'a StateKeys, known: Known) -> Trail<'a> {
         let (touched, changed, written) = Default::default();
         Trail { scope, keys, group: Vec::new(), ours: false, revision: 0, touched, changed, written, known }
+    }
+
+    /// The state of the record that this trail started from.
+    pub fn known(&self) -> &Known {
+        &self.known
     }
 
     /// Takes the changes in their order.

@@ -7,7 +7,7 @@ use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::state::PrimaryContact;
-use etcd_sync_facts::damage::{Found, damaged};
+use etcd_sync_facts::damage::{Found, History, Scanner};
 use etcd_sync_planner::damage::{Damaged, text};
 use etcd_sync_planner::preflight::switch::{Compared, Last};
 use etcd_sync_planner::procedure::life::{Alive, Life, SERVES_NOTHING};
@@ -47,10 +47,13 @@ pub async fn run(config: Config, options: FailoverConfig) -> Result<Outcome> {
     };
     begun.run.without_platform = !context.has_platform;
     let is_promoted = steps::is_promoted(&context, &begun.run).await?;
+    let Context { pair, scope, encryption, .. } = &context;
+    let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
     let looked = match is_promoted {
         true => None,
         false => {
-            match (Judge { context: &context, options: &options, executor: &executor }).run(&mut begun.run).await {
+            let judge = Judge { context: &context, options: &options, executor: &executor };
+            match judge.run(&mut begun.run, &mut scanner).await {
                 Ok(looked) => Some(looked),
                 Err(error) => return or_refused(error, |refusal| show_refusal(&executor, &begun, refusal)),
             }
@@ -61,7 +64,7 @@ pub async fn run(config: Config, options: FailoverConfig) -> Result<Outcome> {
         match step {
             Step::Preflight => Ok(decide::preflight_outcome(findings)),
             Step::Promote => {
-                nothing_lost_since(&context, journal.run()).await?;
+                nothing_lost_since(&mut scanner, journal.run()).await?;
                 steps::promote_lost(&context, journal).await
             }
             other => steps::tail(&context, other, journal).await,
@@ -71,9 +74,8 @@ pub async fn run(config: Config, options: FailoverConfig) -> Result<Outcome> {
 }
 
 /// Others may have deleted keys on the standby since the plan was confirmed: the promotion would make that the truth.
-async fn nothing_lost_since(context: &Context<'_>, run: &Run) -> Result<()> {
-    let Context { pair, scope, encryption, .. } = context;
-    let found = match damaged(&pair.standby, &pair.keys, scope, encryption).await {
+async fn nothing_lost_since(scanner: &mut Scanner<'_>, run: &Run) -> Result<()> {
+    let found = match scanner.scan().await {
         Ok(found) => found,
         // An emergency does not wait for it.
         Err(error) => {
@@ -84,6 +86,9 @@ async fn nothing_lost_since(context: &Context<'_>, run: &Run) -> Result<()> {
             return Ok(());
         }
     };
+    if !found.is_complete && !run.accepted.unchecked {
+        warn!("the standby's history was compacted after the plan was shown, so deletions since then may go unnoticed");
+    }
     let lost = found.damaged.iter().filter(|one| one.is_lost()).map(|one| printable(&one.before.key));
     let lost: Vec<String> = lost.filter(|key| !run.accepted.missed_keys.contains(key)).collect();
     if lost.is_empty() { Ok(()) } else { refuse(Refusal::LostSince { keys: lost }) }
@@ -119,7 +124,7 @@ struct Judge<'a> {
 
 impl Judge<'_> {
     /// Notes in the run what it loses and what the operator accepts. Refuses, or gives the preflight.
-    async fn run(&self, run: &mut Run) -> Result<Readiness> {
+    async fn run(&self, run: &mut Run, scanner: &mut Scanner<'_>) -> Result<Readiness> {
         let Judge { context, options, executor } = self;
         facts::may_promote(context).await?;
         run.accepted = Accepted {
@@ -148,7 +153,7 @@ impl Judge<'_> {
         }
         executor.show("\n");
         run.loss = Some(loss);
-        let found = self.damaged().await;
+        let found = self.damaged(scanner).await;
         self.unchecked(&looked, found.is_complete, run)?;
         self.missed(&looked, &found.damaged, run).await?;
         decide::may_begin(&looked.findings, &options.procedure.accept).or_else(refuse)?;
@@ -259,9 +264,8 @@ impl Judge<'_> {
     }
 
     /// What others have changed on the standby, by its own history.
-    async fn damaged(&self) -> Found {
-        let Context { pair, scope, encryption, .. } = self.context;
-        let found = match damaged(&pair.standby, &pair.keys, scope, encryption).await {
+    async fn damaged(&self, scanner: &mut Scanner<'_>) -> Found {
+        let found = match scanner.scan().await {
             Ok(found) => found,
             // An emergency does not wait for it.
             Err(error) => {

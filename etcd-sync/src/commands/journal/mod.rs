@@ -59,6 +59,8 @@ pub async fn run(config: Config, options: JournalConfig) -> Result<Outcome> {
 /// Gives up the run that is not finished, and clears the mark on the primary of one that was given up.
 async fn abandon(config: &Config, options: &JournalConfig) -> Result<Outcome> {
     let (pair, output) = (config.pair()?, options.output);
+    // Taking the lock would wait for minutes on a wrong endpoint.
+    pair.standby.identity().await?;
     let runner = Runner::take(&pair.standby, &pair.keys, &options.by).await?;
     let given_up = runner.during(give_up(&pair, options)).await;
     runner.done().await;

@@ -6,12 +6,14 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use common_etcd::Etcd;
 use common_etcd::election::{Leadership, campaign};
+use common_etcd::{Error, Etcd};
+use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::StateKeys;
-use tokio::time::sleep;
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 /// How long a command that was killed blocks the next one.
@@ -19,6 +21,10 @@ const TTL: Duration = Duration::from_secs(5);
 
 /// Longer than that it is certainly alive.
 const WAIT: Duration = Duration::from_secs(12);
+
+/// The longest wait for a standby that accepts no writes, for example during an election or while it loads a long history.
+const STALL_MAX: Duration = Duration::from_mins(5);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The right to carry out a run of the link. It ends with the process, [`TTL`] later.
 #[derive(Debug)]
@@ -30,8 +36,28 @@ impl Runner {
     /// # Errors
     /// Another command goes on and on, or the cluster cannot be written.
     pub async fn take(etcd: &Etcd, keys: &StateKeys, who: &str) -> Result<Runner> {
-        let waiting = || info!("another command is executing a run, or was a moment ago; waiting up to {WAIT:?}");
-        let led = campaign(etcd, &keys.runner_prefix, "", who.as_bytes(), TTL, waiting, sleep(WAIT)).await;
+        let attempt = || async {
+            let is_held = Notify::new();
+            let waiting = || {
+                info!("another command is executing a run, or was a moment ago; waiting up to {WAIT:?}");
+                is_held.notify_one();
+            };
+            let give_up = async {
+                is_held.notified().await;
+                sleep(WAIT).await;
+            };
+            campaign(etcd, &keys.runner_prefix, "", who.as_bytes(), TTL, waiting, give_up).await
+        };
+        let attempts = attempt
+            .retry(retry::constant(RETRY_PAUSE))
+            .when(|error| error.is_transient() && !matches!(error, Error::NoSpace { .. }))
+            .notify(|error, _| warn!(%error, "cannot take the run lock; retrying for up to {STALL_MAX:?} in total"));
+        let Ok(led) = timeout(STALL_MAX, attempts).await else {
+            bail!(
+                "the journal cannot be written: the standby accepted no write for {STALL_MAX:?}. Check it with `etcdctl \
+                 endpoint health --cluster`, then run the same command again"
+            );
+        };
         match led.context("the journal cannot be written")? {
             Some(leadership) => Ok(Runner(leadership)),
             None => {

@@ -69,7 +69,7 @@ async fn a_watch_with_a_long_backlog_is_waited_for() -> Result<()> {
 }
 
 /// Changes that a cluster has sent to watches, or read for them.
-async fn watched_events(cluster: &Cluster) -> Result<f64> {
+pub async fn watched_events(cluster: &Cluster) -> Result<f64> {
     let port = cluster.endpoint(0).rsplit_once(':').context("a port")?.1.parse()?;
     let answer = http::get(port, "/metrics", &[], PATIENCE).await?;
     let value = answer.body.lines().find_map(|line| line.strip_prefix("etcd_debugging_mvcc_events_total "));

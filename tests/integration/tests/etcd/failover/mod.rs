@@ -15,6 +15,7 @@ mod partial_revision;
 mod partition;
 mod refused;
 mod saved;
+mod stalls;
 mod switch_back;
 mod switchover;
 mod transcripts;

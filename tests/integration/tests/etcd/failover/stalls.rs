@@ -1,0 +1,74 @@
+//! etcd accepts no writes while it loads the history for a watch. A failover waits for that, and reads the history only once.
+
+use anyhow::ensure;
+use etcd_sync_harness::terminal::Terminal;
+
+use super::*;
+use crate::backlog::watched_events;
+
+/// A failover at its last prompt. Before it started, another client edited every key on the standby.
+async fn at_the_prompt(folder: &Path) -> Result<(Link, Terminal)> {
+    let (link, daemon) = caught_up().await?;
+    kill_leader(&link, &daemon).await?;
+    link.primary.kill_all()?;
+    for key in config_keys(40) {
+        link.standby.put(&key, "edited").await?;
+    }
+    let terminal = Terminal::start(&command(&link, "failover", folder, &["--accept-unchecked"]))?;
+    terminal.wait_for("Type failover to continue", PATIENCE).await?;
+    Ok((link, terminal))
+}
+
+#[tokio::test]
+async fn a_failover_waits_for_a_stalled_standby() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (link, mut terminal) = at_the_prompt(folder.path()).await?;
+    link.standby.pause_member(0)?;
+    terminal.type_line("failover")?;
+    terminal.wait_for("cannot take the run lock", PATIENCE).await?;
+    link.standby.resume_member(0)?;
+    let (_, shown) = terminal.wait(PATIENCE).await?;
+    ensure!(role(&link.standby, &link).await? == "primary", "{shown}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn abandoning_a_run_does_not_wait_for_a_dead_standby() -> Result<()> {
+    let (link, folder) =
+        (Link::start(ClusterOptions::default(), ClusterOptions::default()).await?, tempfile::tempdir()?);
+    link.standby.kill_all()?;
+    let output = run(&link, "journal", folder.path(), &["--abandon"]).await?;
+    ensure!(output.code == Some(2) && output.says(&link.standby.endpoint(0)) && !output.says("run lock"), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_history_is_not_read_again_before_the_promotion() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (link, mut terminal) = at_the_prompt(folder.path()).await?;
+    let before = watched_events(&link.standby).await?;
+    terminal.type_line("failover")?;
+    let (_, shown) = terminal.wait(PATIENCE).await?;
+    ensure!(role(&link.standby, &link).await? == "primary", "{shown}");
+    let after = watched_events(&link.standby).await?;
+    ensure!(before >= 40.0 && after - before < 40.0, "watch events: {before} before the prompt, {after} in total");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_deletion_of_an_edited_key_at_the_prompt_is_found_also_after_a_compaction() -> Result<()> {
+    for compact in [false, true] {
+        let folder = tempfile::tempdir()?;
+        let (link, mut terminal) = at_the_prompt(folder.path()).await?;
+        if compact {
+            link.standby.compact(link.standby.revision().await?).await?;
+        }
+        link.standby.delete(&config_keys(1)[0]).await?;
+        terminal.type_line("failover")?;
+        let (status, shown) = terminal.wait(PATIENCE).await?;
+        let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");
+        ensure!(status.code() == Some(1) && shown.contains("another client deleted 1 key"), "{compact}: {shown}");
+        ensure!(role(&link.standby, &link).await? == "standby", "{shown}");
+    }
+    Ok(())
+}
