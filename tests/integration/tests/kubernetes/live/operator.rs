@@ -22,6 +22,8 @@ const NAMESPACES: usize = 4;
 const PAUSE: Duration = Duration::from_millis(400);
 /// What was deleted again and again is put back after a minute at most.
 const BACK: Duration = Duration::from_secs(90);
+/// The interval at which a contested object is repaired (docs/concepts.md).
+const CONTESTED_INTERVAL: Duration = Duration::from_mins(5);
 /// Nothing in scope may be written to the standby for this long in the end.
 const QUIET: Duration = Duration::from_secs(15);
 
@@ -35,7 +37,7 @@ async fn a_random_operator_changes_nothing_for_good() -> Result<()> {
     let monitor = pair.link.monitor(&["--check-interval=1d", "--deep-check-interval=0"])?;
     await_ready(&monitor, 200, "answering", PATIENCE).await?;
     let outcome = async {
-        await_consistent(&pair, &monitor).await?;
+        await_consistent(&pair, &monitor, BACK).await?;
         let done = Cell::new(false);
         let operator = async {
             let outcome = operate(&pair, &objects, seed, time).await;
@@ -54,7 +56,8 @@ async fn a_random_operator_changes_nothing_for_good() -> Result<()> {
         every_pod_has_its_owner(&pair.standby).await?;
         pair.await_quiet(&default_scope()?, QUIET, PATIENCE).await?;
         same_but_contested(&pair, &daemon).await?;
-        await_consistent(&pair, &monitor).await
+        let contested = daemon.metric("etcd_sync_contested_keys").await.context("no count of contested keys")?;
+        await_consistent(&pair, &monitor, if contested > 0.0 { CONTESTED_INTERVAL + BACK } else { BACK }).await
     };
     pair.explain(Some(&daemon), outcome.await)
 }
@@ -147,8 +150,8 @@ async fn operate(pair: &KubePair, objects: &[Value], seed: u64, time: Duration) 
 }
 
 /// Waits for a "consistent" that [`honest`] has verified. A false one fails at once.
-async fn await_consistent(pair: &KubePair, monitor: &Daemon) -> Result<()> {
-    let deadline = Instant::now() + BACK;
+async fn await_consistent(pair: &KubePair, monitor: &Daemon, timeout: Duration) -> Result<()> {
+    let deadline = Instant::now() + timeout;
     while !honest(pair, monitor).await? {
         ensure!(Instant::now() < deadline, "/check never says consistent: {}", monitor.http("/check").await?.1);
         tokio::time::sleep(PAUSE).await;
