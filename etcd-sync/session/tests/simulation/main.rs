@@ -75,3 +75,9 @@ fn a_restored_copy_does_not_outlive_its_deletion() {
 fn an_unlisted_namesake_is_deleted_first() {
     World::new(1_041_889).run();
 }
+
+/// A value is sent twice and then deleted by another client. The transaction that restores it arrives late.
+#[test]
+fn a_late_repair_is_not_a_duplicate_write() {
+    World::new(2_053_682).run();
+}

@@ -899,7 +899,7 @@ impl World {
         self.serial += 1;
         let op = Op::Put { key: key.clone(), value: objects::edited(value, marked, self.serial), lease: 0 };
         self.trace(std::slice::from_ref(&op), || format!("standby {}: foreign", self.standby.revision + 1));
-        self.written.retain(|(written, _)| *written != key);
+        self.forget_writes(&key);
         self.standby.write(vec![op]);
         self.touched.insert(key);
     }
@@ -1009,7 +1009,7 @@ impl World {
     fn take_away(&mut self, key: &Bytes) {
         let op = Op::Delete { key: key.clone() };
         self.trace(std::slice::from_ref(&op), || format!("standby {}: foreign", self.standby.revision + 1));
-        self.written.retain(|(written, _)| written != key);
+        self.forget_writes(key);
         self.standby.write(vec![op]);
         self.local.remove(key);
         self.touched.remove(key);
@@ -1124,6 +1124,12 @@ impl World {
             self.counts.hit("broken watch");
             self.daemons[index].handle(self.now, Input::WatchClosed { side });
         }
+    }
+
+    /// After another client changes a key, writing an earlier value again is a repair and not a duplicate.
+    fn forget_writes(&mut self, key: &Bytes) {
+        self.written.retain(|(written, _)| written != key);
+        self.repeated.retain(|(repeated, _)| repeated != key);
     }
 
     fn stale_commit(&mut self) {
