@@ -117,6 +117,14 @@ impl Link {
         Ok(())
     }
 
+    /// Waits until the leader has recorded a contact with the primary.
+    pub async fn await_contact(&self, timeout: Duration) -> Result<()> {
+        await_until("a contact with the primary is on record", timeout, || async {
+            Ok(self.standby.get(&self.keys.primary_contact).await?.is_none().then(|| "none".to_owned()))
+        })
+        .await
+    }
+
     /// Everything synchronized, and the record: what must not move while replication is paused.
     pub async fn synchronized_state(&self) -> Result<BTreeMap<Bytes, KeyValue>> {
         let mut all = dump(&self.standby.client(), &registry(), 0).await?;

@@ -106,9 +106,15 @@ impl Status {
             && !self.paused_kinds.withholds()
     }
 
+    /// When the synchronizer last reached the primary. Until a stream records its first contact, its checkpoint gives the time.
+    fn last_contact_ms(&self) -> Option<u64> {
+        let streaming = self.checkpoint.as_ref().filter(|checkpoint| checkpoint.phase == Phase::Streaming);
+        self.contact_ms.or(streaming.map(|checkpoint| checkpoint.at_ms))
+    }
+
     /// Whether there is a backlog and the leader makes no progress with it.
     fn is_stalled(&self) -> bool {
-        let is_mute = self.contact_ms.is_some_and(|at_ms| self.now_ms.saturating_sub(at_ms) > STALLED_MS);
+        let is_mute = self.last_contact_ms().is_some_and(|at_ms| self.now_ms.saturating_sub(at_ms) > STALLED_MS);
         let should_apply = self.condition.is_none() && !self.candidates.is_empty() && self.role == Role::Standby;
         should_apply
             && match self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase) {
@@ -120,7 +126,7 @@ impl Status {
 
     /// How long nobody has seen the primary: neither this command nor the synchronizer.
     fn silent_ms(&self) -> Option<u64> {
-        let since = self.now_ms.saturating_sub(self.contact_ms?);
+        let since = self.now_ms.saturating_sub(self.last_contact_ms()?);
         (self.primary.is_err() && self.role == Role::Standby && since > SILENT_MS).then_some(since)
     }
 

@@ -167,6 +167,7 @@ async fn status_fails_while_a_backlog_makes_no_progress() -> Result<()> {
     link.primary.put(&config_keys(1)[0], "first").await?;
     let daemon = link.daemon(&["--leader-ttl=60s"])?;
     link.await_equal(PATIENCE).await?;
+    link.await_contact(PATIENCE).await?;
     daemon.pause()?;
     link.primary.put(&config_keys(1)[0], "second").await?;
     let lease = format!("{:x}", link.candidates().await?[0].lease);
@@ -181,6 +182,9 @@ async fn status_fails_while_a_backlog_makes_no_progress() -> Result<()> {
         Ok(Some(format!("{output:?}")))
     };
     await_until("status fails", PATIENCE, || status_is(1, "STALLED")).await?;
+    // The record of a leader that got stuck directly after its first sync.
+    link.standby.delete(&link.keys.primary_contact).await?;
+    await_until("status fails without a recorded contact", PATIENCE, || status_is(1, "STALLED")).await?;
     daemon.resume()?;
     await_until("status passes", PATIENCE, || status_is(0, "")).await
 }

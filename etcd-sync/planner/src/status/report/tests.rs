@@ -68,6 +68,17 @@ fn a_silent_primary_is_no_replication() {
 }
 
 #[test]
+fn a_stream_without_a_recorded_contact_is_judged_by_its_checkpoint() {
+    let started = Status { contact_ms: None, ..streaming() };
+    let unreachable = Status { primary: Err("refused".into()), ..started.clone() };
+    for (status, row) in [(started, "STALLED"), (unreachable, "SILENT")] {
+        assert!(status.is_replicating(), "{}", status.table());
+        let later = Status { now_ms: 62_000, ..status };
+        assert!(!later.is_replicating() && later.table().contains(row), "{}", later.table());
+    }
+}
+
+#[test]
 fn a_copy_is_stalled_while_its_leader_reports_it() {
     let resync = Checkpoint { phase: Phase::Resync, revision: 160, ..checkpoint() };
     let stalled = Status { checkpoint: Some(resync), stalled: true, ..streaming() };

@@ -14,10 +14,7 @@ async fn a_failover_says_what_is_lost_and_promotes() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let output = run(&link, "failover", folder.path(), &["--yes"]).await?;
     ensure!(output.code == Some(1) && output.stderr.contains("lose its writes"), "the primary lives: {output:?}");
-    await_until("a contact with the primary is on record", PATIENCE, || async {
-        Ok(link.standby.get(&link.keys.primary_contact).await?.is_none().then(|| "none".to_owned()))
-    })
-    .await?;
+    link.await_contact(PATIENCE).await?;
     let seen = link.primary.revision().await?;
     // What the synchronizer does not receive any more is lost.
     kill_leader(&link, &daemon).await?;
@@ -145,10 +142,7 @@ async fn a_switchover_whose_primary_dies_is_given_up_for_a_failover() -> Result<
 #[tokio::test]
 async fn a_primary_that_the_synchronizer_still_receives_from_is_not_gone() -> Result<()> {
     let (link, _daemon) = caught_up().await?;
-    await_until("a contact with the primary is on record", PATIENCE, || async {
-        Ok(link.standby.get(&link.keys.primary_contact).await?.is_none().then(|| "none".to_owned()))
-    })
-    .await?;
+    link.await_contact(PATIENCE).await?;
     let folder = tempfile::tempdir()?;
     let nobody = ports::free(1)?[0];
     let mut args = vec!["failover".to_owned(), format!("--primary-endpoints=http://127.0.0.1:{nobody}")];

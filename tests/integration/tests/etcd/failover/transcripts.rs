@@ -30,10 +30,7 @@ impl Fixture {
         let daemon = link.daemon(&["--holder=etcd-sync-7d9c5-x2x4k"])?;
         daemon.wait_line("Start Sync update", PATIENCE).await?;
         link.await_caught_up(PATIENCE).await?;
-        await_until("a contact with the primary is on record", PATIENCE, || async {
-            Ok(link.standby.get(&link.keys.primary_contact).await?.is_none().then(|| "none".to_owned()))
-        })
-        .await?;
+        link.await_contact(PATIENCE).await?;
         Ok(Fixture { link, daemon, bind, folder })
     }
 

@@ -21,17 +21,10 @@ async fn keep_verdict(link: &Link, missed: u64) -> Result<()> {
     monitor.kill()
 }
 
-async fn await_contact(link: &Link) -> Result<()> {
-    await_until("a contact with the primary is on record", PATIENCE, || async {
-        Ok(link.standby.get(&link.keys.primary_contact).await?.is_none().then(|| "none".to_owned()))
-    })
-    .await
-}
-
 #[tokio::test]
 async fn a_new_monitor_and_a_failover_know_the_verdict_of_one_that_was_killed() -> Result<()> {
     let (link, _daemon) = caught_up().await?;
-    await_contact(&link).await?;
+    link.await_contact(PATIENCE).await?;
     keep_verdict(&link, 0).await?;
     link.primary.kill_all()?;
 
@@ -69,7 +62,7 @@ async fn a_new_monitor_and_a_failover_know_the_verdict_of_one_that_was_killed() 
 async fn without_a_monitor_the_record_decides() -> Result<()> {
     let (link, daemon) = caught_up().await?;
     let folder = tempfile::tempdir()?;
-    await_contact(&link).await?;
+    link.await_contact(PATIENCE).await?;
     kill_leader(&link, &daemon).await?;
     let lost = config_keys(1).remove(0);
     link.standby.delete(&lost).await?;
@@ -91,7 +84,7 @@ async fn without_a_monitor_the_record_decides() -> Result<()> {
 async fn a_good_verdict_on_record_is_enough() -> Result<()> {
     let (link, daemon) = caught_up().await?;
     let folder = tempfile::tempdir()?;
-    await_contact(&link).await?;
+    link.await_contact(PATIENCE).await?;
     keep_verdict(&link, 0).await?;
     link.primary.kill_all()?;
     let is_followed = || async { Ok(link.standby.get(&link.keys.repaired).await?.is_some()) };
