@@ -50,13 +50,7 @@ impl Store {
         if available_bytes(path)? < needed.into() {
             return Err(unavailable(format!("rebuilding the file needs {needed} free bytes")));
         }
-        // Write the temporary copy into the database's directory, because it may not fit into memory and the container
-        // has no other writable directory.
-        let path = std::path::absolute(path).map_err(|error| unavailable(error.to_string()))?;
-        let directory = path.parent().unwrap_or(&path).to_string_lossy().replace('\'', "''");
-        let script = format!("PRAGMA temp_store = FILE; PRAGMA temp_store_directory = '{directory}'; VACUUM");
-        let vacuum_result = self.database.run(&script).await;
-        self.database.run("PRAGMA temp_store = MEMORY").await?;
+        let vacuum_result = self.database.with_temporary_files(self.database.run("VACUUM")).await;
         // Unlike `truncate_wal`, wait for readers with the full busy timeout, because the file keeps its old pages
         // until the write-ahead log is moved into it.
         vacuum_result.and(self.database.run("PRAGMA wal_checkpoint(TRUNCATE)").await)

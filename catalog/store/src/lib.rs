@@ -19,6 +19,7 @@ mod redaction;
 mod retention;
 mod schema;
 mod store;
+mod trigrams;
 mod write;
 
 pub use args::{StorageArgs, WriteArgs};

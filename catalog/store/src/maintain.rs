@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use common_runtime::Shutdown;
 
-use crate::database::Database;
+use crate::database::{Database, Engine};
 use crate::error::{Error, unavailable};
 use crate::record;
 use crate::store::{DATABASE_BYTES, HISTORY_BYTES, Space, Store};
+use crate::trigrams::IndexBuilder;
 use crate::write::Trim;
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -29,12 +30,16 @@ struct History {
 }
 
 impl Store {
-    /// Trims the history, measures the free space and updates metrics, until the shutdown. One writer runs it.
+    /// Trims the history, measures the free space, updates metrics and builds the index of names, until the shutdown. One writer runs it.
     pub async fn maintain(&self, mut shutdown: Shutdown) {
         let rounds = async {
-            let mut last_problem = None;
+            let (mut last_problem, mut trigram_index) = (None, IndexBuilder::default());
             loop {
-                let problem = self.maintain_once().await.err().map(|error| error.to_string());
+                let mut result = self.maintain_once().await;
+                if result.is_ok() && self.database.engine() == Engine::Postgres {
+                    result = trigram_index.check(&self.database).await;
+                }
+                let problem = result.err().map(|error| error.to_string());
                 if let Some(error) = problem.as_ref().filter(|_| problem != last_problem) {
                     tracing::warn!(error, "cannot maintain the database");
                 }

@@ -2,15 +2,17 @@
 
 use crate::database::{Database, Engine, Transaction};
 use crate::error::{Error, unavailable};
+use crate::trigrams;
 
 /// The version of the schema that this release reads and writes.
 pub const SCHEMA_VERSION: i64 = MIGRATIONS.len() as i64;
 
 /// The scripts for SQLite and PostgreSQL. Entry N leads from version N to the next.
-const MIGRATIONS: [(&str, &str); 3] = [
+const MIGRATIONS: [(&str, &str); 4] = [
     (include_str!("../migrations/1.sqlite.sql"), include_str!("../migrations/1.postgres.sql")),
     (include_str!("../migrations/2.sqlite.sql"), include_str!("../migrations/2.postgres.sql")),
     (include_str!("../migrations/3.sqlite.sql"), include_str!("../migrations/3.postgres.sql")),
+    (include_str!("../migrations/4.sqlite.sql"), include_str!("../migrations/4.postgres.sql")),
 ];
 
 /// Selects the stored version.
@@ -29,6 +31,10 @@ const MIGRATION_LOCK: &str = "SELECT pg_advisory_xact_lock(7310577382525465953)"
 
 /// Creates or migrates the schema in one transaction.
 pub(crate) async fn migrate(database: &Database) -> Result<(), Error> {
+    database.with_temporary_files(run_migrations(database)).await
+}
+
+async fn run_migrations(database: &Database) -> Result<(), Error> {
     let mut transaction = database.write().await?;
     if database.engine() == Engine::Postgres {
         transaction.script(MIGRATION_LOCK).await?;
@@ -44,7 +50,7 @@ pub(crate) async fn migrate(database: &Database) -> Result<(), Error> {
         set_meta(&mut transaction, "schema_version", SCHEMA_VERSION.to_string()).await?;
     }
     if database.engine() == Engine::Postgres {
-        add_trigram_index(&mut transaction).await?;
+        trigrams::add_extension(&mut transaction).await?;
     }
     Ok(transaction.commit().await?)
 }
@@ -101,18 +107,4 @@ async fn stored_version(transaction: &mut Transaction) -> Result<i64, Error> {
     } else {
         Ok(0)
     }
-}
-
-/// Speeds up searches for a part of a name. The extension can be missing or forbidden, so each start tries again.
-async fn add_trigram_index(transaction: &mut Transaction) -> Result<(), Error> {
-    if transaction.number("SELECT count(to_regclass('resources_name_trigrams'))", &[]).await? > 0 {
-        return Ok(());
-    }
-    let create = "SAVEPOINT trigrams; CREATE EXTENSION IF NOT EXISTS pg_trgm;
-        CREATE INDEX resources_name_trigrams ON resources USING gin (name gin_trgm_ops)";
-    if let Err(failure) = transaction.script(create).await {
-        tracing::info!(error = %Error::from(failure), "name searches are slower without the extension pg_trgm");
-        transaction.script("ROLLBACK TO trigrams").await?;
-    }
-    Ok(())
 }

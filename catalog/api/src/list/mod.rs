@@ -45,6 +45,8 @@ pub struct Listing {
     remaining_limit: u64,
     /// The client's offset. Reset to 0 once a row is returned.
     skipped: u64,
+    /// The number of rows before the next page. It is unknown if the client has sent a continue token.
+    rows_before: Option<u64>,
     /// The position in the change log whose state all pages show.
     position: Option<i64>,
     /// Whether the response fails instead of showing a newer state.
@@ -65,6 +67,11 @@ impl Listing {
             start: Some(options.start.clone()),
             remaining_limit: options.limit.unwrap_or(u64::MAX),
             skipped: if let Start::Offset(offset) = options.start { offset } else { 0 },
+            rows_before: match options.start {
+                Start::First => Some(0),
+                Start::Offset(offset) => Some(offset),
+                Start::After(_) => None,
+            },
             position: None,
             must_be_exact: false,
             with_continue: options.with_continue,
@@ -131,6 +138,7 @@ impl Listing {
             self.skipped = 0;
         }
         self.remaining_limit = self.remaining_limit.saturating_sub(page.rows.len() as u64);
+        self.rows_before = self.rows_before.map(|rows| rows.saturating_add(page.rows.len() as u64));
         let events = self.events(&page.rows).await?;
         let mut text = self.writer.rows(&page.rows, &events)?;
         if page.next.is_some() && self.remaining_limit > 0 {
@@ -140,7 +148,12 @@ impl Listing {
         let token = page.next.as_ref().filter(|_| self.with_continue).map(|next| continue_token(next, self.position));
         let remaining = match page.next {
             _ if !self.with_remaining_count => None,
-            Some(cursor) => Some(source.count(&self.reader, Start::After(cursor)).await?.cast_signed()),
+            // Subtracting from the total is often much faster than counting from the cursor. The page has shown that
+            // one more row exists, even if rows were deleted since.
+            Some(cursor) => {
+                let rest = self.rows_before.map_or(Start::After(cursor), Start::Offset);
+                Some(source.count(&self.reader, rest).await?.max(1).cast_signed())
+            }
             // As in Clusterpedia, the remaining count is the total minus the offset and the returned items. It is
             // negative if the offset is beyond the end of the list.
             None if self.skipped > 0 => Some(

@@ -80,6 +80,17 @@ impl Database {
         Ok(())
     }
 
+    /// Runs `work` while SQLite's writer keeps temporary data in files, because a rebuilt index or database may not fit
+    /// into memory. They are in the database's directory, because the container has no other writable one.
+    pub async fn with_temporary_files(&self, work: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
+        let Database::Sqlite { path, .. } = self else { return work.await };
+        let path = std::fs::canonicalize(path).map_err(|error| unavailable(error.to_string()))?;
+        let directory = path.parent().unwrap_or(&path).to_string_lossy().replace('\'', "''");
+        self.run(&format!("PRAGMA temp_store = FILE; PRAGMA temp_store_directory = '{directory}'")).await?;
+        let result = work.await;
+        result.and(self.run("PRAGMA temp_store = MEMORY").await)
+    }
+
     /// Waits until all connections are closed.
     pub async fn close(&self) {
         match self {

@@ -114,16 +114,20 @@ impl Transaction {
     pub async fn insert(&mut self, target: &str, rows: &[Vec<Value<'_>>], tail: &str) -> Result<Vec<Record>, Failure> {
         let (mut rest, mut records) = (rows, Vec::new());
         // Use a few fixed batch sizes so that prepared statements are reused.
-        while let Some(size) = [64, 16, 4, 1].into_iter().find(|size| *size <= rest.len()) {
+        // SQLite copies each page that a statement changes to a journal, so larger statements copy less.
+        let sizes = if self.engine() == Engine::Sqlite { &[256, 64, 16, 4, 1][..] } else { &[64, 16, 4, 1] };
+        while let Some(&size) = sizes.iter().find(|size| **size <= rest.len()) {
             let (chunk, width) = (&rest[..size], rest[0].len());
-            let placeholder = |row: usize, column: usize| match (self.engine(), width - column) {
-                // Use unnumbered placeholders, because SQLite finds numbered ones by a slow linear search.
-                (Engine::Sqlite, _) => "?".to_owned(),
-                (Engine::Postgres, 2) => format!("${}::jsonb", row * width + column + 1),
-                (Engine::Postgres, 1) => format!("${}::json", row * width + column + 1),
-                (Engine::Postgres, _) => format!("${}", row * width + column + 1),
+            let placeholder = |row: usize, column: usize| match width - column {
+                2 => format!("${}::jsonb", row * width + column + 1),
+                1 => format!("${}::json", row * width + column + 1),
+                _ => format!("${}", row * width + column + 1),
             };
-            let tuple = |row| (0..width).map(|column| placeholder(row, column)).collect::<Vec<_>>().join(",");
+            let tuple = |row| match self.engine() {
+                // Use unnumbered placeholders, because SQLite finds numbered ones by a slow linear search.
+                Engine::Sqlite => "?,".repeat(width - 1) + "?",
+                Engine::Postgres => (0..width).map(|column| placeholder(row, column)).collect::<Vec<_>>().join(","),
+            };
             let tuples = (0..size).map(tuple).collect::<Vec<_>>().join("),(");
             records.extend(self.run(&format!("INSERT INTO {target} VALUES ({tuples}) {tail}"), &chunk.concat()).await?);
             rest = &rest[size..];

@@ -2,6 +2,7 @@
 
 mod converted;
 mod feeds;
+mod indexes;
 mod json;
 mod load;
 mod order;

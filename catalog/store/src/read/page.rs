@@ -47,9 +47,16 @@ impl Store {
             return self.converted_count(query, start).await;
         }
         let mut transaction = self.database.read().await?;
-        let selection = Selection::for_count(&mut transaction, query, start).await?;
+        let totals = match start {
+            Start::First | Start::Offset(_) => Selection::totals(&mut transaction, query).await?,
+            Start::After(_) => None,
+        };
+        let (sum, selection) = match totals {
+            Some(totals) => ("CAST(sum(r.row_count) AS BIGINT)", totals),
+            None => ("count(*)", Selection::for_count(&mut transaction, query, start).await?),
+        };
         let count =
-            transaction.number(&format!("SELECT count(*) {}", selection.sql), &selection.parameters.values).await?;
+            transaction.number(&format!("SELECT {sum} {}", selection.sql), &selection.parameters.values).await?;
         transaction.commit().await?;
         Ok(count.unsigned_abs().saturating_sub(offset(start)))
     }

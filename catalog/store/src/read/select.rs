@@ -1,10 +1,9 @@
-//! Translates a query into SQL, and chooses its index.
-//!
-//! SQLite's statistics are samples that can be missing or old, so the choice is made here. PostgreSQL chooses by itself.
+//! Translates a query into SQL.
 
 use etcd_sync_catalog_core::kind::GroupResource;
-use etcd_sync_catalog_core::query::{Column, FieldPath, Operator, PathStep, Query, Requirement, Start, Waiting};
+use etcd_sync_catalog_core::query::{FieldPath, Operator, PathStep, Query, Requirement, Start, Waiting};
 
+use super::indexes::{Access, EACH_STRIPE, FIELD_INDEXES, STRIPE};
 use super::order::SortKey;
 use super::{json, owner, views};
 use crate::database::{Engine, Parameters, Transaction, Value};
@@ -22,13 +21,6 @@ const LABEL_BREAK_EVEN: i64 = 64;
 /// faster.
 const PROBED_VALUES_MAX: usize = 8;
 
-/// The partial indexes: their resource in the core group, their field, their name, and their column in PostgreSQL.
-const FIELD_INDEXES: [(&str, [&str; 2], &str, &str); 3] = [
-    ("events", ["involvedObject", "uid"], "resources_event_uid", "r.event_uid"),
-    ("events", ["involvedObject", "name"], "resources_event_name", "r.event_name"),
-    ("pods", ["spec", "nodeName"], "resources_node", "r.node"),
-];
-
 /// The condition that the history's row `r` is the last version of a key that is deleted now.
 const IS_REMOVED: &str = "r.removed
     AND NOT EXISTS (SELECT 1 FROM resources AS c WHERE c.cluster = r.cluster AND c.etcd_key = r.etcd_key)
@@ -41,17 +33,6 @@ pub(super) struct Selection<'a> {
     pub sql: String,
     pub parameters: Parameters<'a>,
     pub order: SortKey,
-}
-
-/// The index strategy for a query.
-#[derive(Clone, Copy)]
-enum Access {
-    /// An index that leads to few rows.
-    Lookup(&'static str),
-    /// The IDs of the rows with a rare label.
-    Label,
-    /// An index that is read in its order, or whole.
-    Scan(&'static str),
 }
 
 struct Builder<'a> {
@@ -68,20 +49,36 @@ impl<'a> Selection<'a> {
         query: &'a Query,
         start: &'a Start,
     ) -> Result<Selection<'a>, Error> {
-        match start {
-            Start::Offset(1..) => Selection::for_count(transaction, query, start).await,
-            _ => Selection::build(transaction, query, start, None).await,
-        }
+        let constant = match start {
+            Start::Offset(1..) => views::constant_view_condition(transaction, query).await?,
+            _ => None,
+        };
+        Selection::build(transaction, query, start, constant, Access::scan(query, Some(&SortKey::of(query)))).await
     }
 
-    /// Like [`Selection::new`], but optimized for statements that count or skip many rows.
+    /// Like [`Selection::new`], but optimized for statements that count rows.
     pub async fn for_count(
         transaction: &mut Transaction,
         query: &'a Query,
         start: &'a Start,
     ) -> Result<Selection<'a>, Error> {
         let constant = views::constant_view_condition(transaction, query).await?;
-        Selection::build(transaction, query, start, constant).await
+        // The order is irrelevant for a count, but its index can narrow a period of creation times.
+        let order = query.since_ms.or(query.before_ms).map(|_| SortKey::of(query));
+        Selection::build(transaction, query, start, constant, Access::scan(query, order.as_ref())).await
+    }
+
+    /// Selects the rows of `resource_totals` that add up to a query's count, if the query asks for whole resources.
+    pub async fn totals(transaction: &mut Transaction, query: &'a Query) -> Result<Option<Selection<'a>>, Error> {
+        let Query { resources, clusters, views, waiting, order, .. } = query.clone();
+        let is_whole = *query == Query { resources, clusters, views, waiting, order, ..Query::default() };
+        if !is_whole || views::constant_view_condition(transaction, query).await? != Some(true) {
+            return Ok(None);
+        }
+        let mut builder = Builder::new(query, transaction.engine(), Access::scan(query, None));
+        builder.resources();
+        builder.columns();
+        builder.finish("resource_totals AS r").map(Some)
     }
 
     async fn build(
@@ -89,12 +86,11 @@ impl<'a> Selection<'a> {
         query: &'a Query,
         start: &'a Start,
         views_select: Option<bool>,
+        scan: Access,
     ) -> Result<Selection<'a>, Error> {
-        let (order, parameters) = (SortKey::of(query), Parameters::new(transaction.engine()));
-        let access = Access::Scan(scanned_index(query, &order));
-        let mut builder = Builder { query, parameters, conditions: vec!["TRUE".to_owned()], access };
+        let mut builder = Builder::new(query, transaction.engine(), scan);
         if let Start::After(cursor) = start {
-            builder.conditions.push(order.after(cursor, &mut builder.parameters)?);
+            builder.conditions.push(SortKey::of(query).after(cursor, &mut builder.parameters)?);
         }
         builder.resources();
         builder.columns();
@@ -111,13 +107,21 @@ impl<'a> Selection<'a> {
             builder.label(transaction, label).await?;
         }
         let tables = builder.tables();
-        builder.parameters.refuse_nul()?;
-        let sql = format!("FROM {tables} WHERE {}", join_conditions(&builder.conditions));
-        Ok(Selection { sql, parameters: builder.parameters, order })
+        builder.finish(&tables)
     }
 }
 
 impl<'a> Builder<'a> {
+    fn new(query: &'a Query, engine: Engine, access: Access) -> Builder<'a> {
+        Builder { query, parameters: Parameters::new(engine), conditions: vec!["TRUE".to_owned()], access }
+    }
+
+    fn finish(self, tables: &str) -> Result<Selection<'a>, Error> {
+        self.parameters.refuse_nul()?;
+        let sql = format!("FROM {tables} WHERE {}", join_conditions(&self.conditions));
+        Ok(Selection { sql, parameters: self.parameters, order: SortKey::of(self.query) })
+    }
+
     fn resources(&mut self) {
         let Builder { query, parameters, conditions, .. } = self;
         match query.resources.as_slice() {
@@ -147,7 +151,7 @@ impl<'a> Builder<'a> {
             conditions.extend((!values.is_empty()).then(|| parameters.one_of(column, values)));
         }
         if !query.names.is_empty() {
-            *access = Access::Lookup(name_index(query));
+            *access = Access::by_name(query);
         }
         conditions.extend(query.name_contains.iter().map(|part| json::contains("r.name", part, parameters)));
         conditions.extend(query.since_ms.map(|since| format!("r.created_ms >= {}", parameters.bind(since))));
@@ -182,36 +186,39 @@ impl<'a> Builder<'a> {
     /// The column or the indexed expression with a field's text. Its index is used unless a lookup is chosen already.
     fn indexed_field_expression(&mut self, path: &FieldPath) -> Option<String> {
         let [PathStep::Key(outer), PathStep::Key(inner)] = path.0.as_slice() else { return None };
-        let (expression, index) = match [outer.as_str(), inner.as_str()] {
+        let (expression, access) = match [outer.as_str(), inner.as_str()] {
             ["metadata", "namespace"] => return Some("r.namespace".to_owned()),
-            ["metadata", "name"] => ("r.name".to_owned(), name_index(self.query)),
-            ["metadata", "uid"] => ("r.uid".to_owned(), "resources_uid"),
+            ["metadata", "name"] => ("r.name".to_owned(), Access::by_name(self.query)),
+            ["metadata", "uid"] => ("r.uid".to_owned(), Access::Striped("resources_uid")),
             keys => {
                 let is_only = |resource| self.query.resources == [GroupResource::new("", resource)];
-                let (resource, [outer, inner], index, column) =
+                let (resource, [outer, inner], access, column) =
                     FIELD_INDEXES.iter().find(|it| is_only(it.0) && it.1 == keys)?;
                 // An index is used only if its expression and its condition appear literally.
                 self.conditions.push(format!("r.\"group\" = '' AND r.resource = '{resource}'"));
                 match self.parameters.engine {
-                    Engine::Sqlite => (format!("(r.object ->> '$.{outer}.{inner}')"), *index),
+                    Engine::Sqlite => (format!("(r.object ->> '$.{outer}.{inner}')"), *access),
                     Engine::Postgres if self.query.removed => {
-                        (format!("(r.object -> '{outer}' ->> '{inner}')"), *index)
+                        (format!("(r.object -> '{outer}' ->> '{inner}')"), *access)
                     }
-                    Engine::Postgres => ((*column).to_owned(), *index),
+                    Engine::Postgres => ((*column).to_owned(), *access),
                 }
             }
         };
         if let Access::Scan(_) = self.access {
-            self.access = Access::Lookup(index);
+            self.access = access;
         }
         Some(expression)
     }
 
     async fn label(&mut self, transaction: &mut Transaction, label: &'a Requirement<String>) -> Result<(), Error> {
+        let test = |parameters: &mut Parameters<'a>| {
+            let name = parameters.bind(&label.key);
+            format!("l.name = {name} AND {}", json::unnegated_condition("l.value", &label.operator, parameters))
+        };
         let entries = |parameters: &mut Parameters<'a>| {
-            let (name, test) =
-                (parameters.bind(&label.key), json::unnegated_condition("l.value", &label.operator, parameters));
-            format!("SELECT l.resource_id FROM resource_labels AS l WHERE l.name = {name} AND {test}")
+            let table = format!("{EACH_STRIPE} resource_labels AS l");
+            format!("SELECT l.resource_id FROM {table} WHERE l.stripe = s.stripe AND {}", test(parameters))
         };
         let (engine, is_negative) = (self.parameters.engine, json::is_negative(&label.operator));
         let has_table = engine == Engine::Sqlite && !self.query.removed;
@@ -236,7 +243,8 @@ impl<'a> Builder<'a> {
             // Comparing `EXISTS` with a boolean keeps SQLite from turning the subquery into a join, which could change
             // the plan.
             Operator::In(values) | Operator::NotIn(values) if has_table && values.len() <= PROBED_VALUES_MAX => {
-                format!("EXISTS ({} AND l.resource_id = r.id) = {}", entries(&mut self.parameters), !is_negative)
+                let own_labels = format!("resource_labels AS l WHERE l.stripe = {STRIPE} AND l.resource_id = r.id");
+                format!("EXISTS (SELECT 1 FROM {own_labels} AND {}) = {}", test(&mut self.parameters), !is_negative)
             }
             Operator::In(values) if engine == Engine::Postgres && !has_nul(values) => {
                 let pairs = values.iter().map(|value| serde_json::json!({&label.key: value}).to_string().into());
@@ -260,7 +268,12 @@ impl<'a> Builder<'a> {
         let index = match self.access {
             _ if self.query.removed => engine.indexed_by("history_removed"),
             Access::Label => "NOT INDEXED".to_owned(),
-            Access::Lookup(index) | Access::Scan(index) => engine.indexed_by(index),
+            Access::Striped(index) if engine == Engine::Sqlite => {
+                // The plus sign removes the column's type affinity, which would rule out an index on an expression.
+                self.conditions.push(format!("{STRIPE} = +s.stripe"));
+                return format!("{EACH_STRIPE} resources AS r INDEXED BY {index}");
+            }
+            Access::Lookup(index) | Access::Striped(index) | Access::Scan(index) => engine.indexed_by(index),
         };
         format!("{} AS r {index}", table.name())
     }
@@ -273,18 +286,5 @@ fn join_conditions(conditions: &[String]) -> String {
             format!("({}) AND ({})", join_conditions(first), join_conditions(second))
         }
         _ => conditions.join(" AND "),
-    }
-}
-
-fn name_index(query: &Query) -> &'static str {
-    if query.namespaces.is_empty() { "resources_name" } else { "resources_all" }
-}
-
-fn scanned_index(query: &Query, order: &SortKey) -> &'static str {
-    match query.resources.len() {
-        1 if order.starts_with(Column::CreatedAt) && query.namespaces.is_empty() => "resources_created",
-        _ if order.starts_with(Column::Name) && query.namespaces.is_empty() => "resources_name",
-        1 => "resources_list",
-        _ => "resources_all",
     }
 }

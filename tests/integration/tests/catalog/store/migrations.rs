@@ -79,7 +79,8 @@ async fn released_schemas_open_without_data_loss(engine: &Engine, name: &str) ->
     let indexes = if name == "sqlite" {
         "SELECT name FROM sqlite_schema ORDER BY name"
     } else {
-        "SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' ORDER BY indexname"
+        // The index of names is optional, and a small database does not get it.
+        "SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' AND indexname <> 'resources_name_trigrams' ORDER BY indexname"
     };
     for version in 1..=SCHEMA_VERSION {
         let database = engine.database(&format!("schema{version}"))?;

@@ -2,6 +2,7 @@
 
 pub mod faults;
 mod history;
+mod indexes;
 mod migrations;
 mod plans;
 mod queries;

@@ -85,10 +85,11 @@ async fn frequent_queries_use_indexes(database: &Database) -> Result<()> {
         (
             "pods",
             "labelSelector=tier=web",
-            "(name=? AND value=? AND resource_id=?)",
+            "(stripe=? AND name=? AND value=? AND resource_id=?)",
             "ROW(namespace, name, cluster) >=",
         ),
-        ("pods", "fieldSelector=spec.nodeName=node-3", "resources_node (<expr>=?", "resources_node"),
+        ("pods", "fieldSelector=spec.nodeName=node-3", "resources_node (<expr>=? AND <expr>=?", "resources_node"),
+        ("pods", "fieldSelector=metadata.uid in (uid-3,uid-6)", "resources_uid (<expr>=? AND uid=?", "resources_uid"),
         (
             "events",
             "fieldSelector=involvedObject.name=node-4",
@@ -119,6 +120,16 @@ async fn frequent_queries_use_indexes(database: &Database) -> Result<()> {
         }
     }
     ensure!(failures.is_empty(), "{failures}");
+
+    // An order without an index still reads no row in SQLite.
+    for (resources, order) in
+        [(&["pods"][..], "kind"), (&["pods"], "synced_at desc"), (&["pods", "events"], "resource_version")]
+    {
+        let resources = resources.iter().map(|resource| GroupResource::new("", resource)).collect();
+        let query = Query { resources, ..parse_list(&[("orderby".into(), order.into())])?.query };
+        let plan = store.explain(&query, &Start::First, 20).await?;
+        ensure!(database.file().is_none() || plan.contains("COVERING INDEX resources_list"), "{order}: {plan}");
+    }
 
     // If all rows have the requested API version, the query must not check the version of each row.
     let resource = GroupResource::new("apps", "replicasets");

@@ -16,6 +16,7 @@ on_both_engines!(
     sweep_deletes_unseen_rows,
     rewriting_fill_leaves_no_old_value,
     rejected_rows_are_flagged,
+    huge_numbers_are_stored_and_move_to_the_history,
     snapshot_ignores_later_batches,
     concurrent_writers_store_all_rows,
     stale_writer_is_refused,
@@ -132,6 +133,16 @@ async fn rejected_rows_are_flagged(database: &Database) -> Result<()> {
     apply(&store, &feed("c", 1, 23), &[delete(&long, 22), put("pods/shop/04", 23, json!({}))]).await?;
     let usage = store.usage("c").await?;
     assert_eq!((usage.rows, usage.flagged), (20, if is_sqlite { 1 } else { 3 }));
+    Ok(())
+}
+
+/// PostgreSQL's type jsonb cannot hold this number, but the catalog's tables can.
+async fn huge_numbers_are_stored_and_move_to_the_history(database: &Database) -> Result<()> {
+    let (store, mut new) = (database.writer().await?, row("pods/shop/a", 1, json!({})));
+    new.row.object.0 = r#"{"a":1e200000}"#.to_owned();
+    apply(&store, &feed("c", 1, 1), &[Change::Put(Box::new(new.clone()))]).await?;
+    apply(&store, &feed("c", 1, 2), &[delete("pods/shop/a", 2)]).await?;
+    assert_eq!(versions(&store, "c", "pods/shop/a").await?[0].row, new.row);
     Ok(())
 }
 
