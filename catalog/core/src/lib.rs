@@ -5,6 +5,7 @@ pub mod decode;
 pub mod feed;
 pub mod fill;
 pub mod kind;
+pub mod pace;
 pub mod pair;
 pub mod query;
 pub mod row;

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use common_runtime::config::ConfigError;
-use common_runtime::flags::{bytes, number};
 use common_runtime::logging::{LogArgs, LogFormat};
 use common_runtime::traces::TraceArgs;
 use common_text::names::NameRule;
@@ -13,6 +12,8 @@ use etcd_sync_config::args::{
 };
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES, environment};
 use etcd_sync_core::link::side::Side;
+
+use crate::limits::RateLimit;
 
 /// The longest name of a cluster. It must fit into a label selector.
 const NAME_BYTES_MAX: usize = 63;
@@ -46,15 +47,15 @@ pub struct PairArgs {
 
     /// Rate limit of a full read in keys (0: none).
     ///
-    /// The limit applies to each cluster.
-    #[arg(long, value_name = "KEYS", default_value = "20000", value_parser = number(0, u64::MAX))]
-    pub(crate) read_keys_per_second: u64,
+    /// The limit applies to each cluster. auto starts at 20000, and speeds up while etcd answers quickly.
+    #[arg(long, value_name = "KEYS", default_value = "auto", value_parser = RateLimit::parse_keys)]
+    pub(crate) read_keys_per_second: RateLimit,
 
     /// Rate limit of a full read in bytes (0: none).
     ///
-    /// The limit applies to each cluster, as in 500K or 2M (powers of 1024).
-    #[arg(long, value_name = "BYTES", default_value = "4M", value_parser = bytes)]
-    pub(crate) read_bytes_per_second: u64,
+    /// The limit applies to each cluster, as in 500K or 2M (powers of 1024). auto starts at 4M.
+    #[arg(long, value_name = "BYTES", default_value = "auto", value_parser = RateLimit::parse_bytes)]
+    pub(crate) read_bytes_per_second: RateLimit,
 
     #[command(flatten)]
     primary: PrimaryArgs,

@@ -8,6 +8,7 @@ use common_etcd_core::request::ReadRange;
 use common_runtime::clock::now_ms;
 use etcd_sync_catalog_core::feed::{Feed, LinkRecord};
 use etcd_sync_catalog_core::fill::{Evidence, HistoryMatch, Identity, Observation, row_key};
+use etcd_sync_catalog_core::pace::Pace;
 use etcd_sync_catalog_core::query::{Query, Start, Waiting};
 use etcd_sync_catalog_core::row::Position;
 use etcd_sync_catalog_store::Store;
@@ -201,6 +202,6 @@ async fn find_diverged_row(
         }
         let Some(cursor) = page.next else { return Ok(None) };
         start = Start::After(cursor);
-        site.throttle(read_cost).await;
+        site.limits.throttle(read_cost, Pace::default()).await;
     }
 }

@@ -105,7 +105,7 @@ impl Pair {
             }
         }
         let reason = "etcd has compacted the catalog's revision. Check that `run` follows the cluster. If the check \
-                      takes minutes, raise --read-keys-per-second and --read-bytes-per-second";
+                      takes minutes, set --read-keys-per-second and --read-bytes-per-second to 0";
         Err(Error::NoVerdict(reason.to_owned()))
     }
 

@@ -12,10 +12,10 @@ use etcd_sync_config::{Config, Connection};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_reads::pace::{ReadCost, ReadLimiter, ReadThrottle};
 
 use crate::args::PairArgs;
 use crate::error::Error;
+use crate::limits::ReadLimits;
 
 /// A cluster that has not answered for this long counts as down. Its watch is asked for progress 15 times meanwhile.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(6);
@@ -38,7 +38,7 @@ pub(crate) struct ClusterFeedConfig {
     pub decoder: Decoder,
     /// The decoder's fingerprints.
     pub redaction: BTreeMap<String, String>,
-    pace: ReadLimiter,
+    pub limits: ReadLimits,
 }
 
 impl ClusterFeedConfig {
@@ -66,7 +66,7 @@ impl ClusterFeedConfig {
             decoder_options: options.clone(),
             redaction: decoder.fingerprints(),
             decoder,
-            pace: ReadLimiter::new(args.read_keys_per_second, args.read_bytes_per_second),
+            limits: ReadLimits::new(args.read_keys_per_second, args.read_bytes_per_second),
         }))
     }
 
@@ -79,10 +79,5 @@ impl ClusterFeedConfig {
     pub fn excluded_resources(&self) -> impl Iterator<Item = String> {
         let is_excluded = |name: &&String| self.decoder.excludes(&parse_group_resource(name));
         self.redaction.keys().filter(is_excluded).cloned()
-    }
-
-    /// Waits until the read limits allow another read after this one.
-    pub async fn throttle(&self, work: ReadCost) {
-        ReadThrottle { limiter: &self.pace, urgent: false, awaited: &|| false }.charge(work).await;
     }
 }

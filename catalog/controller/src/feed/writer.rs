@@ -5,13 +5,15 @@ mod resources;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::mem::take;
 
 use etcd_sync_catalog_core::feed::{Feed, FillProgress, Source};
 use etcd_sync_catalog_core::kind::{GroupResource, Kind};
 use etcd_sync_catalog_core::row::{Change, Position, Row};
-use etcd_sync_catalog_store::{BATCH_BYTES_MAX, BATCH_CHANGES_MAX, BATCH_TIME_MAX, Batch, Space, Sweep, Usage};
+use etcd_sync_catalog_store::{BATCH_BYTES_MAX, BATCH_CHANGES_MAX, BATCH_TIME_MAX, Batch, Error, Space, Sweep, Usage};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, Notify, watch};
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -50,8 +52,16 @@ struct Pending {
     /// The discovery data of all stored resources.
     stored_kinds: BTreeMap<GroupResource, Kind>,
     usage: Usage,
+    /// The commit that runs while the next batch is collected, if any. Dropping the writer cancels it.
+    in_flight: JoinSet<Result<Option<Committed>, Error>>,
     /// The last revision that was invented for an object without a numeric resource version.
     last_generated_revision: i64,
+}
+
+/// The result of a running feed's commit.
+struct Committed {
+    usage: Usage,
+    is_filling: bool,
 }
 
 /// The settings that decide the JSON of a row. If they change, rows are rewritten although their revision is the same.
@@ -90,7 +100,15 @@ impl<'a> Writer<'a> {
         let mut state = self.state.subscribe();
         loop {
             state.mark_unchanged();
-            self.commit(&mut *self.pending.lock().await).await?;
+            let mut pending = self.pending.lock().await;
+            if !pending.changes.is_empty() && self.state.borrow().is_filling() {
+                // Let the lists continue during the commit. The next round checks its result.
+                self.start_commit(&mut pending).await?;
+                self.has_changes.notify_one();
+            } else {
+                self.commit(&mut pending).await?;
+            }
+            drop(pending);
             tokio::select! {
                 () = self.has_changes.notified() => {}
                 _ = state.changed() => {}
@@ -116,7 +134,7 @@ impl<'a> Writer<'a> {
         pending.bytes += bytes;
         pending.changes.push(change);
         if pending.changes.len() >= CHANGES_MAX || pending.bytes >= BYTES_MAX {
-            return self.commit(pending).await;
+            self.start_commit(pending).await?;
         }
         self.has_changes.notify_one();
         Ok(())
@@ -126,9 +144,7 @@ impl<'a> Writer<'a> {
     pub async fn begin_list(&self, target: &Target) -> Result<(), Stop> {
         let pending = &mut *self.pending.lock().await;
         // Commit earlier changes first, so that their rows are not marked as seen by the new list.
-        if !pending.changes.is_empty() {
-            self.commit(pending).await?;
-        }
+        self.flush(pending).await?;
         let (from, until) = key_range(&target.kind.resource, target.additional_version());
         let rewrite = pending.row_formats.get(&row_format_key(target)) != Some(&self.row_format(target));
         self.shared.store.begin_fill(self.name, &from, Some(&until), rewrite);
@@ -186,20 +202,45 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
+    /// Commits all changes so far, without saving the feed's state if there are none.
+    async fn flush(&self, pending: &mut Pending) -> Result<(), Stop> {
+        if !pending.changes.is_empty() || !pending.kinds.is_empty() {
+            self.start_commit(pending).await?;
+        }
+        self.finish_commit(pending).await
+    }
+
     async fn commit(&self, pending: &mut Pending) -> Result<(), Stop> {
-        let store = &self.shared.store;
+        self.start_commit(pending).await?;
+        self.finish_commit(pending).await
+    }
+
+    /// Starts to commit the batch, after the previous one is committed. Cancel safe.
+    async fn start_commit(&self, pending: &mut Pending) -> Result<(), Stop> {
+        self.finish_commit(pending).await?;
+        let store = self.shared.store.clone();
         let is_running = self.state.borrow().phase == Phase::Running;
         if is_running && store.space() != Space::Enough {
             return Err(Stop::NoSpace);
         }
         let is_filling = pending.update_feed_record(&self.state.borrow());
-        let Pending { feed, changes, kinds, .. } = &*pending;
-        store.apply(Batch { feed, changes, kinds, now_ms: now_ms() }).await?;
-        (pending.changes, pending.kinds, pending.bytes) = (Vec::new(), Vec::new(), 0);
-        if !is_running {
-            return Ok(());
-        }
-        let usage = store.usage(self.name).await?;
+        let (feed, changes, kinds) = (pending.feed.clone(), take(&mut pending.changes), take(&mut pending.kinds));
+        pending.bytes = 0;
+        pending.in_flight.spawn(async move {
+            store.apply(Batch { feed: &feed, changes: &changes, kinds: &kinds, now_ms: now_ms() }).await?;
+            if !is_running {
+                return Ok(None);
+            }
+            Ok(Some(Committed { usage: store.usage(&feed.cluster).await?, is_filling }))
+        });
+        Ok(())
+    }
+
+    /// Waits for the commit that was started, and checks the feed's limits. Cancel safe.
+    async fn finish_commit(&self, pending: &mut Pending) -> Result<(), Stop> {
+        let Some(ended) = pending.in_flight.join_next().await else { return Ok(()) };
+        let result = ended.map_err(|error| Stop::Failed(format!("the commit did not finish: {error}")))?;
+        let Some(Committed { usage, is_filling }) = result? else { return Ok(()) };
         let before = std::mem::replace(&mut pending.usage, usage);
         let limits = &self.shared.limits;
         for (unit, flag, now, before, limit) in [

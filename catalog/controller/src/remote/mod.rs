@@ -81,7 +81,20 @@ impl Remote {
     }
 
     async fn open_as(&self, target: &str, accept: &'static str, idle_timeout: Duration) -> Result<Response<'_>, Error> {
+        self.throttle_request().await;
+        self.open_now(target, accept, idle_timeout).await
+    }
+
+    async fn throttle_request(&self) {
         self.quota.throttle(REQUEST_COST).await;
+    }
+
+    async fn open_now(
+        &self,
+        target: &str,
+        accept: &'static str,
+        idle_timeout: Duration,
+    ) -> Result<Response<'_>, Error> {
         Ok(Response::new(with_timeout(REQUEST_TIMEOUT, self.send(target, accept)).await?, &self.quota, idle_timeout))
     }
 

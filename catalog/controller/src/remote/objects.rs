@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use common_runtime::retry::jitter;
+use etcd_sync_catalog_core::pace::IdleLatency;
 use kube::api::{ListParams, WatchParams};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::error::Error;
 use super::response::Pieces;
 use super::split::{Layout, Piece};
-use super::{REQUEST_TIMEOUT, Remote};
+use super::{JSON, REQUEST_TIMEOUT, Remote};
 
 /// The mean time after which the server ends a watch request. A connection that is silent for much longer is dead.
 const WATCH_DURATION: Duration = Duration::from_secs(120);
@@ -21,12 +22,21 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// The size limit of a resource version or a continue token.
 const TOKEN_BYTES_MAX: usize = 8 << 10;
 
+/// The delay of a page's header that counts as noise.
+const LATENCY_TOLERANCE: Duration = Duration::from_millis(50);
+/// The pause after the status 429, which is the one that API servers usually ask for.
+const OVERLOAD_PAUSE: Duration = Duration::from_secs(1);
+/// The number of times that a refused page is requested again. Failing would start the list again, which costs the server more.
+const OVERLOAD_RETRIES: u32 = 5;
+
 /// A consistent list, read in pages.
 pub struct List<'a> {
     remote: &'a Remote,
     path: &'a str,
     params: ListParams,
     page: Option<Pieces<'a>>,
+    /// Each list has its own estimate, because only the pages of one resource are comparable.
+    idle: IdleLatency,
     is_done: bool,
     version: String,
 }
@@ -81,7 +91,8 @@ struct Status {
 impl<'a> List<'a> {
     pub fn new(remote: &'a Remote, path: &'a str, page_size: u32) -> List<'a> {
         let params = ListParams::default().limit(page_size);
-        List { remote, path, params, page: None, is_done: false, version: String::new() }
+        let idle = IdleLatency::new(LATENCY_TOLERANCE);
+        List { remote, path, params, page: None, idle, is_done: false, version: String::new() }
     }
 
     /// The JSON of the next object; `None` after the last one.
@@ -90,10 +101,8 @@ impl<'a> List<'a> {
             let page = match &mut self.page {
                 Some(page) => page,
                 None => {
-                    let request =
-                        kube::core::Request::new(self.path).list(&self.params).map_err(|_| Error::malformed())?;
-                    let response = self.remote.open(&request.uri().to_string(), REQUEST_TIMEOUT).await?;
-                    self.page.insert(response.split(Layout::List))
+                    let page = self.open_page().await?;
+                    self.page.insert(page)
                 }
             };
             let metadata = match page.next(0).await?.ok_or_else(Error::malformed)? {
@@ -110,6 +119,30 @@ impl<'a> List<'a> {
             self.is_done = self.params.continue_token.is_none();
         }
         Ok(None)
+    }
+
+    /// Requests the next page, and adapts the cluster's pace to the response.
+    async fn open_page(&mut self) -> Result<Pieces<'a>, Error> {
+        let request = kube::core::Request::new(self.path).list(&self.params).map_err(|_| Error::malformed())?;
+        let (remote, target, mut retries) = (self.remote, request.uri().to_string(), 0);
+        loop {
+            remote.throttle_request().await;
+            let started_at = Instant::now();
+            match remote.open_now(&target, JSON, REQUEST_TIMEOUT).await {
+                Ok(response) => {
+                    let (mut pace, is_slow) = (remote.quota.pace(), self.idle.is_slow(started_at.elapsed()));
+                    // A first page cannot be compared with any other, so it only ends a back-off after an overload.
+                    if self.params.continue_token.is_some() || pace.speed() < 1.0 {
+                        pace.record_response(is_slow);
+                    }
+                    return Ok(response.at_speed(pace.speed()).split(Layout::List));
+                }
+                Err(Error::Status(429)) if retries < OVERLOAD_RETRIES => remote.quota.pace().record_overload(),
+                Err(error) => return Err(error),
+            }
+            retries += 1;
+            sleep(jitter(OVERLOAD_PAUSE * retries)).await;
+        }
     }
 
     /// The resource version of a finished list, if it is a number.

@@ -1,14 +1,16 @@
 //! The share of memory and processor time that one cluster may use.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use etcd_sync_catalog_core::pace::Pace;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
 /// Maximum number of bytes that all responses of one cluster buffer together.
 pub const BUFFERED_BYTES_MAX: usize = 32 << 20;
+/// The rate of watches, and the base rate of lists.
 const BYTES_PER_SECOND: f64 = (8 << 20) as f64;
 /// Burst size of the rate limit, expressed as time at the permitted rate.
 const BURST: Duration = Duration::from_millis(250);
@@ -19,6 +21,7 @@ pub struct Quota {
     buffered: AtomicUsize,
     /// The time at which all bytes received so far would have arrived at the permitted rate.
     throttled_until: Mutex<Option<Instant>>,
+    pace: Mutex<Pace>,
 }
 
 /// The bytes that one response buffers.
@@ -37,6 +40,11 @@ impl Quota {
             *throttled_until.insert(from + Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND))
         };
         if until > now + BURST { sleep_until(until - BURST).await } else { yield_now().await }
+    }
+
+    /// The pace of the cluster's lists.
+    pub fn pace(&self) -> MutexGuard<'_, Pace> {
+        self.pace.lock().expect("no panic while the lock is held")
     }
 
     /// An empty reservation.

@@ -24,6 +24,8 @@ pub struct Response<'a> {
     quota: &'a Quota,
     /// The longest wait for the next bytes.
     idle_timeout: Duration,
+    /// The permitted multiple of the quota's rate.
+    speed: f64,
 }
 
 /// The pieces of a list or a watch.
@@ -36,7 +38,12 @@ pub struct Pieces<'a> {
 
 impl<'a> Response<'a> {
     pub fn new(body: Body, quota: &'a Quota, idle_timeout: Duration) -> Response<'a> {
-        Response { body, quota, idle_timeout }
+        Response { body, quota, idle_timeout, speed: 1.0 }
+    }
+
+    /// Reads at a multiple of the quota's rate.
+    pub fn at_speed(self, speed: f64) -> Response<'a> {
+        Response { speed, ..self }
     }
 
     /// Reads a small body as a whole.
@@ -60,6 +67,10 @@ impl<'a> Response<'a> {
         }
     }
 
+    fn throttle(&self, bytes: usize) -> impl Future<Output = ()> + use<'a> {
+        self.quota.throttle((bytes as f64 / self.speed) as usize)
+    }
+
     async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
         let timeout_error =
             |_| Error::Unreachable(format!("the response stalled for {}s", self.idle_timeout.as_secs()));
@@ -67,7 +78,7 @@ impl<'a> Response<'a> {
             return Ok(None);
         };
         let chunk = frame.map_err(|error| Error::transport(&error))?.into_data().unwrap_or_default();
-        self.quota.throttle(chunk.len().max(OBJECT_COST)).await;
+        self.throttle(chunk.len().max(OBJECT_COST)).await;
         Ok(Some(chunk))
     }
 }
@@ -88,7 +99,7 @@ impl Pieces<'_> {
                 return Err(too_large("the cluster's unfinished responses exceed", BUFFERED_BYTES_MAX));
             }
             if piece.is_some() {
-                self.response.quota.throttle(OBJECT_COST).await;
+                self.response.throttle(OBJECT_COST).await;
                 return Ok(piece);
             }
             // An empty chunk would still keep the connection's read buffer alive.

@@ -10,14 +10,12 @@ use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Etcd, WatchMessage};
 use common_etcd_core::kv::Revision;
-use common_etcd_core::request::Page;
 use etcd_sync_catalog_core::fill::Sequencer;
 use etcd_sync_catalog_store::Space;
-use etcd_sync_reads::pace::ReadCost;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt};
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until, timeout};
+use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until};
 use tracing::info;
 
 use self::probes::Probe;
@@ -25,8 +23,9 @@ use self::steps::StepWriter;
 use crate::error::Interruption;
 use crate::lag::{self, Lag};
 use crate::link;
+use crate::page_reader::{PageReader, TimedPage};
 use crate::rows::RowBuilder;
-use crate::scan::{PAGE_BYTES, read_page};
+use crate::scan::PAGE_BYTES;
 use crate::site::{ClusterFeedConfig, SILENCE_MAX};
 use crate::writer::{Writer, now};
 
@@ -50,7 +49,7 @@ enum FillEvent {
     Blocked,
     /// The next read may be sent.
     Ready,
-    Response(Result<(Page, u64), Error>),
+    Response(Result<TimedPage, Error>),
 }
 
 struct Session<'a> {
@@ -63,7 +62,9 @@ struct Session<'a> {
     is_blocked: bool,
     /// Whether the read in flight can be repeated with fewer keys.
     can_shrink: bool,
-    last_read: ReadCost,
+    reader: PageReader<'a>,
+    /// Whether the synchronizer was copying at the last check.
+    is_copying: bool,
     last_answer: Instant,
     lag: Lag,
 }
@@ -90,11 +91,14 @@ pub(crate) async fn run(
         steps: StepWriter::new(site, writer, rows, plan.head),
         is_blocked: false,
         can_shrink: false,
-        last_read: ReadCost::default(),
+        reader: PageReader::new(&site.limits, &plan.etcd),
+        is_copying: false,
         last_answer: Instant::now(),
         lag: Lag::default(),
     };
     let (mut probes, mut role_changes) = (pin!(probes::stream(&plan.etcd)), promoted.subscribe());
+    let standby = session.standby.clone().or_else(|| site.is_local().then(|| plan.etcd.clone()));
+    let mut copies = pin!(probes::copies(standby.filter(|_| site.limits.is_adaptive()), &site.keys));
     let mut activity: Option<BoxFuture<'_, FillEvent>> = None;
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -111,6 +115,7 @@ pub(crate) async fn run(
             message = watch.next(), if session.sequencer.wants_events() => session.on_message(message?)?,
             event = finish(&mut activity) => activity = session.on_fill_event(event)?,
             Some(probe) = probes.next() => session.on_probe(probe),
+            Some(is_copying) = copies.next(), if session.is_reading() => session.on_copy_check(is_copying),
             () = sleep_until(due) => session.steps.writer.start_commit().await?,
             _ = role_changes.changed() => {}
             _ = ticks.tick() => session.on_tick().await?,
@@ -130,19 +135,18 @@ impl<'a> Session<'a> {
 
     /// Waits for the read limits, and before the first read also for the synchronizer. The watch continues meanwhile.
     fn wait_until_read_allowed(&mut self) -> BoxFuture<'a, FillEvent> {
-        let (site, work, was_blocked) = (self.site, std::mem::take(&mut self.last_read), self.is_blocked);
+        if self.is_copying {
+            self.reader.pace.give_way();
+        }
+        let (site, throttle, was_blocked) = (self.site, self.reader.throttle(), self.is_blocked);
         let standby = self.standby.clone();
         Box::pin(async move {
-            site.throttle(work).await;
+            throttle.await;
             let Some(standby) = standby else { return FillEvent::Ready };
             if was_blocked {
                 sleep(TICK).await;
             }
-            // If the standby does not answer, the synchronizer cannot be copying into it either, so the fill may start.
-            match timeout(SILENCE_MAX, link::is_copying(&standby, &site.keys)).await {
-                Ok(Ok(true)) => FillEvent::Blocked,
-                _ => FillEvent::Ready,
-            }
+            if probes::is_copying(&standby, &site.keys).await { FillEvent::Blocked } else { FillEvent::Ready }
         })
     }
 
@@ -158,18 +162,32 @@ impl<'a> Session<'a> {
                 (self.is_blocked, self.standby) = (false, None);
                 let Some(request) = self.sequencer.next_read() else { return Ok(None) };
                 self.can_shrink = request.limit > 1;
-                return Ok(Some(read_page(&self.plan.etcd, request).map(FillEvent::Response).boxed()));
+                let request = self.reader.shrink_if_busy(request);
+                return Ok(Some(self.reader.read(request).map(FillEvent::Response).boxed()));
             }
-            FillEvent::Response(Ok((page, took_ms))) => {
-                self.record_contact();
-                self.last_read = ReadCost::remote(&page.kvs);
-                self.sequencer.on_page(page, took_ms)?;
-            }
-            FillEvent::Response(Err(Error::MessageTooLarge { .. })) if self.can_shrink => self.sequencer.on_too_large(),
-            FillEvent::Response(Err(Error::Timeout { .. })) if self.can_shrink => self.sequencer.on_timeout(),
-            FillEvent::Response(Err(error)) => return Err(error.into()),
+            FillEvent::Response(result) => match self.reader.record(result) {
+                Ok((page, took_ms)) => {
+                    self.record_contact();
+                    self.sequencer.on_page(page, took_ms)?;
+                }
+                Err(Error::MessageTooLarge { .. }) if self.can_shrink => self.sequencer.on_too_large(),
+                Err(Error::Timeout { .. }) if self.can_shrink => self.sequencer.on_timeout(),
+                Err(error) => return Err(error.into()),
+            },
         }
         Ok(None)
+    }
+
+    /// Whether a fill has started to read, and has not finished.
+    fn is_reading(&self) -> bool {
+        self.standby.is_none() && self.sequencer.progress().is_some()
+    }
+
+    fn on_copy_check(&mut self, is_copying: bool) {
+        if is_copying && !self.is_copying {
+            info!(cluster = self.site.name, "the full read stays at its base rate while the synchronizer copies");
+        }
+        self.is_copying = is_copying;
     }
 
     fn on_probe(&mut self, probe: Probe) {

@@ -1,11 +1,16 @@
-//! Periodic reads of a cluster's newest revision and Raft position.
+//! Periodic reads of a cluster's newest revision and Raft position, and of the synchronizer's phase.
 
 use std::time::Duration;
 
 use common_etcd::Etcd;
 use common_etcd_core::kv::Revision;
 use common_etcd_core::raft::RaftReading;
-use futures_util::{Stream, stream};
+use etcd_sync_core::link::state::StateKeys;
+use futures_util::{Stream, StreamExt, stream};
+use tokio::time::{sleep, timeout};
+
+use crate::link;
+use crate::site::SILENCE_MAX;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -21,10 +26,24 @@ pub(super) struct Probe {
 pub(super) fn stream(etcd: &Etcd) -> impl Stream<Item = Probe> + Send {
     stream::unfold(1, move |count: u64| async move {
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            sleep(INTERVAL).await;
             let Ok(header) = etcd.identity().await else { continue };
             let raft = if count.is_multiple_of(RAFT_EVERY) { etcd.raft_reading().await.ok().flatten() } else { None };
             return Some((Probe { revision: header.revision, raft }, count + 1));
         }
     })
+}
+
+/// Says at once, and then regularly, whether the synchronizer is copying into the standby. It is empty without a standby.
+pub(super) fn copies(standby: Option<Etcd>, keys: &StateKeys) -> impl Stream<Item = bool> + Send {
+    stream::unfold((standby, Duration::ZERO), move |(standby, pause)| async move {
+        sleep(pause).await;
+        Some((is_copying(standby.as_ref()?, keys).await, (standby, INTERVAL)))
+    })
+    .fuse()
+}
+
+/// Whether the synchronizer is copying. If the standby does not answer, the synchronizer cannot reach it either.
+pub(super) async fn is_copying(standby: &Etcd, keys: &StateKeys) -> bool {
+    matches!(timeout(SILENCE_MAX, link::is_copying(standby, keys)).await, Ok(Ok(true)))
 }

@@ -35,6 +35,11 @@ impl ReadCost {
     pub fn local(kvs: &[KeyValue]) -> ReadCost {
         ReadCost { keys: kvs.len() as u64, bytes: 0 }
     }
+
+    /// The cost to charge for reading at a multiple of a limit's rate.
+    pub fn at_speed(self, speed: f64) -> ReadCost {
+        ReadCost { keys: (self.keys as f64 / speed) as u64, bytes: (self.bytes as f64 / speed) as u64 }
+    }
 }
 
 impl Add for ReadCost {

@@ -80,9 +80,7 @@ impl Writer<'_> {
     /// Deletes the rows, the history and the discovery data of a resource.
     pub async fn forget(&self, resource: &GroupResource) -> Result<(), Stop> {
         let pending = &mut *self.pending.lock().await;
-        if !pending.changes.is_empty() || !pending.kinds.is_empty() {
-            self.commit(pending).await?;
-        }
+        self.flush(pending).await?;
         self.shared.store.forget_resource(self.name, resource).await?;
         let name = resource.to_string();
         pending.row_formats.retain(|own, _| own.split('@').next() != Some(&name));

@@ -15,23 +15,30 @@ pub const PRIVATE_TEXT: &str = "private-response-text";
 
 pub struct FaultyServer {
     port: u16,
-    redirected: Arc<AtomicUsize>,
+    requests: Arc<Requests>,
     _task: JoinSet<()>,
+}
+
+/// The numbers of some requests.
+#[derive(Default)]
+struct Requests {
+    redirected: AtomicUsize,
+    first_pages: AtomicUsize,
+    second_pages: AtomicUsize,
 }
 
 impl FaultyServer {
     pub async fn start() -> Result<FaultyServer> {
         let (listener, tls, _) = crate::tls::listen("localhost").await?;
-        let (port, redirected, mut task) =
-            (listener.local_addr()?.port(), Arc::<AtomicUsize>::default(), JoinSet::new());
-        let counter = redirected.clone();
+        let (port, requests, mut task) = (listener.local_addr()?.port(), Arc::<Requests>::default(), JoinSet::new());
+        let counter = requests.clone();
         task.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 connections.spawn(serve(tls.clone(), stream, counter.clone()));
             }
         });
-        Ok(FaultyServer { port, redirected, _task: task })
+        Ok(FaultyServer { port, requests, _task: task })
     }
 
     pub fn url(&self, fault: &str) -> String {
@@ -40,19 +47,42 @@ impl FaultyServer {
 
     /// The number of requests that followed a redirect.
     pub fn redirected(&self) -> usize {
-        self.redirected.load(Ordering::SeqCst)
+        self.requests.redirected.load(Ordering::SeqCst)
+    }
+
+    /// The numbers of requests for the two pages of the fault `overloaded`, which refuses the second page once.
+    pub fn overloaded_pages(&self) -> [usize; 2] {
+        [&self.requests.first_pages, &self.requests.second_pages].map(|count| count.load(Ordering::SeqCst))
     }
 }
 
-async fn serve(tls: TlsAcceptor, stream: TcpStream, redirected: Arc<AtomicUsize>) -> Result<()> {
+async fn serve(tls: TlsAcceptor, stream: TcpStream, requests: Arc<Requests>) -> Result<()> {
     let mut stream = BufReader::new(tls.accept(stream).await?);
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") && stream.read_line(&mut head).await? > 0 {}
     let target = head.split(' ').nth(1).unwrap_or_default();
     let (fault, path) = target.trim_start_matches('/').split_once('/').unwrap_or_default();
-    if fault == "redirected" {
-        redirected.fetch_add(1, Ordering::SeqCst);
-    }
+    let count = |counter: &AtomicUsize| counter.fetch_add(1, Ordering::SeqCst);
+    let is_list =
+        path.starts_with("api/v1/configmaps") && !path.contains("watch=true") && !path.contains("includeObject");
+    let fault = match fault {
+        "redirected" => {
+            count(&requests.redirected);
+            fault
+        }
+        "overloaded" if is_list && path.contains("continue=") => {
+            if count(&requests.second_pages) == 0 {
+                "refuses"
+            } else {
+                "second-page"
+            }
+        }
+        "overloaded" if is_list => {
+            count(&requests.first_pages);
+            "first-page"
+        }
+        _ => fault,
+    };
     respond(&mut stream, fault, path).await?;
     Ok(stream.shutdown().await?)
 }
@@ -62,6 +92,7 @@ async fn respond(out: &mut (impl AsyncWrite + Unpin), fault: &str, path: &str) -
     let status = match fault {
         "hangs" => std::future::pending().await,
         "redirects" => "302 Found\r\nlocation: /redirected/readyz",
+        "refuses" => "429 Too Many Requests",
         "unhealthy" => "500 Internal Server Error",
         "compresses" if is_data => "200 OK\r\ncontent-encoding: gzip",
         _ => "200 OK",
@@ -69,7 +100,11 @@ async fn respond(out: &mut (impl AsyncWrite + Unpin), fault: &str, path: &str) -
     out.write_all(format!("HTTP/1.1 {status}\r\nconnection: close\r\n\r\n").as_bytes()).await?;
     let list = |items| json!({"metadata": {"resourceVersion": "1"}, "items": items}).to_string();
     let body = match (fault, path) {
-        ("redirects" | "unhealthy", _) => PRIVATE_TEXT.to_owned(),
+        ("redirects" | "refuses" | "unhealthy", _) => PRIVATE_TEXT.to_owned(),
+        ("first-page" | "second-page", _) => {
+            let metadata = json!({"resourceVersion": "1", "continue": (fault == "first-page").then_some("next")});
+            format!(r#"{{"metadata":{metadata},"items":[{}]}}"#, object(fault, "1", 1))
+        }
         ("endless-health", _) => return repeat(out, "", |_| "x".repeat(1 << 16)).await,
         (_, "version") => json!({"gitVersion": "v1.36.0"}).to_string(),
         (_, "apis") => json!({"groups": []}).to_string(),

@@ -126,6 +126,16 @@ async fn primary_feed_waits_while_synchronizer_runs_initial_copy() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn running_fill_gives_way_to_a_later_copy() -> Result<()> {
+    let link = link_with_objects().await?;
+    put_config_maps(&link.primary, 10..300, "more").await?;
+    let catalog = Catalog::for_pair(&link, &["--read-keys-per-second=1"])?;
+    catalog.await_feed(PRIMARY, "fills", |feed| feed.fill.is_some_and(|fill| fill.done > 0)).await?;
+    let _daemon = link.daemon(&["--copy-writes-per-second=10"])?;
+    catalog.process.wait_line("stays at its base rate while the synchronizer copies", WAIT_TIMEOUT).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn standby_copies_are_served_if_primary_is_unreachable() -> Result<()> {
     let link = link_with_objects().await?;
     link.standby.put(format!("{CONFIG_MAPS}local"), object("ConfigMap", "local", "standby")).await?;

@@ -164,6 +164,11 @@ async fn faulty_servers_affect_only_their_feed(site: &Site, catalog: &Catalog) -
     assert!(feed.problem.unwrap().contains("--feed-max-rows"));
     assert!(stored(catalog, "endless-list", "configmaps").await?.len() <= 1_500);
 
+    add("overloaded").await?;
+    catalog.await_feed("overloaded", "is complete", |feed| feed.fill.is_none()).await?;
+    assert_eq!(stored(catalog, "overloaded", "configmaps").await?.len(), 2);
+    assert_eq!(server.overloaded_pages(), [1, 2], "a refused page must not start the list again");
+
     site.await_ready("odd-objects").await?;
     await_true("an object without numeric versions is updated", WAIT_TIMEOUT, || async {
         Ok(catalog
