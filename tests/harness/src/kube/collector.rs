@@ -11,12 +11,12 @@ use crate::compare::await_true;
 use crate::exact::WAIT_TIMEOUT;
 
 /// Size of each ConfigMap of [`ballast`].
-const BALLAST_BYTES: usize = 800_000;
+pub const BALLAST_BYTES: usize = 800_000;
 /// A namespace that is never synchronized.
 const SCRATCH_NAMESPACE: &str = "default";
 
 /// Creates large ConfigMaps that sort between dependents and their owners, so that the first sync reads the owners
-/// late. Sixteen of them exceed the first sync's buffer.
+/// late. Enough of them fill its buffer.
 pub async fn ballast(pair: &KubePair, count: usize) -> Result<Vec<Value>> {
     let objects: Vec<Value> = (0..count)
         .map(|number| {

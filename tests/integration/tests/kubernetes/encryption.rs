@@ -6,8 +6,9 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kms_plugin::KmsPlugin;
 use etcd_sync_harness::kube::objects::{APPS, create_crds, create_families, key_of, namespace, secret};
-use etcd_sync_harness::kube::{KubePair, PairOptions, ballast, path, prepare_garbage_collector};
+use etcd_sync_harness::kube::{BALLAST_BYTES, KubePair, PairOptions, ballast, path, prepare_garbage_collector};
 use etcd_sync_harness::soak;
+use etcd_sync_session::BUFFERED_BYTES_MAX;
 use serde_json::Value;
 
 use crate::owners::ensure_never_collected;
@@ -86,7 +87,7 @@ async fn read_back(old: String, new: String, prefixes: &[&str], flags: &[&str]) 
     let mut family = create_families(primary, 0..OWNERS / 2).await?;
     pair.primary.change_encryption(&new).await?;
     family.extend(create_families(primary, OWNERS / 2..OWNERS).await?);
-    ballast(&pair, soak::rounds(17, 60)).await?;
+    ballast(&pair, soak::rounds(BUFFERED_BYTES_MAX / BALLAST_BYTES + 2, 100)).await?;
     prepare_garbage_collector(&pair.standby).await?;
 
     let daemon = pair.sync(flags).await?;

@@ -51,7 +51,7 @@ pub struct PageSizer {
 
 impl PageSizer {
     pub(super) const INITIAL_LIMIT: i64 = 100;
-    /// Number of recent directories to remember. It exceeds the number of lanes.
+    /// Number of recent pages whose directories and limits are remembered.
     const RECENT_LIMITS_MAX: usize = 16;
     /// Initial limit for key-only pages. It is higher, because their size is predictable.
     const INITIAL_KEYS_ONLY_LIMIT: i64 = 1_500;
