@@ -71,6 +71,7 @@ pub enum Part {
     Profile,
     Dependents,
     Catalog,
+    Feeds,
     Fleet,
     Planning,
 }
@@ -144,7 +145,7 @@ impl Args {
 impl Part {
     /// Whether the part appears in docs/benchmarks/README.md.
     pub fn is_on_main_page(self) -> bool {
-        !self.is_diagnostic() && !matches!(self, Part::Catalog | Part::Fleet | Part::Planning)
+        !self.is_diagnostic() && !matches!(self, Part::Catalog | Part::Feeds | Part::Fleet | Part::Planning)
     }
 
     /// Whether the part only explains the default parts' results, and appears on no page.

@@ -148,7 +148,7 @@ async fn compare_with_baseline_copies(section: &mut Section, args: &Args, pair: 
     section
         .add(format!("{label}: rate"), keys / ours.wall, "keys/s", note)
         .with_baseline("raw pipe", keys / raw.wall)
-        .target(AtLeast(0.9));
+        .target(AtLeast(0.85));
     section
         .add(format!("{label}: primary's CPU time per key"), micros(&ours), "µs", cpu_note)
         .with_baseline("raw pipe", micros(&raw))

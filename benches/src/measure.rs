@@ -41,6 +41,12 @@ pub fn anonymous_memory(id: u32) -> Result<u64> {
     Ok(kib * 1024)
 }
 
+/// The bytes that a process has passed to write calls.
+pub fn written_bytes(id: u32) -> Result<u64> {
+    let counters = std::fs::read_to_string(format!("/proc/{id}/io")).context("read a process's I/O counters")?;
+    Ok(counters.lines().find_map(|line| line.strip_prefix("wchar: ")).context("no wchar")?.parse()?)
+}
+
 /// Peak anonymous memory while `work` runs, sampled every 50 ms.
 pub async fn peak_memory<T>(id: u32, work: impl Future<Output = Result<T>>) -> Result<(T, u64)> {
     let mut most = anonymous_memory(id)?;

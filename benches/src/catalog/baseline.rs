@@ -15,6 +15,8 @@ const SAMPLE: usize = 10_000;
 const TEXT_COLUMNS: &str =
     "\"group\", version, resource, kind, cluster, namespace, name, owner_uid, uid, resource_version";
 
+const IS_POD: &str = "\"group\" = '' AND version = 'v1' AND resource = 'pods' AND cluster = 'site-a'";
+
 const INDEXES: &str = "
     CREATE UNIQUE INDEX baseline_key ON baseline (\"group\", version, resource, cluster, namespace, name);
     CREATE INDEX baseline_namespace ON baseline (\"group\", version, resource, namespace, name);
@@ -123,15 +125,22 @@ impl Baseline {
         }
     }
 
-    /// Reads the pods that meet a condition, in no order, and returns their number.
+    /// Reads the pods that meet a condition, which can end in an order, and returns their number.
     pub async fn pods(&mut self, condition: &str, limit: usize, offset: usize) -> Result<usize> {
         let sql = format!(
-            "SELECT CAST(object AS text) FROM baseline WHERE \"group\" = '' AND version = 'v1' AND resource = 'pods'
-            AND cluster = 'site-a' AND {condition} LIMIT {limit} OFFSET {offset}"
+            "SELECT CAST(object AS text) FROM baseline WHERE {IS_POD} AND {condition} LIMIT {limit} OFFSET {offset}"
         );
         let objects: Vec<String> =
             connected!(self, connection => sqlx::query_scalar(AssertSqlSafe(sql)).fetch_all(connection).await?);
         Ok(objects.len())
+    }
+
+    /// Counts all pods.
+    pub async fn count_pods(&mut self) -> Result<usize> {
+        let sql = format!("SELECT count(*) FROM baseline WHERE {IS_POD}");
+        let count: i64 =
+            connected!(self, connection => sqlx::query_scalar(AssertSqlSafe(sql)).fetch_one(connection).await?);
+        Ok(count.try_into()?)
     }
 
     async fn run(&mut self, script: &str) -> Result<()> {

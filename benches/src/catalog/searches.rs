@@ -130,7 +130,7 @@ fn searches(engine: Engine, baseline: &Baseline, workload: &Workload) -> Vec<Sea
 }
 
 /// The median time in milliseconds, and the result. A first run warms the caches and does not count.
-async fn time_repeatedly<T>(mut work: impl AsyncFnMut() -> Result<T>) -> Result<(f64, T)> {
+pub async fn time_repeatedly<T>(mut work: impl AsyncFnMut() -> Result<T>) -> Result<(f64, T)> {
     let (result, mut times, began) = (work().await?, Vec::new(), Instant::now());
     while times.len() < REPEATS_MAX && began.elapsed() < REPEAT_TIME_MAX {
         let since = Instant::now();

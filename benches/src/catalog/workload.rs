@@ -36,6 +36,8 @@ pub struct Application {
     pub release_uid: String,
     labels: Vec<(&'static str, String)>,
     created: i64,
+    /// The number of environment variables in its pods.
+    variables: usize,
 }
 
 /// A protobuf message.
@@ -54,6 +56,15 @@ struct Identity<'a> {
 impl Workload {
     /// Generates `objects` objects, of which 80% are pods.
     pub fn new(objects: usize, has_labels: bool) -> Workload {
+        Workload::generate(objects, has_labels, 0)
+    }
+
+    /// Generates 25,000 pods of about 4 KB as JSON, with their applications.
+    pub fn with_large_pods() -> Workload {
+        Workload::generate(25_000_usize.div_ceil(APPLICATION_PODS) * APPLICATION_OBJECTS, true, 40)
+    }
+
+    fn generate(objects: usize, has_labels: bool, variables: usize) -> Workload {
         let (mut random, applications) = (Random::new(47), objects / APPLICATION_OBJECTS);
         let pods = applications * APPLICATION_PODS;
         let mut workload = Workload { items: Vec::with_capacity(objects), pods, sample: Application::default() };
@@ -62,7 +73,7 @@ impl Workload {
             if number % APPLICATIONS_PER_RELEASE == 0 {
                 release_uid = random.uid();
             }
-            let mut application = Application::new(&mut random, number, &release_uid);
+            let mut application = Application { variables, ..Application::new(&mut random, number, &release_uid) };
             if !has_labels {
                 application.labels.clear();
             }
@@ -98,6 +109,7 @@ impl Application {
             replica_set_uid: random.uid(),
             release_uid: release_uid.to_owned(),
             created: 1_750_000_000 + 60 * number as i64,
+            variables: 0,
         }
     }
 
@@ -110,6 +122,9 @@ impl Application {
         let port = Message::default().number(3, 8080).field(4, "TCP");
         let image = format!("example.com/{}:{}", self.name, random.suffix(7));
         let container = Message::default().field(1, "app").field(2, image).field(6, port).field(14, "IfNotPresent");
+        let container = (0..self.variables).fold(container, |container, number| {
+            container.field(7, Message::default().field(1, format!("SETTING_{number:02}")).field(2, random.suffix(42)))
+        });
         let pod_spec = Message::default().field(2, container).field(3, "Always").number(4, 30).field(6, "ClusterFirst");
         let template = Message::default().field(1, self.append_labels(Message::default(), 11)).field(2, &pod_spec);
         let spec = Message::default().number(1, nodes.len() as i64).field(2, self.append_labels(Message::default(), 1));

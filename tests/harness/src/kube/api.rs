@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
+use futures_util::{Stream, stream};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2::SendRequest;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -133,6 +134,23 @@ impl Api {
         tokio::spawn(connection);
         *cached = Some(sender.clone());
         Ok(sender)
+    }
+
+    /// Opens a watch, and returns its events. The path includes the watch's parameters.
+    pub async fn watch(&self, path: &str) -> Result<impl Stream<Item = Result<Value>> + use<>> {
+        let request = hyper::Request::get(format!("https://127.0.0.1:{}{path}", self.port)).body(Full::default())?;
+        let response = self.connected().await?.send_request(request).await?;
+        ensure!(response.status() == 200, "GET {path} at the {}: {}", self.name, response.status());
+        Ok(stream::try_unfold((response.into_body(), Vec::new()), async |(mut body, mut buffer)| {
+            loop {
+                if let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
+                    let event = serde_json::from_slice(buffer.drain(..=end).as_slice())?;
+                    return Ok(Some((event, (body, buffer))));
+                }
+                let Some(frame) = body.frame().await else { return Ok(None) };
+                buffer.extend(frame?.into_data().unwrap_or_default());
+            }
+        }))
     }
 
     /// Reads an object. `None` if the object or its resource does not exist.
