@@ -43,14 +43,16 @@ struct ClusterReading<'a> {
     checkpoint: Option<Checkpoint>,
 }
 
-/// Reads the pair's state and point of divergence, without counting recent writes.
-pub(super) async fn read_both(pair: &Pair, scope: &Scope) -> (PairState, DivergenceRevisions) {
+/// Reads the pair's state and point of divergence, without counting recent writes. `known` is the standby's record, if
+/// the caller has read it.
+pub(super) async fn read_both(pair: &Pair, scope: &Scope, known: Option<Record>) -> (PairState, DivergenceRevisions) {
     let Pair { primary, standby, keys } = pair;
-    let (primary, standby) = tokio::join!(ClusterReading::of_role(primary), ClusterReading::of_record(standby, keys));
+    let (primary, standby) =
+        tokio::join!(ClusterReading::of_role(primary), ClusterReading::of_record(standby, keys, known));
     let is_ordinary_standby = standby.as_ref().is_some_and(|at| at.role == Role::Standby && at.checkpoint.is_some());
     let needs_record = |role: &Role| *role == Role::Standby || !is_ordinary_standby && *role != Role::None;
     let primary = match primary {
-        Some(reading) if needs_record(&reading.role) => ClusterReading::of_record(reading.etcd, keys).await,
+        Some(reading) if needs_record(&reading.role) => ClusterReading::of_record(reading.etcd, keys, None).await,
         reading => reading,
     };
     let readings = Sides { primary, standby };
@@ -73,11 +75,14 @@ impl<'a> ClusterReading<'a> {
         Some(ClusterReading { etcd, identity, role, record: None, checkpoint: None })
     }
 
-    async fn of_record(etcd: &'a Etcd, keys: &StateKeys) -> Option<ClusterReading<'a>> {
+    async fn of_record(etcd: &'a Etcd, keys: &StateKeys, known: Option<Record>) -> Option<ClusterReading<'a>> {
         // With several members, allow more time, because the client may first try an unresponsive one.
         let limit = if etcd.addresses().len() > 1 { ANSWER_TIMEOUT + RECORD_TIMEOUT } else { ANSWER_TIMEOUT };
         let identity = within(limit, etcd.identity()).await?;
-        let record = within(RECORD_TIMEOUT, Record::read(etcd, keys)).await?;
+        let record = match known {
+            Some(record) => record,
+            None => within(RECORD_TIMEOUT, Record::read(etcd, keys)).await?,
+        };
         let (role, checkpoint) = (Role::of_key(record.role.as_ref()), record.checkpoint().ok()?);
         Some(ClusterReading { etcd, identity, role, record: Some(record), checkpoint })
     }

@@ -13,6 +13,7 @@ use etcd_sync_planner::situation::{
     Advice, ClusterRole, ClusterState, Installation, PairState, Report, Situation, advise,
 };
 use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::Record;
 
 use self::activity::WriteCountCache;
 use self::cluster::read_both;
@@ -27,6 +28,8 @@ pub struct Observer {
     write_counts: WriteCountCache,
     /// The primary as it was last read, if it was demoted in favour of another cluster.
     demoted_primary: Option<ClusterState>,
+    /// The standby's record for the next state, if it is already read.
+    standby_record: Option<Record>,
 }
 
 impl Observer {
@@ -69,12 +72,18 @@ impl Observer {
             is_swapped: config.is_reversed_by_roles(),
             write_counts: WriteCountCache::default(),
             demoted_primary: None,
+            standby_record: None,
         }
+    }
+
+    /// Bases the next state on this record of the standby, so that the advice agrees with other output about that record.
+    pub fn with_standby_record(self, record: Record) -> Observer {
+        Observer { standby_record: Some(record), ..self }
     }
 
     /// Reads both clusters. A cluster that fails or is slow counts as not answering.
     pub async fn state(&mut self) -> PairState {
-        let (mut state, diverged) = Box::pin(read_both(&self.pair, &self.scope)).await;
+        let (mut state, diverged) = Box::pin(read_both(&self.pair, &self.scope, self.standby_record.take())).await;
         if let Some(standby) = &mut state.clusters.standby {
             standby.is_swapped = self.is_swapped;
         }
@@ -99,7 +108,7 @@ impl Observer {
 
     /// Reads the situation alone, which is quicker than [`Observer::report`].
     pub async fn situation(pair: &Pair, scope: &Scope) -> Situation {
-        advise(&Box::pin(read_both(pair, scope)).await.0).situation
+        advise(&Box::pin(read_both(pair, scope, None)).await.0).situation
     }
 
     /// Reads both clusters, and renders the advice.

@@ -38,7 +38,7 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Outcome> {
     let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
     let rewind =
         undo_log::reach(&pair.standby, &pair.keys, checkpoint.as_ref()).await.context("the undo log cannot be read")?;
-    let mut observer = Observer::for_command(&config)?;
+    let mut observer = Observer::for_command(&config)?.with_standby_record(record.clone());
     let (primary, advice) =
         tokio::join!(tokio::time::timeout(PRIMARY_TIMEOUT, pair.primary.identity()), observer.report());
     let primary = match primary {
