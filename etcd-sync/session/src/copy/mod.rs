@@ -41,16 +41,16 @@ use super::{Ended, ReadFailure, SessionConfig};
 use crate::batch::{Batcher, LiveAction, Write};
 use crate::families::Families;
 
-/// Number and size of the primary's pages in flight. Together they keep a standby busy at a round trip of
-/// 100 ms, although most pages are not full.
-const LANES: usize = 18;
+/// Number and size of the primary's pages in flight. Together they match what a standby can write during one round
+/// trip.
+const LANES: usize = 9;
 const PAGE_BYTES: usize = 1024 * 1024;
 
 /// Maximum size of the values that are read but not sent yet.
-const PUTS_QUEUED_BYTES_MAX: usize = 4 * 1024 * 1024;
+const PUTS_QUEUED_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// Default size of the family buffer. When it is full, the oldest families are written.
-pub const BUFFERED_BYTES_MAX: usize = 28 * 1024 * 1024;
+pub const BUFFERED_BYTES_MAX: usize = 12 * 1024 * 1024;
 
 /// Default number of keys above which a range is copied in parts. It matches one page of the sweep.
 pub const PART_KEYS_MAX: u64 = 5_000;
