@@ -7,6 +7,10 @@ use std::time::Duration;
 const SPEED_MAX: f64 = 64.0;
 const OVERLOADED_SPEED_MIN: f64 = 0.125;
 
+/// An etcd is busy if it makes this many revisions within [`WRITE_WINDOW_MS`], which is 200 a second.
+const BUSY_REVISIONS: u64 = 50;
+const WRITE_WINDOW_MS: u64 = 250;
+
 /// The speed of a fill. It doubles with each quick response and falls to a quarter with each slow one, so it stays high only
 /// while two thirds of the responses are quick.
 #[derive(Clone, Copy, Debug)]
@@ -21,6 +25,14 @@ pub struct IdleLatency {
     shortest: Duration,
     /// The delay that counts as noise.
     tolerance: Duration,
+}
+
+/// Detects a busy etcd by its revisions. A few slow responses make up its clients' p99, and a fill's probes miss these.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct WriteRate {
+    /// The revision and the time at which the window began.
+    start: Option<(u64, u64)>,
+    was_busy: bool,
 }
 
 impl Default for Pace {
@@ -55,6 +67,11 @@ impl Pace {
         *self = Pace { speed: (self.speed.min(1.0) / 2.0).max(OVERLOADED_SPEED_MIN), is_backing_off: true };
     }
 
+    /// Slows down to the base rate at once, because the source has many other clients.
+    pub fn record_load(&mut self) {
+        *self = Pace { speed: (self.speed * 2.0).min(1.0), is_backing_off: true };
+    }
+
     /// Slows down to the base rate, to leave the source to a more important reader.
     pub fn give_way(&mut self) {
         self.speed = self.speed.min(1.0);
@@ -74,9 +91,40 @@ impl IdleLatency {
     }
 }
 
+impl WriteRate {
+    /// Records etcd's current revision at a monotonic time, and returns whether etcd is busy.
+    pub fn is_busy(&mut self, revision: u64, now_ms: u64) -> bool {
+        let (first, start_ms) = *self.start.get_or_insert((revision, now_ms));
+        let window_ms = (now_ms - start_ms).max(WRITE_WINDOW_MS);
+        let is_busy = revision.saturating_sub(first) * WRITE_WINDOW_MS >= BUSY_REVISIONS * window_ms;
+        if now_ms - start_ms >= WRITE_WINDOW_MS {
+            (self.start, self.was_busy) = (Some((revision, now_ms)), is_busy);
+        }
+        is_busy || self.was_busy
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn etcd_is_busy_from_the_fiftieth_revision_of_a_window_until_a_quiet_window_has_passed() {
+        let mut writes = WriteRate::default();
+        let readings = [(100, 0), (149, 50), (150, 100), (200, 250), (201, 300), (210, 500), (1_000, 10_000)];
+        let found = readings.map(|(revision, now_ms)| writes.is_busy(revision, now_ms));
+        assert_eq!(found, [false, false, true, true, true, false, false]);
+    }
+
+    #[test]
+    fn load_limits_a_fill_to_the_base_rate_and_lets_it_recover_from_an_overload() {
+        let mut pace = after(Pace::default(), &[1]);
+        pace.record_load();
+        assert!(pace.speed() == 1.0 && pace.is_backing_off(), "{pace:?}");
+        pace.record_overload();
+        pace.record_load();
+        assert_eq!(pace.speed(), 1.0);
+    }
 
     /// The pace after these response times in milliseconds, repeated ten times.
     fn after(mut pace: Pace, latencies: &[u64]) -> Pace {

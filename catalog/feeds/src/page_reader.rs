@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Etcd};
 use common_etcd_core::request::{Page, ReadRange};
-use etcd_sync_catalog_core::pace::{IdleLatency, Pace};
+use etcd_sync_catalog_core::pace::{IdleLatency, Pace, WriteRate};
 use etcd_sync_reads::pace::ReadCost;
 use tokio::task::JoinSet;
 
@@ -17,7 +17,7 @@ const PAGE_BYTES_MAX: usize = 8 << 20;
 const LATENCY_TOLERANCE: Duration = Duration::from_millis(2);
 
 /// A busy etcd gets pages that are this many times smaller, because each page delays its other clients.
-const BUSY_PAGE_DIVISOR: i64 = 8;
+const BUSY_PAGE_DIVISOR: i64 = 16;
 
 /// The state of one fill's reads. Its futures do not borrow it, so that a session can follow its watch meanwhile.
 pub(crate) struct PageReader<'a> {
@@ -25,6 +25,8 @@ pub(crate) struct PageReader<'a> {
     etcd: &'a Etcd,
     pub pace: Pace,
     idle: IdleLatency,
+    writes: WriteRate,
+    started_at: Instant,
     last_read: ReadCost,
     has_read: bool,
 }
@@ -40,7 +42,17 @@ pub(crate) struct TimedPage {
 impl<'a> PageReader<'a> {
     pub fn new(limits: &'a ReadLimits, etcd: &'a Etcd) -> PageReader<'a> {
         let idle = IdleLatency::new(LATENCY_TOLERANCE);
-        PageReader { limits, etcd, pace: Pace::default(), idle, last_read: ReadCost::default(), has_read: false }
+        let (writes, started_at) = (WriteRate::default(), Instant::now());
+        PageReader {
+            limits,
+            etcd,
+            pace: Pace::default(),
+            idle,
+            writes,
+            started_at,
+            last_read: ReadCost::default(),
+            has_read: false,
+        }
     }
 
     /// Waits until the limits allow the next read.
@@ -80,7 +92,9 @@ impl<'a> PageReader<'a> {
             self.pace.record_overload();
         }
         let TimedPage { page, took, probe } = result?;
-        if let Some(latency) = probe {
+        if self.writes.is_busy(page.revision.unsigned_abs(), self.started_at.elapsed().as_millis() as u64) {
+            self.pace.record_load();
+        } else if let Some(latency) = probe {
             self.pace.record_response(self.idle.is_slow(latency));
             tracing::debug!(?latency, speed = self.pace.speed(), keys = page.kvs.len(), "read a page");
         }
