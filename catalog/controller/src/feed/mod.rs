@@ -7,6 +7,7 @@ mod definitions;
 mod discovery;
 mod health;
 mod plan;
+mod read_ahead;
 mod resource;
 mod retired;
 mod session;
