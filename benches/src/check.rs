@@ -11,8 +11,8 @@ use etcd_sync_harness::link::{Link, await_ready};
 use serde_json::Value;
 
 use crate::fixtures::{Fixtures, Pair};
-use crate::report::Section;
 use crate::report::Target::AtMost;
+use crate::report::{MONITOR_MEMORY_TARGET, Section};
 use crate::run::{Run, timed};
 use crate::{Args, WAIT, peers, steady};
 
@@ -38,7 +38,7 @@ pub async fn measure(args: &Args, fixtures: &mut Fixtures) -> Result<Section> {
     let monitor = start_monitor(&pair.link.flags(&[])).await?;
     full_checks(&mut section, args, &pair, &monitor).await?;
     incremental_checks(&mut section, &pair, &monitor).await?;
-    section.add_memory("monitor", usage(monitor.id())?.rss_bytes);
+    section.add_memory("monitor", usage(monitor.id())?.rss_bytes).target(MONITOR_MEMORY_TARGET);
     daemon.terminate(WAIT).await?;
     fixtures.keep_pair(pair);
     Ok(section)

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 /// Header of the table that [`Section::summary_rows`] fills.
 pub const SUMMARY_HEADER: &str = "| Measurement | Result | Baseline | Ratio | Comparison |\n|---|---|---|---|---|\n";
 pub const MIB: f64 = 1_048_576.0;
-/// Target for the peak memory of the synchronizer and the monitor, in MiB.
+/// Targets for the peak memory of the synchronizer and of the monitor, in MiB.
 pub const MEMORY_TARGET: Target = Target::AtMost(96.0);
+pub const MONITOR_MEMORY_TARGET: Target = Target::AtMost(64.0);
 
 /// A result that is within this factor of its baseline counts as the same.
 const SAME_WITHIN: f64 = 1.05;

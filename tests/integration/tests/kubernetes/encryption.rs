@@ -87,7 +87,7 @@ async fn read_back(old: String, new: String, prefixes: &[&str], flags: &[&str]) 
     let mut family = create_families(primary, 0..OWNERS / 2).await?;
     pair.primary.change_encryption(&new).await?;
     family.extend(create_families(primary, OWNERS / 2..OWNERS).await?);
-    ballast(&pair, soak::rounds(BUFFERED_BYTES_MAX / BALLAST_BYTES + 2, 100)).await?;
+    ballast(&pair, soak::rounds(BUFFERED_BYTES_MAX / BALLAST_BYTES + 2, 60)).await?;
     prepare_garbage_collector(&pair.standby).await?;
 
     let daemon = pair.sync(flags).await?;

@@ -14,7 +14,7 @@ async fn first_sync_loses_no_dependent_to_garbage_collection() -> Result<()> {
     let pair = KubePair::start(PairOptions::new()).await?;
     create_crds(pair.primary.api()).await?;
     let family = prepare(&pair, OWNERS).await?;
-    ballast(&pair, soak::rounds(BUFFERED_BYTES_MAX / BALLAST_BYTES + 2, 100)).await?;
+    ballast(&pair, soak::rounds(BUFFERED_BYTES_MAX / BALLAST_BYTES + 2, 60)).await?;
     prepare_garbage_collector(&pair.standby).await?;
 
     let daemon = pair.sync(&["--checkpoint-interval=200ms"]).await?;
@@ -40,7 +40,7 @@ async fn no_dependent_is_garbage_collected_with_cbor_storage() -> Result<()> {
     let family = prepare(&pair, OWNERS / 4).await?;
     let stored = pair.link.primary.get(key_of(&family[0])?).await?.context("the primary has it")?;
     ensure!(stored.value.starts_with(&[0xd9, 0xd9, 0xf7]), "the API server stored no CBOR");
-    ballast(&pair, soak::rounds(BUFFERED_BYTES_MAX / BALLAST_BYTES + 2, 100)).await?;
+    ballast(&pair, soak::rounds(BUFFERED_BYTES_MAX / BALLAST_BYTES + 2, 60)).await?;
     prepare_garbage_collector(&pair.standby).await?;
     let daemon = pair.sync(&[]).await?;
     let outcome = async {
