@@ -53,9 +53,8 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         let mut rewind = None;
         let standby = with_timeout(async {
             let record = Record::read(&pair.standby, &pair.keys).await?;
-            let checkpoint = record.checkpoint().ok().flatten();
             let (identity, reach) =
-                tokio::join!(pair.standby.identity(), undo_log::reach(&pair.standby, &pair.keys, checkpoint.as_ref()));
+                tokio::join!(pair.standby.identity(), undo_log::reach(&pair.standby, &pair.keys, &record));
             rewind = reach.ok();
             Ok((record, identity?))
         });
@@ -372,6 +371,7 @@ mod tests {
             applied_ms: 4_000,
             seen: Some(PrimaryContact { revision: 98, at_ms: 5_000, stalled: false }),
             compared: None,
+            is_rewound: false,
             now_ms: 9_000,
         };
         for (head, after_ms, known) in [(98, Some(5_000), 0), (100, None, 2)] {

@@ -11,6 +11,7 @@ const { noticesOf } = await load("notices.js");
 const { lagWords } = await load("charts.js");
 const { namespaceChoices } = await load("filters.js");
 const { emptyWords } = await load("differences.js");
+const { rewindText } = await load("rewind.js");
 const { pathsOf, roundUp, runsOf, spanOf } = await load("chart.js");
 
 /** Units hang on their figures by a no-break space. */
@@ -305,4 +306,13 @@ test("a curve has gaps where nothing is known", () => {
   assert.equal(line.match(/M/g).length, 2);
   assert.deepEqual([spanOf([], NOW), spanOf(apart, NOW + 70_000), spanOf(apart, NOW + 3_600_000)], [60_000, 120_000, 900_000]);
   assert.deepEqual([roundUp(0.3), roundUp(61), roundUp(90_000)], [0.5, 120, 172_800]);
+});
+
+test("the rewind row shows the earliest moment and what limits it", () => {
+  const reach = { enabled: true, earliest: { revision: 7, atMs: NOW }, pausedKinds: [], fullMs: null };
+  const earliest = `back to ${text.dateTime(NOW)}`;
+  assert.equal(rewindText(reach), earliest);
+  assert.equal(rewindText({ ...reach, pausedKinds: ["secrets"] }), `${earliest}, except for the paused secrets`);
+  assert.equal(rewindText({ ...reach, earliest: null, fullMs: NOW }), "not possible now; the undo log reached its size limit");
+  assert.equal(rewindText({ ...reach, enabled: false }), "off");
 });

@@ -16,6 +16,8 @@ pub struct UndoLog {
     pub earliest: Moment,
     /// The last revision of the primary that the standby has applied completely.
     pub latest: Revision,
+    /// The last time at which the primary is known to have had no later change, in Unix milliseconds.
+    pub complete_ms: u64,
     /// The compressed segments, oldest first.
     pub segments: Vec<Bytes>,
 }

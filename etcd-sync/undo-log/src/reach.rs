@@ -19,6 +19,8 @@ pub struct Reach {
     pub earliest: Option<Moment>,
     /// The interruption that limits the reach, if any.
     pub gap: Option<Gap>,
+    /// The resources whose changes are not recorded, because they are paused.
+    pub paused_kinds: Vec<String>,
     /// See [`Head::full_ms`].
     pub full_ms: Option<u64>,
     pub window_ms: u64,
@@ -33,7 +35,7 @@ impl Reach {
         let limits_reach = |gap: &Gap| span.is_none() || now_ms.saturating_sub(gap.at_ms) < window_ms;
         let gap = interruption.map(|reason| Gap { reason, at_ms: now_ms }).or(gap.filter(limits_reach));
         let earliest = span.filter(|_| interruption.is_none()).map(|span| span.earliest);
-        Reach { enabled: true, earliest, gap, full_ms, window_ms, bytes, limit_bytes }
+        Reach { enabled: true, earliest, gap, paused_kinds: Vec::new(), full_ms, window_ms, bytes, limit_bytes }
     }
 
     /// The warning for a log that its size limit has shortened.
@@ -49,10 +51,14 @@ impl Reach {
 
 impl fmt::Display for Reach {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let except = match &self.paused_kinds[..] {
+            [] => String::new(),
+            kinds => format!(", except for the paused {}", kinds.join(", ")),
+        };
         match (self.earliest, self.gap) {
             _ if !self.enabled => write!(f, "off: this link has no undo log. Set --rewind-window to start one"),
-            (Some(earliest), None) => write!(f, "back to {earliest}"),
-            (Some(earliest), Some(gap)) => write!(f, "back to {earliest}; before that, {}", gap.reason),
+            (Some(earliest), None) => write!(f, "back to {earliest}{except}"),
+            (Some(earliest), Some(gap)) => write!(f, "back to {earliest}{except}; before that, {}", gap.reason),
             (None, Some(gap)) => write!(f, "no earlier moment can be reached, because {}", gap.reason),
             (None, None) => write!(f, "no earlier moment can be reached, because recording has not begun"),
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Revision;
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 
 use crate::entry::{Entry, EntryKind, Version};
 use crate::log::{REPLAY_BYTES_MAX, UndoLog};
@@ -32,6 +32,8 @@ struct Replay {
     values: BTreeMap<Bytes, EarlierValue>,
     /// For keys that other clients changed after the leader's last write: the value before the first change.
     displaced: HashMap<Bytes, Option<Version>>,
+    /// The keys that the primary deleted up to `revision`, and has not written since.
+    absent: HashSet<Bytes>,
     bytes: usize,
 }
 
@@ -75,13 +77,22 @@ impl Replay {
         }
         if kind == EntryKind::Foreign {
             if !self.displaced.contains_key(&entry.key) {
-                let (key, previous) = self.copy(&entry.key, entry.previous);
+                // A recorder that has just started does not know the local objects that the ledger does not list yet.
+                let previous = entry.previous.filter(|_| !self.absent.contains(&entry.key));
+                let (key, previous) = self.copy(&entry.key, previous);
                 self.displaced.insert(key, previous);
             }
             return;
         }
         let displaced = self.displaced.remove(&entry.key);
         self.bytes -= displaced.as_ref().map_or(0, |version| size(&entry.key, version.as_ref()));
+        if self.absent.remove(&entry.key) {
+            self.bytes -= size(&entry.key, None);
+        }
+        if kind == EntryKind::Deleted && entry.revision <= self.revision {
+            let (key, _) = self.copy(&entry.key, None);
+            self.absent.insert(key);
+        }
         let is_ignored = self.only_deletions && matches!(kind, EntryKind::Created | EntryKind::Updated);
         if is_ignored || kind == EntryKind::Repaired || entry.revision <= self.revision {
             return;

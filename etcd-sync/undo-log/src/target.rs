@@ -35,6 +35,12 @@ pub enum Unreachable {
     )]
     InBacklog { asked_ms: u64, before: Moment, applied_ms: u64 },
     #[error(
+        "{} is after the last moment that the standby is known to have, and the primary may have changed in between. \
+         For the standby's latest values, pass --to revision:{} ({})",
+        moment(*asked_ms), latest.revision, moment(latest.at_ms)
+    )]
+    TooLate { asked_ms: u64, latest: Moment },
+    #[error(
         "{} occurs twice in the undo log, because the leader's clock went back. Find the revision with `etcd-sync rewind \
          list`, and pass --to revision:N",
         moment(*asked_ms)
@@ -83,6 +89,7 @@ impl UndoLog {
                 before = Moment { revision: last.revision, at_ms: commit.at_ms };
             }
         })?;
+        let latest = Moment { revision: self.latest, at_ms: self.complete_ms.max(before.at_ms) };
         match next {
             _ if asked_ms < self.earliest.at_ms => {
                 Err(Unreachable::TooEarly { asked: Target::Time(asked_ms), earliest: self.earliest })
@@ -91,6 +98,7 @@ impl UndoLog {
             Some((after_ms, applied_ms)) if after_ms + UNCERTAINTY_MAX_MS < asked_ms => {
                 Err(Unreachable::InBacklog { asked_ms, before, applied_ms })
             }
+            None if latest.at_ms + UNCERTAINTY_MAX_MS < asked_ms => Err(Unreachable::TooLate { asked_ms, latest }),
             _ => Ok(before.revision),
         }
     }

@@ -17,7 +17,12 @@ fn log(commits: Vec<(u64, u64, Entry)>) -> UndoLog {
         latest = entry.revision.max(latest);
         segment.push(&Commit { after_ms, at_ms, entries: vec![entry] });
     }
-    UndoLog { earliest: Moment { revision: 10, at_ms: 1_000 }, latest, segments: vec![segment.compress()] }
+    UndoLog {
+        earliest: Moment { revision: 10, at_ms: 1_000 },
+        latest,
+        complete_ms: 8_000,
+        segments: vec![segment.compress()],
+    }
 }
 
 fn update(revision: i64) -> Entry {
@@ -42,6 +47,13 @@ fn moments_outside_the_log_are_refused() {
     assert!(matches!(log.resolve(Target::Time(999)), Err(Unreachable::TooEarly { .. })));
     assert!(matches!(log.resolve(Target::Revision(9)), Err(Unreachable::TooEarly { .. })));
     assert_eq!(log.resolve(Target::Revision(12)), Err(Unreachable::NotApplied { asked: 12, latest: 11 }));
+}
+
+#[test]
+fn time_after_replication_stopped_is_refused() {
+    let (log, latest) = (log(vec![(1_900, 2_000, update(11))]), Moment { revision: 11, at_ms: 8_000 });
+    assert!(log.resolve(Target::Time(10_000)).is_ok());
+    assert_eq!(log.resolve(Target::Time(10_001)), Err(Unreachable::TooLate { asked_ms: 10_001, latest }));
 }
 
 #[test]
@@ -73,6 +85,16 @@ fn replay_returns_the_primarys_value_if_the_standbys_controllers_deleted_the_cop
         (0, 0, entry("a", EntryKind::Deleted, 11, None)),
     ]);
     assert_eq!(value_at(&log, 10), Some("the primary's".into()));
+}
+
+#[test]
+fn replay_never_takes_a_local_object_for_a_key_that_the_primary_had_deleted() {
+    let log = log(vec![
+        (0, 0, entry("a", EntryKind::Foreign, 0, None)),
+        (0, 0, entry("a", EntryKind::Deleted, 11, None)),
+        (0, 0, entry("a", EntryKind::Foreign, 0, Some("local"))),
+    ]);
+    assert_eq!(value_at(&log, 11), None);
 }
 
 #[test]

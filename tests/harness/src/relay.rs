@@ -50,6 +50,7 @@ pub struct RelayOptions {
 #[derive(Debug)]
 pub struct Relay {
     port: u16,
+    options: Arc<Mutex<RelayOptions>>,
     _task: JoinSet<()>,
 }
 
@@ -58,14 +59,21 @@ impl Relay {
     pub async fn in_front_of(cluster: &Cluster, options: RelayOptions) -> Result<Relay> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let (port, target) = (listener.local_addr()?.port(), cluster.endpoint(0).replace("http://", ""));
-        let mut task = JoinSet::new();
+        let (options, mut task) = (Arc::new(Mutex::new(options)), JoinSet::new());
+        let shared = Arc::clone(&options);
         task.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {
-                connections.spawn(relay(client, target.clone(), options.clone()));
+                let options = shared.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                connections.spawn(relay(client, target.clone(), options));
             }
         });
-        Ok(Relay { port, _task: task })
+        Ok(Relay { port, options, _task: task })
+    }
+
+    /// Lets all requests of later connections pass.
+    pub fn stop_withholding(&self) {
+        self.options.lock().unwrap_or_else(PoisonError::into_inner).withheld = None;
     }
 
     /// The endpoint flag for connecting through this relay.

@@ -193,3 +193,45 @@ async fn approvals_work_in_both_directions_during_an_upgrade_from_the_third_rele
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn no_release_replicates_or_promotes_during_an_unfinished_rewind() -> Result<()> {
+    let (current, keys) = (Build::current()?, config_keys(20));
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    put_all(&link.primary, &keys).await?;
+    let leader = current.start_caught_up_daemon(&link, &[]).await?;
+    leader.wait_line("the undo log records", WAIT_TIMEOUT).await?;
+    let to = format!("--to=revision:{}", link.primary.revision().await?);
+    link.primary.put(&keys[0], "a mistake").await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    leader.terminate(WAIT_TIMEOUT).await?;
+
+    // The run fails after it has stopped replication, because the directory of its file disappears.
+    let folder = tempfile::tempdir()?;
+    let backup = format!("--backup={}/newer.jsonl", folder.path().display());
+    let stop = format!("--stop-writers-command=rmdir {}", folder.path().display());
+    let failed = current.run(&link, "failover", &[&to, &backup, &stop, "--yes", "--accept-unchecked"]).await?;
+    ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.is_rewinding()), "{failed:?}");
+    link.primary.put(&keys[1], "written after the stop").await?;
+    let stopped = link.synchronized_state().await?;
+
+    for release in RELEASES {
+        let earlier = Build::of_release(release)?;
+        let replica = earlier.daemon(&link, &[])?;
+        replica.wait_line("ERROR", WAIT_TIMEOUT).await?;
+        replica.terminate(WAIT_TIMEOUT).await?;
+        let failover = ["--yes", "--accept-unchecked", "--despite-live-primary=lose its writes"];
+        for (command, flags) in
+            [("failover", &failover[..]), ("switchover", scenario::SWITCHOVER), ("before-uninstall", &[])]
+        {
+            let output = earlier.run(&link, command, flags).await?;
+            println!("{release} {command}: {:?} {}", output.code, output.stderr);
+            let role = link.standby.get(&link.keys.role).await?;
+            ensure!(role.is_some_and(|role| role.value == "standby"), "{release} {command}: {output:?}");
+        }
+        ensure!(link.synchronized_state().await? == stopped, "{release} has written");
+        ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.is_rewinding()), "{release}");
+    }
+    Ok(())
+}

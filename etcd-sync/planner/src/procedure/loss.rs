@@ -29,6 +29,9 @@ pub struct Loss {
     /// the synchronizer's last contact.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compared: Option<PrimaryContact>,
+    /// `applied_revision` is the target of a rewind.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rewound: bool,
     /// The time at which the position was read, in Unix milliseconds.
     pub now_ms: u64,
 }
@@ -36,7 +39,16 @@ pub struct Loss {
 impl Loss {
     pub fn new(checkpoint: &Checkpoint, seen: Option<PrimaryContact>, now_ms: u64) -> Loss {
         let Checkpoint { revision, offset, phase, at_ms, .. } = *checkpoint;
-        Loss { applied_revision: revision, offset, phase, applied_ms: at_ms, seen, compared: None, now_ms }
+        Loss {
+            applied_revision: revision,
+            offset,
+            phase,
+            applied_ms: at_ms,
+            seen,
+            compared: None,
+            is_rewound: false,
+            now_ms,
+        }
     }
 
     /// Adds a revision of the primary that the monitor or the command has seen.
@@ -83,6 +95,11 @@ impl Loss {
     /// Describes which writes may be lost.
     pub(super) fn writes_at_risk(&self) -> String {
         let revision = self.applied_revision;
+        if self.is_rewound {
+            return format!(
+                "The rewind drops the writes after revision {revision}. It saves the newest values that reached the standby."
+            );
+        }
         if revision == 0 {
             return "Any write that was not copied yet may be lost.".to_owned();
         }

@@ -220,6 +220,7 @@ fn procedure_output_fits_the_terminal_width() {
         applied_ms: 1_767_323_045_000,
         seen: Some(PrimaryContact { revision: 48_215, at_ms: 1_767_323_046_000, stalled: false }),
         compared: None,
+        is_rewound: false,
         now_ms: 1_767_323_176_000,
     });
     for text in [run.plan_text(), run.text(PLAIN), run.end_text()] {
@@ -237,6 +238,7 @@ fn revisions_behind_are_counted_from_the_last_contact() {
         applied_ms: 0,
         seen,
         compared: None,
+        is_rewound: false,
         now_ms: 0,
     };
     assert_eq!(loss(None, 0).revisions_behind(), None);
@@ -258,6 +260,7 @@ fn data_loss_report_gives_a_cutoff_time_only_if_the_standby_had_caught_up() {
         applied_ms: at_ms,
         seen: revision.map(|revision| PrimaryContact { revision, at_ms, stalled: false }),
         compared: None,
+        is_rewound: false,
         now_ms: at_ms + age_ms,
     };
     let expected = [
@@ -316,8 +319,16 @@ fn data_loss_estimate_uses_newer_primary_revision_seen_by_the_monitor() {
     let seen = |revision| PrimaryContact { revision, at_ms: 60_000, stalled: false };
     let describe = |on_record: Option<PrimaryContact>, compared| {
         let (phase, applied_revision) = (Phase::Streaming, 1193);
-        let mut loss =
-            Loss { applied_revision, offset: 0, phase, applied_ms: 0, seen: on_record, compared: None, now_ms: 90_000 };
+        let mut loss = Loss {
+            applied_revision,
+            offset: 0,
+            phase,
+            applied_ms: 0,
+            seen: on_record,
+            compared: None,
+            is_rewound: false,
+            now_ms: 90_000,
+        };
         loss.observe_primary(seen(compared));
         assert_eq!(serde_json::from_slice::<Loss>(&serde_json::to_vec(&loss).unwrap()).unwrap(), loss);
         assert!(
@@ -346,7 +357,16 @@ fn data_loss_estimate_uses_newer_primary_revision_seen_by_the_monitor() {
 #[test]
 fn loss_report_names_partial_revisions_and_unfinished_copies() {
     let loss = |phase, applied_revision, offset| {
-        let loss = Loss { applied_revision, offset, phase, applied_ms: 0, seen: None, compared: None, now_ms: 0 };
+        let loss = Loss {
+            applied_revision,
+            offset,
+            phase,
+            applied_ms: 0,
+            seen: None,
+            compared: None,
+            is_rewound: false,
+            now_ms: 0,
+        };
         assert_eq!(serde_json::from_slice::<Loss>(&serde_json::to_vec(&loss).unwrap()).unwrap(), loss);
         let text = Account::at(loss.clone()).text().split_whitespace().collect::<Vec<_>>().join(" ");
         (Account::at(loss.clone()).text().lines().all(|line| line.chars().count() <= WIDTH), text)

@@ -3,6 +3,7 @@
 pub mod list;
 mod object;
 pub mod order;
+mod real;
 pub mod restore;
 mod selection;
 pub mod standby;

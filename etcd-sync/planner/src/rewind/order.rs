@@ -1,4 +1,4 @@
-//! The order in which earlier values are written: CRDs, namespaces, other objects, owners with their dependents, volumes.
+//! The order in which earlier values are written: CRDs, namespaces, other objects, workloads, volumes.
 
 use std::collections::HashSet;
 
@@ -29,7 +29,7 @@ pub fn stages(scope: &Scope, keyring: &Keyring, values: &[KeyValue]) -> Vec<Stag
     let headers: Vec<Option<Header>> =
         values.iter().map(|kv| object::header(scope, keyring, &kv.key, &kv.value)).collect();
     let owners: HashSet<String> = headers.iter().flat_map(|header| object::owner_uids(header.as_ref())).collect();
-    let [mut crds, mut namespaces, mut unrelated, mut related, mut volumes] = [const { Vec::new() }; 5];
+    let [mut crds, mut namespaces, mut unrelated, mut childless, mut related, mut volumes] = [const { Vec::new() }; 6];
     for (index, (KeyValue { key, .. }, header)) in values.iter().zip(&headers).enumerate() {
         let is_related =
             header.as_ref().is_some_and(|header| owners.contains(&header.uid) || !content::owners(header).is_empty());
@@ -43,7 +43,8 @@ pub fn stages(scope: &Scope, keyring: &Keyring, values: &[KeyValue]) -> Vec<Stag
             // A volume without its claim would be released and destroyed.
             _ if object::directory(scope, key) == VOLUMES => volumes.push(index),
             // Workloads come after the claims and configuration that they use, or their controllers would create new ones.
-            _ if is_related || content::may_own(scope, key) => related.push(index),
+            _ if is_related => related.push(index),
+            _ if content::may_own(scope, key) => childless.push(index),
             _ => unrelated.push(index),
         }
     }
@@ -58,10 +59,15 @@ pub fn stages(scope: &Scope, keyring: &Keyring, values: &[KeyValue]) -> Vec<Stag
         order(&items, &Vec::from_iter(0..items.len())).into_iter().enumerate().map(|(number, families)| {
             let batches =
                 pack(&items, families).into_iter().map(|batch| batch.into_iter().map(|item| related[item]).collect());
-            Stage { batches: batches.collect(), is_unordered: false, needs_delay: number > 0 || !crds.is_empty() }
+            Stage {
+                batches: batches.collect(),
+                is_unordered: false,
+                needs_delay: number > 0 || (childless.is_empty() && !crds.is_empty()),
+            }
         });
     let unordered = |batches| Stage { batches, is_unordered: true, needs_delay: false };
     let chunks = |indexes: &[usize]| unordered(indexes.chunks(BATCH_KEYS).map(<[_]>::to_vec).collect());
-    let stages = [chunks(&crds), unordered(namespaces), chunks(&unrelated)].into_iter().chain(generations);
+    let workloads = Stage { needs_delay: !crds.is_empty(), ..chunks(&childless) };
+    let stages = [chunks(&crds), unordered(namespaces), chunks(&unrelated), workloads].into_iter().chain(generations);
     stages.chain([chunks(&volumes)]).filter(|stage| !stage.batches.is_empty()).collect()
 }

@@ -66,7 +66,8 @@ impl World {
 
     fn begin_recording(&self) -> Option<Recording> {
         let checkpoint = self.checkpoint().filter(|checkpoint| checkpoint.phase == Phase::Streaming)?;
-        let log = UndoLog { earliest: Moment::of(&checkpoint), latest: checkpoint.applied(), segments: Vec::new() };
+        let (earliest, latest) = (Moment::of(&checkpoint), checkpoint.applied());
+        let log = UndoLog { earliest, latest, complete_ms: 0, segments: Vec::new() };
         let recorder = self.new_recorder(checkpoint);
         let unlisted = self.local.iter().filter(|key| !recorder.is_local(key));
         let unknown_before = self.lost.iter().chain(&self.edited).chain(unlisted).cloned().collect();

@@ -131,6 +131,7 @@ impl Guards<'_> {
         };
         if let Some(Rewound { target, .. }) = rewound {
             (loss.applied_revision, loss.offset, loss.applied_ms) = (target.revision, 0, target.at_ms);
+            loss.is_rewound = true;
         }
         let no_keys = HashSet::new();
         let settled = rewound.map_or(&no_keys, |rewound| rewound.settled_keys);

@@ -96,17 +96,19 @@ impl Clusters<'_> {
             let (live, waiting) =
                 tokio::try_join!(live.try_next(), waiting.try_next()).context("the standby cannot be read")?;
             let copy = waiting.flatten().or(live.flatten().filter(|kv| kv.lease == 0 && !local.contains(key)));
-            earlier.extend(copy.map(|kv| (key.clone(), kv.value, false)));
+            earlier.extend(copy.map(|kv| (key.clone(), Some(kv.value), false)));
         }
         for (key, value) in logged.into_iter().filter(|(key, value)| !value.is_displaced || unapplied.contains(key)) {
-            earlier.extend(value.version.map(|version| (key, version.value, value.is_uncertain)));
+            if value.version.is_some() || value.is_uncertain {
+                earlier.push((key, value.version.map(|version| version.value), value.is_uncertain));
+            }
         }
         let mut present = primary.get_many(earlier.iter().map(|(key, ..)| key.clone()), 0);
         let mut candidates = Vec::new();
         for (key, earlier, is_uncertain) in earlier {
             let current = present.try_next().await.context("the primary cannot be read")?.flatten();
-            let value = key_value(&key, &earlier);
-            self.encryption.unwrap_keys(&Vec::from_iter(current.iter().cloned().chain([value]))).await;
+            let value = earlier.as_ref().map(|earlier| key_value(&key, earlier));
+            self.encryption.unwrap_keys(&Vec::from_iter(current.iter().cloned().chain(value))).await;
             candidates.push(Candidate { key, earlier, current, is_uncertain });
         }
         Ok(candidates)

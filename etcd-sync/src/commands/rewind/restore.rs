@@ -55,6 +55,7 @@ enum Refusal {
 struct Report {
     moment: Option<Moment>,
     notes: Vec<String>,
+    paused_kinds: Vec<String>,
     plan: Option<Value>,
     saved_in: Option<Location>,
     result: Option<Value>,
@@ -75,9 +76,9 @@ pub(super) async fn run(config: &Config, options: &RestoreArgs) -> Result<Outcom
         let message = |refusal| {
             ended.as_ref().err().filter(|error| is_refusal(error) == refusal).map(|error| format!("{error:#}"))
         };
-        let Report { moment, notes, plan, saved_in, result } = report;
+        let Report { moment, notes, paused_kinds, plan, saved_in, result } = report;
         print_json(&json!({
-            "moment": moment, "notes": notes, "plan": plan, "refused": message(true),
+            "moment": moment, "notes": notes, "pausedKinds": paused_kinds, "plan": plan, "refused": message(true),
             "error": message(false), "savedIn": saved_in, "result": result,
         }));
     }
@@ -102,7 +103,7 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut Report) ->
     for note in &notes {
         show(&wrap(note, "NOTE: ", "      "));
     }
-    report.notes = notes;
+    (report.notes, report.paused_kinds) = (notes, plan.paused_kinds.clone());
     show(&plan.text(options.limit));
     if let Some(refusal) = plan.refusal(scope, keyring, &primary, options.allow_unproved_encryption) {
         return refuse(refusal);
@@ -116,6 +117,13 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut Report) ->
     } else if !options.confirm.dry_run {
         if let Confirmation::No(reason) = options.confirm.ask_count(planned, "write them to the primary")? {
             return refuse(reason);
+        }
+        // The primary may have changed while the prompts waited.
+        let now = clusters.primary_facts(&plan).await.context("the primary cannot be read")?;
+        let now = PrimaryFacts { seen_before: primary.objects.into_keys().collect(), ..now };
+        plan.check(scope, keyring, &now);
+        if let Some(refusal) = plan.refusal(scope, keyring, &now, options.allow_unproved_encryption) {
+            return refuse(refusal);
         }
         let replaced: Vec<&KeyValue> = plan.planned().filter_map(|item| item.current.as_ref()).collect();
         if !replaced.is_empty() {
@@ -179,17 +187,18 @@ async fn make_plan(
     }
     let checkpoint = streaming_checkpoint(&record)?;
     let unapplied = clusters.unapplied_keys(checkpoint.applied(), request.is_none() || brake.is_some()).await?;
-    let candidates = clusters.candidates(logged, &unapplied, record.revision).await?;
-    let (selection, paused) = (&(&options.selection).into(), &record.paused_kinds);
-    if !candidates.iter().any(|candidate| Selection::matches(selection, scope, &candidate.key)) {
-        return refuse(Refusal::NoChanges);
-    }
-    let moment = moment.unwrap_or(Moment { revision: checkpoint.applied(), at_ms: checkpoint.at_ms });
-    if moment.revision == checkpoint.applied() && !unapplied.is_empty() {
+    if logged.values().all(|value| value.is_displaced) && !unapplied.is_empty() {
         notes.push(
             "The standby has not applied the primary's later changes, so it lacks later edits and new objects.".into(),
         );
     }
+    let candidates = clusters.candidates(logged, &unapplied, record.revision).await?;
+    let (selection, paused) = (&(&options.selection).into(), &record.paused_kinds);
+    let has_changes = candidates.iter().any(|candidate| Selection::matches(selection, scope, &candidate.key));
+    if !has_changes && !paused.lacks_objects() {
+        return refuse(Refusal::NoChanges);
+    }
+    let moment = moment.unwrap_or(Moment { revision: checkpoint.applied(), at_ms: checkpoint.at_ms });
     let plan = Plan::new(
         Options { scope, keyring: &encryption.keyring, selection, revert_edits: options.revert_edits, paused },
         candidates,

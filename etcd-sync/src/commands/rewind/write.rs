@@ -43,13 +43,14 @@ impl Writer<'_> {
                 return Ok(());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
-            let exist = self
-                .primary
-                .exist(owned.iter().map(|item| item.earlier.key.clone()).collect())
-                .await
-                .context(INTERRUPTED)?;
-            let state = if rounds < ROUNDS_MAX { State::ToRestore } else { State::Vanished };
-            owned.iter_mut().zip(exist).filter(|(_, exists)| !exists).for_each(|(item, _)| item.state = state);
+            let mut values = self.primary.get_many(owned.iter().map(|item| item.earlier.key.clone()), 0);
+            for item in &mut owned {
+                item.state = match values.try_next().await.context(INTERRUPTED)?.flatten() {
+                    Some(found) => item.state_if_found(self.scope, self.keyring, &found),
+                    None if rounds < ROUNDS_MAX => State::ToRestore,
+                    None => State::Vanished,
+                };
+            }
             if plan.planned().next().is_some() {
                 warn!(keys = plan.planned().count(), "restored objects were deleted again; restoring them again");
                 self.write_planned(plan).await?;

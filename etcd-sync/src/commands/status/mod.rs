@@ -36,8 +36,7 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Outcome> {
     let reverted = reverted_edits(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let others = others(&pair.standby, &pair.keys).await.context("the standby's other links cannot be read")?;
     let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
-    let rewind =
-        undo_log::reach(&pair.standby, &pair.keys, checkpoint.as_ref()).await.context("the undo log cannot be read")?;
+    let rewind = undo_log::reach(&pair.standby, &pair.keys, &record).await.context("the undo log cannot be read")?;
     let mut observer = Observer::for_command(&config)?.with_standby_record(record.clone());
     let (primary, advice) =
         tokio::join!(tokio::time::timeout(PRIMARY_TIMEOUT, pair.primary.identity()), observer.report());

@@ -307,3 +307,73 @@ async fn check_whole_link_pauses(unreadable_key: &str) -> Result<()> {
     ensure!(link.difference().await?.missed.len() == 2);
     Ok(())
 }
+
+#[tokio::test]
+async fn rewind_returns_secrets_to_their_earlier_ciphertext() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    let link = &fixture.link;
+    fixture.write_config(&[2, 1])?;
+    link.standby.put("/registry/secrets/kube-system/rotated", encrypted(2, "rotated")?).await?;
+    let earlier = [("deleted", encrypted(1, "deleted")?), ("rotated", encrypted(1, "rotated")?)];
+    for (secret, value) in &earlier {
+        link.primary.put(name(secret), value).await?;
+    }
+    let _daemon = fixture.daemon()?;
+    crate::rewind::await_recording(link).await?;
+    let to = format!("--to=revision:{}", link.primary.revision().await?);
+    link.primary.delete(name("deleted")).await?;
+    link.primary.put(name("rotated"), encrypted(2, "rotated")?).await?;
+    link.primary.put(name("newer"), encrypted(2, "newer")?).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+
+    let file = fixture.folder.path().join("newer.jsonl");
+    let (backup, config) = (format!("--backup={}", file.display()), fixture.flag());
+    let journal = format!("--journal-folder={}", fixture.folder.path().display());
+    let flags = [&to, &backup, &journal, &config, "--yes", "--accept-unchecked", "--stop-writers-command=true"];
+    let output = link.run("failover", &flags).await?;
+    ensure!(output.is_complete() && link.standby.get(name("newer")).await?.is_none(), "{output:?}");
+    for (secret, value) in earlier {
+        ensure!(link.standby.get(name(secret)).await?.is_some_and(|kv| kv.value == value), "{secret} differs");
+    }
+    let saved = etcd_sync_harness::saved_keys::read_saved_entries(&file);
+    ensure!(saved.iter().any(|(key, _)| *key == name("newer")), "the newer Secret is not saved");
+    ensure!(saved.iter().all(|(_, value)| value.starts_with(b"k8s:enc:aescbc:v1:key-2:")), "a value is decrypted");
+    Ok(())
+}
+
+#[tokio::test]
+async fn restore_refuses_a_key_that_the_primary_no_longer_uses_until_it_is_allowed() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    let link = &fixture.link;
+    fixture.write_config(&[2, 1])?;
+    link.standby.put("/registry/secrets/kube-system/rotated", encrypted(2, "rotated")?).await?;
+    link.primary.put(name("deleted"), encrypted(1, "deleted")?).await?;
+    link.primary.put(name("rotated"), encrypted(2, "rotated")?).await?;
+    let _daemon = fixture.daemon()?;
+    crate::rewind::await_recording(link).await?;
+    let to = format!("--to=revision:{}", link.primary.revision().await?);
+    link.primary.delete(name("deleted")).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+
+    let flags = [&to, &fixture.flag(), "--yes", "--credentials=restore"];
+    let refused = crate::rewind::rewind(link, "restore", &flags).await?;
+    ensure!(refused.code == Some(1) && refused.contains_text("pass --allow-unproved-encryption"), "{refused:?}");
+    ensure!(link.primary.get(name("deleted")).await?.is_none());
+    let allowed = [&flags[..], &["--allow-unproved-encryption"]].concat();
+    let output = crate::rewind::rewind(link, "restore", &allowed).await?;
+    ensure!(output.code == Some(0) && link.primary.get(name("deleted")).await?.is_some(), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_and_status_name_a_paused_kind() -> Result<()> {
+    let (fixture, _daemon) = start_with_undecryptable_secret().await?;
+    let link = &fixture.link;
+    crate::rewind::await_recording(link).await?;
+    let status = link.run("status", &[&fixture.flag()]).await?;
+    ensure!(status.contains_text("except for the paused secrets"), "{status:?}");
+    let to = format!("--to=revision:{}", link.checkpoint().await?.context("there is no checkpoint")?.revision);
+    let output = crate::rewind::rewind(link, "restore", &[&to, &fixture.flag(), "--yes"]).await?;
+    ensure!(output.code == Some(1) && output.contains_text("their replication is paused secrets"), "{output:?}");
+    Ok(())
+}

@@ -76,6 +76,20 @@ async fn documented_permissions_are_sufficient_and_minimal() -> Result<()> {
         let output = run_command(&args).await?;
         ensure!(output.code == Some(0), "{command}: {output:?}");
     }
+    // Only a user that may write the prefix can restore.
+    let to = format!("--to=revision:{}", link.primary.revision().await?);
+    link.primary.delete(lost).await?;
+    link.await_equal(WAIT_TIMEOUT).await?;
+    let restore = [&["rewind", "restore", &to, "--yes"].map(str::to_owned)[..], &flags].concat();
+    let denied = run_command(&restore).await?;
+    ensure!(denied.contains_text("may not write") && link.primary.get(lost).await?.is_none(), "{denied:?}");
+    link.primary.etcdctl(&["role", "add", "restorer"]).await?;
+    link.primary.etcdctl(&["role", "grant-permission", "restorer", "readwrite", "--prefix=true", "/registry/"]).await?;
+    link.primary.etcdctl(&["user", "grant-role", "grants-primary-user", "restorer"]).await?;
+    let restored = run_command(&restore).await?;
+    ensure!(restored.code == Some(0) && link.primary.get(lost).await?.is_some(), "{restored:?}");
+    link.primary.etcdctl(&["role", "delete", "restorer"]).await?;
+    link.await_equal(WAIT_TIMEOUT).await?;
     // A switchover marks the primary; the daemon is the same user.
     let more = ["--yes", "--stop-writers-command=true"].map(str::to_owned);
     let journal = format!("--journal-folder={}", folder.path().display());

@@ -22,6 +22,7 @@ impl Account {
         let writes = position.writes_at_risk();
         Some(match position.primary_lead_text() {
             Some(lead) => format!("{writes} {lead}"),
+            None if position.is_rewound => writes,
             None if self.is_clean() => format!("{writes} None are known."),
             None if self.is_complete() => writes,
             None => format!("{writes} Their number is unknown."),
@@ -38,7 +39,8 @@ impl Account {
     pub fn brief(&self) -> String {
         let mut text = String::new();
         if let Some((statement, position)) = self.statement().zip(self.position.as_ref()) {
-            text += &(wrap(&statement, "", "") + &wrap(&position.applied(), "", ""));
+            text += &wrap(&statement, "", "");
+            text.extend((!position.is_rewound).then(|| wrap(&position.applied(), "", "")));
         }
         for entry in self.entries.iter().filter(|entry| entry.cause != Cause::NotCompared) {
             let label = match entry.cause.effect() {

@@ -26,6 +26,8 @@ pub struct PrimaryFacts {
     pub objects: HashMap<Bytes, KeyValue>,
     /// Values from each of [`Plan::needed_ranges`]: all Services, and a sample of other resources.
     pub samples: Vec<KeyValue>,
+    /// The keys that were in `objects` at an earlier reading. Those that are absent now were deleted since.
+    pub seen_before: HashSet<Bytes>,
 }
 
 /// The reason why nothing is restored.
@@ -152,7 +154,9 @@ impl Plan {
             // A container in scope that is no item did not exist then either, as the CRD of an aggregated API.
             let is_gone = |key: &Bytes| {
                 !primary.objects.contains_key(key)
-                    && (skipped.contains(key) || (object::is_namespace(scope, key) && !scope.in_scope(key)))
+                    && (skipped.contains(key)
+                        || primary.seen_before.contains(key)
+                        || (object::is_namespace(scope, key) && !scope.in_scope(key)))
             };
             let mut has_skipped = false;
             for item in self.items.iter_mut().filter(|item| item.is_planned()) {

@@ -19,7 +19,7 @@ use etcd_sync_core::scope::content::{self, Kinds};
 use serde::Serialize;
 
 pub use self::check::{PrimaryFacts, Refusal};
-use super::{Selection, object};
+use super::{Selection, object, real};
 
 /// The name of Helm's Secrets. They record a release, and grant no access.
 const HELM_RELEASE: &str = "sh.helm.release.v1.";
@@ -28,7 +28,8 @@ const HELM_RELEASE: &str = "sh.helm.release.v1.";
 #[derive(Clone, Debug)]
 pub struct Candidate {
     pub key: Bytes,
-    pub earlier: Bytes,
+    /// `None` if the standby lacked its copy, so that the value is not known.
+    pub earlier: Option<Bytes>,
     /// The primary's value now.
     pub current: Option<KeyValue>,
     /// See [`etcd_sync_undo_log::EarlierValue::is_uncertain`].
@@ -49,6 +50,9 @@ pub enum State {
     Declined,
     /// The object was already being deleted at the earlier moment.
     WasTerminating,
+    EarlierValueUnknown,
+    /// Reverting the edit would destroy a load balancer, or release a volume.
+    Destructive,
     /// The primary has another object of this name.
     Recreated,
     Terminating,
@@ -91,6 +95,8 @@ pub struct Item {
 pub struct Plan {
     /// Sorted by key.
     pub items: Vec<Item>,
+    /// The paused resources. Their changes are not recorded, so the items may lack some of their objects.
+    pub paused_kinds: Vec<String>,
 }
 
 /// The operator's choices, and the link's settings.
@@ -107,7 +113,7 @@ pub struct Options<'a> {
 impl Plan {
     /// Takes the selected candidates, their dependents and contents, and the deleted namespaces and CRDs that they need.
     pub fn new(options: Options<'_>, candidates: Vec<Candidate>) -> Plan {
-        let Options { scope, selection, .. } = options;
+        let Options { scope, selection, paused, .. } = options;
         let mut others: Vec<Item> =
             candidates.into_iter().filter_map(|candidate| Item::new(options, candidate)).collect();
         let mut items: Vec<Item> = others.extract_if(.., |item| selection.matches(scope, &item.earlier.key)).collect();
@@ -127,7 +133,7 @@ impl Plan {
         let needed: HashSet<Bytes> = planned.flat_map(|item| object::containers(scope, &item.earlier.key)).collect();
         items.extend(others.into_iter().filter(|item| item.current.is_none() && needed.contains(&item.earlier.key)));
         items.sort_by(|one, other| one.earlier.key.cmp(&other.earlier.key));
-        Plan { items }
+        Plan { items, paused_kinds: paused.0.keys().filter(|_| paused.lacks_objects()).cloned().collect() }
     }
 
     /// The items that will be written.
@@ -142,7 +148,7 @@ impl Plan {
 
     /// Whether every selected object has or gets its earlier value, unless the operator has decided otherwise.
     pub fn is_complete(&self) -> bool {
-        self.items.iter().all(|item| item.state <= State::Declined)
+        self.paused_kinds.is_empty() && self.items.iter().all(|item| item.state <= State::Declined)
     }
 }
 
@@ -150,25 +156,20 @@ impl Item {
     /// Returns `None` if there is nothing to restore.
     fn new(options: Options<'_>, Candidate { key, earlier, current, is_uncertain }: Candidate) -> Option<Item> {
         let Options { scope, keyring, revert_edits, paused, .. } = options;
+        let (is_known, earlier) = (earlier.is_some(), earlier.unwrap_or_default());
         let header = object::header(scope, keyring, &key, &earlier);
         let earlier = object::key_value(&key, &earlier);
-        if content::is_filtered(scope, &Kinds::default(), keyring, &earlier) {
+        if is_known && content::is_filtered(scope, &Kinds::default(), keyring, &earlier) {
             return None;
         }
         let state = match &current {
+            _ if !is_known && (current.is_none() || revert_edits) => State::EarlierValueUnknown,
+            _ if !is_known => State::Edited,
             Some(current) if current.value == earlier.value => return None,
             _ if header.as_ref().is_some_and(|header| header.deleting) => State::WasTerminating,
             _ if header.as_ref().is_some_and(|header| paused.covers(scope, &key, header)) => State::PausedKind,
             None => State::ToRestore,
-            Some(current) => match Drift::between(scope.profiles(), keyring, &key, &earlier.value, &current.value) {
-                _ if object::header(scope, keyring, &key, &current.value).is_some_and(|now| now.deleting) => {
-                    State::Terminating
-                }
-                Drift::Status => return None,
-                Drift::OtherObject => State::Recreated,
-                Drift::Content | Drift::Unknown if revert_edits => State::ToRevert,
-                Drift::Content | Drift::Unknown => State::Edited,
-            },
+            Some(current) => state_of_existing(options, (&earlier, header.as_ref()), current)?,
         };
         let directory = object::directory(scope, &key);
         let is_release = object::name(scope, &key)
@@ -190,10 +191,37 @@ impl Item {
         object::owner_uids(self.header.as_ref()).next().is_some()
     }
 
+    /// The state of a restored item, given the primary's value a little later. A finalizer keeps a deleted object's key.
+    pub fn state_if_found(&self, scope: &Scope, keyring: &Keyring, found: &KeyValue) -> State {
+        match object::header(scope, keyring, &found.key, &found.value).zip(self.header.as_ref()) {
+            Some((now, earlier)) if now.uid != earlier.uid => State::Recreated,
+            Some((now, _)) if now.deleting => State::Vanished,
+            _ => State::Restored,
+        }
+    }
+
     /// The state after the earlier value was written.
     pub fn written_state(&self) -> State {
         if self.current.is_none() { State::Restored } else { State::Reverted }
     }
+}
+
+/// The state of a key that the primary still has. Returns `None` if only controllers' fields differ.
+fn state_of_existing(
+    Options { scope, keyring, revert_edits, .. }: Options<'_>,
+    (earlier, header): (&KeyValue, Option<&Header>),
+    current: &KeyValue,
+) -> Option<State> {
+    let now = object::header(scope, keyring, &current.key, &current.value);
+    Some(match Drift::between(scope.profiles(), keyring, &current.key, &earlier.value, &current.value) {
+        _ if now.as_ref().is_some_and(|now| now.deleting) => State::Terminating,
+        // `Drift` ignores the reference to one of several owners, which the garbage collector removes with that owner.
+        Drift::Status if object::owner_uids(header).eq(object::owner_uids(now.as_ref())) => return None,
+        Drift::OtherObject => State::Recreated,
+        _ if !revert_edits => State::Edited,
+        _ if real::destroys(scope, keyring, current, Some(&earlier.value)) => State::Destructive,
+        _ => State::ToRevert,
+    })
 }
 
 /// Writes earlier values, if their keys and the primary's role are as the plan saw them. `role` is the role's key with its

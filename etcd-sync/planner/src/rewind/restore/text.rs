@@ -18,6 +18,10 @@ impl State {
             State::Edited => "edited since, and left as they are. To revert them, pass --revert-edits",
             State::Declined => "skipped at your request",
             State::WasTerminating => "skipped: already being deleted at that moment. Choose an earlier one",
+            State::EarlierValueUnknown => "NOT restored: the standby had no copy, so the earlier value is not known",
+            State::Destructive => {
+                "NOT reverted: that would destroy a load balancer or release a volume. If you want that, use kubectl"
+            }
             State::Recreated => "skipped: another object has the name now. To restore the earlier one, delete it first",
             State::Terminating => "NOT restored: still being deleted. Run the command again when they are gone",
             State::OwnerGone => {
@@ -78,8 +82,10 @@ impl Plan {
         let no_volume = "of these are claims whose volumes are gone. Their data must come from a backup of the storage";
         let uncertain =
             "of these were changed on the standby before the undo log began, and may differ from the primary's";
+        let paused = "NOT restored: the changes of these kinds are not recorded, because their replication is paused";
         text + &section(no_volume, &written(|item| item.lacks_volume), usize::MAX)
             + &section(uncertain, &written(|item| item.is_uncertain), limit)
+            + &section(paused, &self.paused_kinds, usize::MAX)
     }
 
     pub fn json(&self) -> Value {

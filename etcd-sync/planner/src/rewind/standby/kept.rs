@@ -3,19 +3,14 @@
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
-use etcd_sync_compare::conflicts::is_load_balancer;
 use etcd_sync_core::link::waiting::volume_of;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content;
-use etcd_sync_core::scope::profile::Class;
 
 use super::{Change, Plan};
-use crate::rewind::object::{self, CLAIMS, SERVICES, VOLUMES};
-
-/// Kinds that act outside the cluster, but leave nothing there that their deletion would destroy.
-const JOBS: [&[u8]; 2] = [b"jobs", b"cronjobs"];
+use crate::rewind::{object, real};
 
 /// Fills [`Plan::real`] and [`Plan::revived`]. Unless all real objects may be deleted, takes them out of the changes, with
 /// their owners, volumes, namespaces and CRDs.
@@ -24,14 +19,14 @@ pub(super) fn apply(plan: &mut Plan, scope: &Scope, keyring: &Keyring, destroyed
     let real: Vec<usize> = (0..plan.changes.len()).filter(|&index| objects.destroys(&plan.changes[index])).collect();
     plan.real = real.iter().map(|&index| plan.changes[index].key.clone()).collect();
     if real.len() as u64 > destroyed_max {
-        let mut copies = real.iter().filter_map(|&index| plan.changes[index].stored.copy());
+        let mut copies = real.iter().filter_map(|&index| plan.changes[index].replaced());
         plan.undecryptable = copies.find(|kv| keyring.decrypt(&kv.key, &kv.value).is_err()).map(|kv| kv.key.clone());
         let kept = objects.with_needed(&plan.changes, real);
         plan.kept = plan.changes.extract_if(.., |change| kept.contains(&change.key)).map(|change| change.key).collect();
     }
     let is_revived = |change: &&Change| {
-        let is_real = change.wanted.as_ref().is_some_and(|wanted| objects.is_real(&change.key, &wanted.value));
-        is_real && change.stored.copy().is_none()
+        let wanted = change.wanted.as_ref().filter(|_| change.stored.copy().is_none());
+        wanted.is_some_and(|wanted| real::is_real(scope, keyring, &change.key, &wanted.value))
     };
     plan.revived = plan.changes.iter().filter(is_revived).map(|change| change.key.clone()).collect();
 }
@@ -42,32 +37,9 @@ struct Objects<'a> {
 }
 
 impl Objects<'_> {
-    /// Whether an object stands for a resource outside the cluster. A Service that cannot be decrypted may.
-    fn is_real(&self, key: &[u8], value: &Bytes) -> bool {
-        let (directory, profiles) = (object::directory(self.scope, key), self.scope.profiles());
-        match profiles.class(directory) {
-            _ if directory == CLAIMS || directory == VOLUMES => true,
-            _ if directory == SERVICES => {
-                self.keyring.decrypt(key, value).map_or(true, |plain| is_load_balancer(&plain))
-            }
-            Some(Class::ActsOutside) => !JOBS.contains(&directory),
-            Some(Class::Wait) => !profiles.is_removable(directory),
-            Some(Class::Local | Class::Passive) | None => false,
-        }
-    }
-
-    /// Whether a change removes a real object, or returns it to a state without its resource or its binding.
     fn destroys(&self, change: &Change) -> bool {
-        let Some(copy) = change.stored.copy().filter(|copy| self.is_real(&change.key, &copy.value)) else {
-            return false;
-        };
-        let Some(wanted) = change.wanted.as_ref().filter(|wanted| self.is_real(&change.key, &wanted.value)) else {
-            return true;
-        };
-        let headers = self.header(&change.key, &copy.value).zip(self.header(&change.key, &wanted.value));
-        headers.is_none_or(|(now, earlier)| {
-            now.uid != earlier.uid || (!now.bound_to.is_empty() && now.bound_to != earlier.bound_to)
-        })
+        let wanted = change.wanted.as_ref().map(|wanted| &wanted.value);
+        change.replaced().is_some_and(|present| real::destroys(self.scope, self.keyring, present, wanted))
     }
 
     /// The keys of the `real` changes, and of all changes that would remove or shrink an object that these need.
@@ -75,7 +47,7 @@ impl Objects<'_> {
         let by_key: HashMap<&Bytes, usize> =
             changes.iter().enumerate().map(|(index, change)| (&change.key, index)).collect();
         let headers: Vec<Option<Header>> =
-            changes.iter().map(|change| self.header(&change.key, &change.stored.copy()?.value)).collect();
+            changes.iter().map(|change| self.header(&change.key, &change.replaced()?.value)).collect();
         let by_uid: HashMap<&str, usize> =
             headers.iter().enumerate().filter_map(|(index, header)| Some((&header.as_ref()?.uid[..], index))).collect();
         let is_removed = |index: &usize| {

@@ -71,7 +71,10 @@ impl Plan {
         let mut plan = Plan::default();
         for (key, earlier, stored) in keys {
             plan.uncertain.extend(earlier.is_uncertain.then(|| key.clone()));
-            let change = Change { key, wanted: earlier.version, stored };
+            // Only one value of a key can be saved. So the live object stays, and the earlier value waits in its turn.
+            let has_both = stored.live.is_some() && stored.waiting.is_some();
+            let wanted = earlier.version.map(|wanted| Version { is_waiting: wanted.is_waiting || has_both, ..wanted });
+            let change = Change { key, wanted, stored };
             let is_needed = match &change.wanted {
                 // The primary may have had the key, so its deletion would be a guess.
                 None if earlier.is_uncertain => false,
@@ -94,8 +97,7 @@ impl Plan {
     /// The values that the rewind removes. A value that differs only in its status is not among them.
     pub fn removed<'a>(&'a self, scope: &'a Scope, keyring: &'a Keyring) -> impl Iterator<Item = &'a KeyValue> {
         self.changes.iter().filter_map(move |change| {
-            // A local object that an earlier value replaces is saved only if no value waits, because a key is saved once.
-            let present = change.stored.copy().or(change.stored.live.as_ref().filter(|_| change.writes_live()))?;
+            let present = change.replaced()?;
             let Some(wanted) = &change.wanted else { return Some(present) };
             let drift = || Drift::between(scope.profiles(), keyring, &change.key, &wanted.value, &present.value);
             (wanted.value != present.value && drift() != Drift::Status).then_some(present)
@@ -125,6 +127,11 @@ impl Change {
     /// The wanted value under its key, if there is one.
     pub fn wanted_value(&self) -> Option<KeyValue> {
         self.wanted.as_ref().map(|wanted| object::key_value(&self.key, &wanted.value))
+    }
+
+    /// The value that the change removes: the primary's, or a local object under a key that the primary had then.
+    fn replaced(&self) -> Option<&KeyValue> {
+        self.stored.copy().or(self.stored.live.as_ref().filter(|_| self.writes_live()))
     }
 
     /// Whether the live object has another UID, and must be deleted in an earlier transaction. Watchers would otherwise see

@@ -24,6 +24,8 @@ impl Plan {
                     .map(|change| &change.key),
             )
         };
+        let local = self.changes.iter().filter(|change| change.stored.copy().is_none() && change.replaced().is_some());
+        let local = names(local.map(|change| &change.key));
         let real = count(self.real.len() as u64, "object");
         let kept = format!(
             "stay as they are, because deleting {real} would destroy machines, volumes or load balancers. To rewind them too, \
@@ -34,6 +36,7 @@ impl Plan {
         let mut text = wrap(&format!("The standby returns to {target} of the primary:"), "", "");
         for (heading, keys, limit) in [
             ("to bring back", with(false, true), KEYS_SHOWN),
+            ("of these replace objects that were created on the standby, which are saved first", local, KEYS_SHOWN),
             ("to revert", with(true, true), KEYS_SHOWN),
             ("to delete", with(true, false), KEYS_SHOWN),
             (&kept, names(&self.kept), usize::MAX),

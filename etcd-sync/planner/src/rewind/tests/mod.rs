@@ -78,3 +78,15 @@ fn crds_and_namespaces_come_first_and_volumes_last() {
     assert_eq!(batches[..2], [vec![6], vec![5, 4]]);
     assert_eq!(batches.concat()[3..], [3, 2, 1, 0]);
 }
+
+#[test]
+fn custom_resources_wait_for_their_restored_crd_and_follow_the_configuration() {
+    let values = [
+        plain("example.com/widgets/shop/a"),
+        plain("configmaps/shop/a"),
+        plain("apiextensions.k8s.io/customresourcedefinitions/widgets.example.com"),
+    ];
+    let stages = order::stages(&scope(), &Keyring::none(), &values);
+    let stages: Vec<_> = stages.into_iter().map(|stage| (stage.batches.concat(), stage.needs_delay)).collect();
+    assert_eq!(stages, [(vec![2], false), (vec![1], false), (vec![0], true)]);
+}

@@ -1,10 +1,10 @@
-use etcd_sync_core::link::paused::Paused;
+use etcd_sync_core::link::paused::{Pause, Paused};
 
 use super::*;
 use crate::rewind::restore::{Candidate, Options, Plan, PrimaryFacts, Refusal, Section, State};
 
 fn deleted(kv: KeyValue) -> Candidate {
-    Candidate { key: kv.key, earlier: kv.value, current: None, is_uncertain: false }
+    Candidate { key: kv.key, earlier: Some(kv.value), current: None, is_uncertain: false }
 }
 
 fn primary_with(objects: &[KeyValue]) -> PrimaryFacts {
@@ -107,4 +107,67 @@ fn terminating_namespace_and_undecryptable_value_refuse_the_whole_restore() {
     assert!(matches!(refusal(plain("secrets/shop/a"), &[terminating]), Some(Refusal::Terminating { .. })));
     let encrypted = KeyValue { value: "k8s:enc:aescbc:v1:retired:0123456789abcdef".into(), ..plain("secrets/shop/a") };
     assert!(matches!(refusal(encrypted, &[]), Some(Refusal::Undecryptable { .. })));
+}
+
+fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) -> Plan {
+    let (scope, keyring, selection) = (&scope(), &Keyring::none(), &Selection::default());
+    Plan::new(Options { scope, keyring, selection, revert_edits, paused }, candidates)
+}
+
+#[test]
+fn plan_is_incomplete_while_a_kind_is_paused() {
+    let paused = Paused([("secrets".to_owned(), Pause::Unserved { stored: "v2".into() })].into());
+    let plan = plan_with(false, &paused, family());
+    assert!(!plan.is_complete() && plan.planned().count() == 4 && plan.text(10).contains("secrets"));
+}
+
+#[test]
+fn deleted_key_without_a_known_value_is_named() {
+    let unknown = Candidate { earlier: None, is_uncertain: true, ..deleted(plain("configmaps/shop/large")) };
+    let plan = plan(&by_name("shop"), [family(), vec![unknown]].concat(), &PrimaryFacts::default());
+    assert!(states(&plan).contains(&("configmaps/shop/large", State::EarlierValueUnknown)) && !plan.is_complete());
+}
+
+#[test]
+fn reverting_restores_a_lost_owner_but_never_removes_a_load_balancer() {
+    let edited =
+        |key: &str, earlier, now| Candidate { current: Some(object(key, now)), ..deleted(object(key, earlier)) };
+    let service = |kind: &str| json!({"kind": "Service", "spec": {"type": kind}});
+    let owners = |names: &[&str]| {
+        let reference = |name| json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": name, "uid": name});
+        json!({"ownerReferences": Vec::from_iter(names.iter().map(reference))})
+    };
+    let candidates = vec![
+        edited("configmaps/shop/shared", owners(&["one", "two"]), owners(&["two"])),
+        edited("services/specs/shop/web", service("ClusterIP"), service("LoadBalancer")),
+    ];
+    let expected = [("configmaps/shop/shared", State::ToRevert), ("services/specs/shop/web", State::Destructive)];
+    assert_eq!(states(&plan_with(true, &Paused::default(), candidates)), expected);
+}
+
+#[test]
+fn restored_object_that_is_marked_for_deletion_or_replaced_does_not_count_as_restored() {
+    let key = "persistentvolumeclaims/shop/data";
+    let item = &plan_with(false, &Paused::default(), vec![deleted(plain(key))]).items[0];
+    let found =
+        [json!({"status": "Bound"}), json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}), json!({"uid": "new"})];
+    let states = found.map(|fields| item.state_if_found(&scope(), &Keyring::none(), &object(key, fields)));
+    assert_eq!(states, [State::Restored, State::Vanished, State::Recreated]);
+}
+
+#[test]
+fn volume_without_its_claim_and_object_that_was_being_deleted_are_skipped() {
+    let spec = json!({
+        "persistentVolumeReclaimPolicy": "Delete",
+        "claimRef": {"namespace": "shop", "name": "data", "uid": "gone"},
+    });
+    let objects = [
+        object("configmaps/shop/a", json!({"deletionTimestamp": "2026-01-01T00:00:00Z"})),
+        object("persistentvolumes/data", json!({"kind": "PersistentVolume", "spec": spec})),
+    ];
+    let plan = plan(&Selection::default(), objects.map(deleted).to_vec(), &PrimaryFacts::default());
+    assert_eq!(
+        states(&plan),
+        [("configmaps/shop/a", State::WasTerminating), ("persistentvolumes/data", State::ClaimGone)]
+    );
 }

@@ -1,6 +1,6 @@
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_undo_log::{EarlierValue, Version};
+use etcd_sync_undo_log::{EarlierValue, Moment, Version};
 
 use super::*;
 use crate::rewind::standby::{Facts, Plan, Stored};
@@ -87,4 +87,26 @@ fn undecryptable_machine_is_kept_and_reported() {
         |value: &'static str| KeyValue { value: value.into(), ..plain("cluster.x-k8s.io/machines/shop/worker") };
     let plan = plan(vec![changed(Some(machine("k8s:enc:aescbc:v1:a:1")), Some(machine("k8s:enc:aescbc:v1:a:2")))], 0);
     assert!(plan.changes.is_empty() && plan.undecryptable.is_some());
+}
+
+#[test]
+fn local_object_under_an_earlier_key_is_named_and_saved_and_stays_if_it_is_real() {
+    let replacing = |key: &str| {
+        let (key, earlier, stored) = changed(Some(plain(key)), Some(object(key, json!({"uid": "local"}))));
+        (key, earlier, Stored { is_local: true, ..stored })
+    };
+    let plan = plan(vec![replacing("configmaps/shop/a"), replacing("persistentvolumeclaims/shop/data")], 0);
+    assert_eq!(names(&plan.kept), ["persistentvolumeclaims/shop/data"]);
+    assert_eq!(plan.removed(&scope(), &Keyring::none()).count(), 1);
+    assert!(plan.text(Moment::default()).contains("1  of these replace objects that were created on the standby"));
+}
+
+#[test]
+fn earlier_value_waits_if_both_a_local_object_and_a_waiting_value_have_its_key() {
+    let name = "configmaps/shop/a";
+    let (key, earlier, mut stored) = changed(Some(plain(name)), Some(object(name, json!({"uid": "local"}))));
+    (stored.waiting, stored.is_local) = (Some(object(name, json!({"spec": "newer"}))), true);
+    let keys = StateKeys::new("default");
+    let ops: Vec<Op> = plan(vec![(key.clone(), earlier, stored)], 0).changes[0].ops(&keys).collect();
+    assert_eq!(ops, [Op::Put { key: keys.waiting_entry(&key), value: plain(name).value, lease: 0 }]);
 }

@@ -88,7 +88,12 @@ async fn load_at(
     }
     let (recorder, newest) = recorded.map_err(|reason| unavailable(Some(reason)))?;
     segments.extend(newest);
-    let log = UndoLog { earliest: span.earliest, latest: checkpoint.applied(), segments };
+    let latest = checkpoint.applied();
+    // Revisions out of scope move the checkpoint late, and repairs write it without the primary, so both times count.
+    let complete_ms = record.primary_contact.as_ref().map_or(0, |contact| {
+        if contact.revision <= latest { contact.at_ms } else { contact.at_ms.min(checkpoint.at_ms) }
+    });
+    let log = UndoLog { earliest: span.earliest, latest, complete_ms, segments };
     Ok(LoadedLog { log, record, head: stored, recorder, is_complete })
 }
 
@@ -186,7 +191,9 @@ pub async fn recorder_at(
 }
 
 /// Finds the earliest moment that can be reached, without reading the segments.
-pub async fn reach(standby: &Etcd, keys: &StateKeys, checkpoint: Option<&Checkpoint>) -> Result<Reach, LogError> {
+pub async fn reach(standby: &Etcd, keys: &StateKeys, record: &Record) -> Result<Reach, LogError> {
+    let checkpoint = record.checkpoint().ok().flatten();
+    let checkpoint = checkpoint.as_ref();
     let Some(StoredHead { head, .. }) = read_head(standby, &LogKeys::new(keys), 0).await? else {
         return Ok(Reach::default());
     };
@@ -196,7 +203,8 @@ pub async fn reach(standby: &Etcd, keys: &StateKeys, checkpoint: Option<&Checkpo
         Some(_) if !checkpoint.is_some_and(is_recordable) => Some(GapReason::Copy),
         Some(span) => is_compacted(standby, keys, span.cursor).await?.then_some(GapReason::Compaction),
     };
-    Ok(Reach::new(&head, interruption, now_ms()))
+    let paused_kinds = record.paused_kinds.0.keys().cloned().collect();
+    Ok(Reach { paused_kinds, ..Reach::new(&head, interruption, now_ms()) })
 }
 
 /// Whether the standby has compacted past a revision.

@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::data::Random;
 use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::load::load;
 
 use super::*;
 
@@ -134,6 +135,14 @@ async fn resync_is_a_gap() -> Result<()> {
     let daemon = link.daemon(&[])?;
     let reach = await_earliest_after(&link, &daemon, revision).await?;
     ensure!(reach["gap"]["reason"] == "copy", "{reach}");
+    let status = link.run("status", &[]).await?;
+    ensure!(status.contains_text(&format!("back to revision {}", reach["earliest"]["revision"])), "{status:?}");
+    let monitor = link.monitor(&[])?;
+    let shown = format!(r#""earliest":{{"revision":{},"#, reach["earliest"]["revision"]);
+    await_true("the dashboard has the moment", WAIT_TIMEOUT, || async {
+        Ok(monitor.http("/api/state").await.is_ok_and(|(_, state)| state.contains(&shown)))
+    })
+    .await?;
     ensure_refused(&link, &format!("--to=revision:{revision}"), "is before the undo log begins").await
 }
 
@@ -176,4 +185,30 @@ async fn mass_deletion_beyond_the_size_limit_is_reported_and_stays_restorable() 
     let output = rewind(&link, "restore", &[&to, "--yes"]).await?;
     ensure!(output.code == Some(0) && output.contains_text("30 restored"), "{output:?}");
     link.await_equal(WAIT_TIMEOUT).await
+}
+
+#[tokio::test]
+async fn log_gives_way_before_replication_pauses_for_space() -> Result<()> {
+    const QUOTA_BYTES: u64 = 32 << 20;
+    let standby = ClusterOptions { quota_bytes: Some(QUOTA_BYTES), ..ClusterOptions::default() };
+    let (link, key) = (Link::start(ClusterOptions::default(), standby).await?, &config_maps("shop", 1)[0]);
+    link.primary.put(key, object(key, "first")).await?;
+    let daemon = link.daemon(&["--standby-quota-reserve=30"])?;
+    await_recording(&link).await?;
+    let to = to_now(&link).await?;
+    link.primary.delete(key).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    await_stored(&link).await?;
+    ensure!(head(&link).await?["limitBytes"] == QUOTA_BYTES / 100 * 5 && stored_keys(&link).await? > 2);
+
+    // The log ends at 60% of the quota, and replication would pause at 70%.
+    let filler = (0..300).map(|number| (format!("/other/{number:03}").into_bytes(), vec![b'x'; 64 << 10]));
+    load(&link.standby.client(), filler.collect(), 1).await?;
+    await_true("only the head is left", WAIT_TIMEOUT, || async { Ok(stored_keys(&link).await? == 1) }).await?;
+    ensure!(reach(&link).await?["gap"]["reason"] == "space");
+    ensure_refused(&link, &to, "the standby had too little space").await?;
+    link.primary.put(key, object(key, "second")).await?;
+    link.await_equal(WAIT_TIMEOUT).await?;
+    ensure!(daemon.metric("etcd_sync_paused").await == Some(0.0));
+    Ok(())
 }

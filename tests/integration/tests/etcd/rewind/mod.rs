@@ -64,7 +64,7 @@ fn arguments(link: &Link, command: &str, more: &[&str]) -> Vec<String> {
     ["rewind", command].map(str::to_owned).into_iter().chain(link.flags(more)).collect()
 }
 
-async fn rewind(link: &Link, command: &str, more: &[&str]) -> Result<Output> {
+pub async fn rewind(link: &Link, command: &str, more: &[&str]) -> Result<Output> {
     run_command(&arguments(link, command, more)).await
 }
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use common_runtime::clock::now_ms;
-use etcd_sync_harness::compare::{Difference, dump};
+use etcd_sync_core::link::state::PrimaryContact;
+use etcd_sync_harness::compare::{Difference, await_true, dump};
 use etcd_sync_harness::exact::Keys;
 use etcd_sync_harness::link::{await_ready, registry};
 use etcd_sync_harness::saved_keys::read_saved_entries;
@@ -63,17 +64,18 @@ async fn edits_are_reverted_only_with_the_flag_and_are_saved_first() -> Result<(
     let (link, _daemon) = start_link(&keys, &[]).await?;
     link.primary.put(&keys[0], object(&keys[0], "good")).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
+    link.await_contact(WAIT_TIMEOUT).await?;
     let expected = snapshot(&link).await?;
-    // The time has whole seconds.
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    let to = format!("--to={}", common_text::moment(now_ms()));
+    // The time has whole seconds. It is unambiguous once the leader has seen the primary unchanged after it.
+    let at_ms = now_ms().next_multiple_of(1_000);
+    await_true("the leader has seen the primary again", WAIT_TIMEOUT, || async {
+        let contact = link.standby.get(&link.keys.primary_contact).await?.context("there is no contact")?;
+        Ok(serde_json::from_slice::<PrimaryContact>(&contact.value)?.at_ms > at_ms)
+    })
+    .await?;
+    let to = format!("--to={}", common_text::moment(at_ms));
     link.primary.put(&keys[0], object(&keys[0], "bad")).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
-    // The leader may have missed the time on a busy machine, so continue with the revision that the list shows.
-    let listed: Value =
-        serde_json::from_str(&rewind(&link, "list", &[&to.replace("--to", "--since"), "-o=json"]).await?.stdout)?;
-    let revision = listed["changes"][0]["firstRevision"].as_i64().with_context(|| listed.to_string())?;
-    let to = format!("--to=revision:{}", revision - 1);
 
     let output = rewind(&link, "restore", &[&to, "--yes"]).await?;
     ensure!(output.contains_text("pass --revert-edits") && output.contains_text("Nothing to restore"), "{output:?}");
@@ -105,6 +107,42 @@ async fn key_that_changes_after_the_plan_is_not_overwritten() -> Result<()> {
     ensure!(status.code() == Some(1) && shown.contains("changed after the plan"), "{shown}");
     ensure!(link.primary.get(&keys[1]).await?.is_some_and(|kv| kv.value == "created after the plan"));
     ensure!(snapshot(&link).await?.len() == keys.len(), "the other keys were not restored:\n{shown}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn nothing_is_restored_into_a_namespace_that_is_deleted_during_the_prompt() -> Result<()> {
+    let keys = ["/registry/namespaces/shop".to_owned(), config_maps("shop", 1).remove(0)];
+    let (link, _daemon) = start_link(&keys, &[]).await?;
+    let to = to_now(&link).await?;
+    link.primary.delete(&keys[1]).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+
+    let mut terminal = Terminal::start(&arguments(&link, "restore", &[&to]))?;
+    terminal.wait_for("write them to the primary", WAIT_TIMEOUT).await?;
+    link.primary.delete(&keys[0]).await?;
+    terminal.type_line("1")?;
+    let (status, shown) = terminal.wait(WAIT_TIMEOUT).await?;
+    ensure!(status.code() == Some(1) && shown.contains("the namespace or CRD is gone"), "{shown}");
+    ensure_primary_equals(&link, &Keys::new()).await
+}
+
+#[tokio::test]
+async fn time_after_the_synchronizer_stopped_is_refused_and_its_advice_restores() -> Result<()> {
+    let keys = config_maps("shop", 2);
+    let (link, daemon) = start_link(&keys, &[]).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    // A time is trusted for two seconds after the last contact with the primary, and has whole seconds.
+    tokio::time::sleep(Duration::from_millis(3_100)).await;
+    let time = format!("--to={}", common_text::moment(now_ms()));
+    link.primary.delete(&keys[0]).await?;
+
+    let refused = rewind(&link, "restore", &[&time, "--yes"]).await?;
+    ensure!(refused.code == Some(1) && link.primary.get(&keys[0]).await?.is_none(), "{refused:?}");
+    let advice = refused.stderr.split_whitespace().find(|word| word.starts_with("revision:"));
+    let output = rewind(&link, "restore", &["--to", advice.with_context(|| format!("{refused:?}"))?, "--yes"]).await?;
+    ensure!(output.code == Some(0) && output.contains_text("has not applied the primary's later"), "{output:?}");
+    ensure!(link.primary.get(&keys[0]).await?.is_some());
     Ok(())
 }
 

@@ -1,22 +1,19 @@
 //! `failover --to` promotes the standby as it was at an earlier revision of the primary.
 
+mod afterwards;
+mod interrupted;
+
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
-use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::fence::mark;
 use etcd_sync_harness::compare::{Difference, await_true, dump, dump_standby};
 use etcd_sync_harness::data::Random;
-use etcd_sync_harness::docs::{run_block, runbook};
 use etcd_sync_harness::exact::{Keys, put_all};
 use etcd_sync_harness::link::{await_ready, registry};
 use etcd_sync_harness::load::{Writer, WriterOptions};
 use etcd_sync_harness::saved_keys::read_saved_entries;
 use etcd_sync_harness::soak;
-use etcd_sync_planner::procedure::Command::Failover;
-use etcd_sync_planner::procedure::{REWIND_STEPS, State};
 use serde_json::json;
 
-use super::kill::kill_at;
 use super::*;
 use crate::rewind::{await_recording, await_stored, head};
 
@@ -78,6 +75,7 @@ async fn rewind_to_a_random_revision_equals_the_primary_after_kills_and_compacti
     let flags = [&to, &backup, "--yes", "--accept-unchecked", "--stop-writers-command=true"];
     let output = run(&link, "failover", folder.path(), &flags).await?;
     ensure!(output.is_complete() && output.contains_text(&format!("revision {target}")), "{output:?}");
+    ensure!(output.contains_text(&format!("The rewind drops the writes after revision {target}.")), "{output:?}");
     assert_fits(&output.stdout)?;
     ensure_standby_equals(&link, &expected, &local).await?;
     ensure!(role(&link.standby, &link).await? == "primary" && role(&link.primary, &link).await?.starts_with("demoted"));
@@ -87,106 +85,6 @@ async fn rewind_to_a_random_revision_equals_the_primary_after_kills_and_compacti
     let newer: Vec<_> = newer.map(|(key, kv)| (key, kv.value)).collect();
     ensure!(read_saved_entries(&file) == newer, "the file does not have exactly the removed values");
     Ok(())
-}
-
-#[tokio::test]
-async fn rewind_killed_at_every_step_completes_even_after_a_compaction() -> Result<()> {
-    let (link, daemon) = start_caught_up_link().await?;
-    let (to, expected) = make_mistake(&link).await?;
-    link.primary.kill_all()?;
-    kill_leader(&link, &daemon).await?;
-    let folder = tempfile::tempdir()?;
-    let file = folder.path().join("newer.jsonl");
-    let flags = [&to, &format!("--backup={}", file.display()), "--yes", "--accept-unchecked", "--silent-for=1s"];
-    let args = command(&link, "failover", folder.path(), &flags);
-    for step in REWIND_STEPS[2..].iter().chain(&[Step::Promote]) {
-        for ended in [false, true] {
-            kill_at(Failover, &link, &args, *step, ended).await?;
-            if link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.is_rewinding()) {
-                link.standby.put("/other", "a new revision").await?;
-                link.standby.compact(link.standby.revision().await?).await?;
-            }
-        }
-    }
-    let output = run(&link, "failover", folder.path(), &flags).await?;
-    ensure!(output.is_complete() || output.stderr.contains("already the primary"), "{output:?}");
-    let runs = journal(&link).await?;
-    ensure!(runs.len() == 1 && runs[0].state == State::Completed, "{runs:?}");
-    ensure_standby_equals(&link, &expected, &Keys::new()).await?;
-    ensure!(read_saved_entries(&file).len() == 10, "the newer values are not saved");
-    Ok(())
-}
-
-/// Runs a rewind that fails after it has stopped replication, because the directory of its file disappears.
-async fn fail_to_save(link: &Link, to: &str, folder: &Path) -> Result<()> {
-    let directory = folder.join("saved");
-    std::fs::create_dir(&directory)?;
-    let backup = format!("--backup={}/newer.jsonl", directory.display());
-    let stop = format!("--stop-writers-command=rmdir {}", directory.display());
-    let failed = run(link, "failover", folder, &[to, &backup, &stop, "--yes", "--accept-unchecked"]).await?;
-    ensure!(!failed.is_complete() && link.checkpoint().await?.is_some_and(|found| found.is_rewinding()), "{failed:?}");
-    Ok(())
-}
-
-#[tokio::test]
-async fn unfinished_rewind_blocks_other_promotions_and_abandoning_it_forces_a_resync() -> Result<()> {
-    let (link, daemon) = start_caught_up_link().await?;
-    let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "data", "uid": "data"}});
-    link.primary.put("/registry/persistentvolumes/data", volume.to_string()).await?;
-    let (to, _) = make_mistake(&link).await?;
-    let folder = tempfile::tempdir()?;
-    fail_to_save(&link, &to, folder.path()).await?;
-    // Simulate the rewind's first transaction.
-    let success = vec![Op::Put { key: config_keys(36)[35].clone(), value: "first".into(), lease: 0 }, mark(&link.keys)];
-    link.standby.client().txn(Txn { success, ..Txn::default() }).await?;
-
-    let stopped = link.synchronized_state().await?;
-    link.primary.put(&config_keys(1)[0], "written after the demotion").await?;
-    await_ready(&daemon, 503, "rewind", WAIT_TIMEOUT).await?;
-    let switchover = run(&link, "switchover", folder.path(), &["--yes", "--stop-writers-command=true"]).await?;
-    let hook = link.run("before-uninstall", &[]).await?;
-    ensure!(switchover.code == Some(1) && hook.code == Some(1), "{switchover:?}\n{hook:?}");
-    run_block(&runbook(), "promotion-by-hand", &link.standby, &[]).await.ok();
-    ensure!(role(&link.standby, &link).await? == "standby" && link.synchronized_state().await? == stopped);
-
-    let mark = daemon.mark();
-    let abandoned = run(&link, "journal", folder.path(), &["--abandon"]).await?;
-    ensure!(abandoned.contains_text("partly rewound"), "{abandoned:?}");
-    daemon.wait_line_from(mark, "resync by difference begins", WAIT_TIMEOUT).await?;
-    link.await_equal(WAIT_TIMEOUT).await.with_context(|| daemon.tail())
-}
-
-#[tokio::test]
-async fn rewind_that_is_abandoned_before_its_first_write_keeps_the_undo_log() -> Result<()> {
-    let (link, _daemon) = start_caught_up_link().await?;
-    let (to, expected) = make_mistake(&link).await?;
-    let folder = tempfile::tempdir()?;
-    fail_to_save(&link, &to, folder.path()).await?;
-    let abandoned = run(&link, "journal", folder.path(), &["--abandon"]).await?;
-    ensure!(abandoned.contains_text("No key was rewound"), "{abandoned:?}");
-    link.primary.put(&config_keys(1)[0], "written after the abandoned run").await?;
-    link.await_equal(WAIT_TIMEOUT).await?;
-
-    let backup = format!("--backup={}/newer.jsonl", folder.path().display());
-    let flags = [&to, &backup, "--yes", "--accept-unchecked", "--stop-writers-command=true"];
-    let output = run(&link, "failover", folder.path(), &flags).await?;
-    ensure!(output.is_complete(), "{output:?}");
-    ensure_standby_equals(&link, &expected, &Keys::new()).await
-}
-
-#[tokio::test]
-async fn undoing_a_rewind_copies_the_primarys_newer_changes_again() -> Result<()> {
-    let (link, daemon) = start_caught_up_link().await?;
-    let (to, _) = make_mistake(&link).await?;
-    let folder = tempfile::tempdir()?;
-    let backup = format!("--backup={}/newer.jsonl", folder.path().display());
-    let flags = [&to, &backup, "--yes", "--accept-unchecked", "--stop-writers-command=true"];
-    let output = run(&link, "failover", folder.path(), &flags).await?;
-    ensure!(output.is_complete(), "{output:?}");
-
-    let undone = link.run("undo", &["--yes"]).await?;
-    ensure!(undone.is_complete(), "{undone:?}");
-    link.await_equal(WAIT_TIMEOUT).await.with_context(|| daemon.tail())
 }
 
 #[tokio::test]
