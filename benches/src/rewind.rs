@@ -19,7 +19,9 @@ use crate::{Args, WAIT, peers, production_options, steady};
 
 const KEYS: usize = 100_000;
 const CHANGES_PER_SECOND: usize = 1_000;
-const LAG_SECONDS: usize = 6;
+
+/// Each variant gets this many turns of one second in a round.
+const LAG_TURNS: u8 = 10;
 
 /// The flags with and without an undo log.
 const VARIANTS: [&[&str]; 2] = [&[], &["--rewind-window=0"]];
@@ -33,8 +35,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
     for _ in 0..args.rounds {
         for (index, flags) in VARIANTS.into_iter().enumerate() {
             syncs[index].push(etcd_sync(args, &pair.link.primary, &pair.link.primary.endpoint(0), flags).await?);
-            lags[index].push(median_lag(args, flags).await?);
         }
+        lags.iter_mut().zip(median_lags(args).await?).for_each(|(rounds, lag)| rounds.push(lag));
     }
     let [with, without] = syncs.map(Run::median);
     section
@@ -68,15 +70,26 @@ pub async fn measure(args: &Args) -> Result<Section> {
     Ok(section)
 }
 
-/// Measures the lag of updates, because a created key has no previous value to record.
-async fn median_lag(args: &Args, flags: &[&str]) -> Result<f64> {
-    let link = steady::start_link(production_options()).await?;
-    let items = data::items(LAG_SECONDS * CHANGES_PER_SECOND, 1_024, Layout::DEFAULT);
-    peers::fill(&link.primary, &items).await?;
-    let daemon = args.start_daemon(&link.primary.endpoint(0), &link.standby, flags)?;
-    daemon.wait_line("Start Sync update", WAIT).await?;
-    let updates = data::updates(&items, items.len(), 0);
-    Ok(percentile(&mut steady::lags(&link, &updates, CHANGES_PER_SECOND).await?, 50.0))
+/// Measures each variant's lag of updates, because a created key has no previous value to record. The variants take short
+/// turns, because the machine's speed drifts by more than the difference between them.
+async fn median_lags(args: &Args) -> Result<[f64; 2]> {
+    let items = data::items(CHANGES_PER_SECOND, 1_024, Layout::DEFAULT);
+    let mut links = Vec::new();
+    for flags in VARIANTS {
+        let link = steady::start_link(production_options()).await?;
+        peers::fill(&link.primary, &items).await?;
+        let daemon = args.start_daemon(&link.primary.endpoint(0), &link.standby, flags)?;
+        daemon.wait_line("Start Sync update", WAIT).await?;
+        links.push((link, daemon));
+    }
+    let mut lags = [Vec::new(), Vec::new()];
+    for turn in 0..LAG_TURNS {
+        let updates = data::updates(&items, items.len(), turn);
+        for index in if turn % 2 == 0 { [0, 1] } else { [1, 0] } {
+            lags[index].extend(steady::lags(&links[index].0, &updates, CHANGES_PER_SECOND).await?);
+        }
+    }
+    Ok(lags.map(|mut lags| percentile(&mut lags, 50.0)))
 }
 
 /// Changes every key, and fails over to the revision before. Returns the journal, the seconds of the whole
