@@ -1,11 +1,9 @@
-//! Segments: sequences of length-delimited [`Commit`]s, stored with gzip. Concatenated segments are a valid segment.
+//! Segments: sequences of length-delimited [`Commit`]s, stored as LZ4 frames. Concatenated segments are a valid segment.
 
 use std::io::{Read, Write};
 
 use bytes::{Buf, Bytes};
-use flate2::Compression;
-use flate2::read::MultiGzDecoder;
-use flate2::write::GzEncoder;
+use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use prost::Message;
 
 use crate::entry::Commit;
@@ -23,9 +21,16 @@ impl Segment {
         self.0.is_empty()
     }
 
+    /// Uses LZ4, because gzip doubles the CPU time that the log costs the leader, and that shows in the lag.
     pub fn compress(&self) -> Bytes {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        encoder.write_all(&self.0).and_then(|()| encoder.finish()).expect("writing to memory cannot fail").into()
+        let info = FrameInfo::new()
+            .block_size(BlockSize::Max256KB)
+            .block_mode(BlockMode::Linked)
+            .content_size(Some(self.0.len() as u64))
+            .content_checksum(true);
+        let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
+        encoder.write_all(&self.0).expect("writing to memory cannot fail");
+        encoder.finish().expect("the frame has the stated size").into()
     }
 
     pub(crate) fn push(&mut self, commit: &Commit) {
@@ -33,9 +38,11 @@ impl Segment {
     }
 
     /// Decodes a compressed segment. Returns `None` if it is invalid or its checksum does not match.
-    pub(crate) fn commits(compressed: &[u8]) -> Option<Vec<Commit>> {
+    pub(crate) fn commits(mut compressed: &[u8]) -> Option<Vec<Commit>> {
         let mut raw = Vec::new();
-        MultiGzDecoder::new(compressed).read_to_end(&mut raw).ok()?;
+        while !compressed.is_empty() {
+            FrameDecoder::new(&mut compressed).read_to_end(&mut raw).ok()?;
+        }
         let (mut raw, mut commits) = (Bytes::from(raw), Vec::new());
         while raw.has_remaining() {
             commits.push(Commit::decode_length_delimited(&mut raw).ok()?);

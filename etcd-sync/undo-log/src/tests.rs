@@ -117,6 +117,19 @@ fn truncated_segment_is_reported_as_damage() {
 }
 
 #[test]
+fn concatenated_segments_are_one_segment_and_a_changed_byte_is_damage() {
+    let mut both = log(vec![(0, 0, update(11))]);
+    let second = log(vec![(0, 0, entry("b", EntryKind::Deleted, 12, Some("old")))]).segments.remove(0);
+    let mut bytes = [&both.segments[0][..], &Segment::default().compress(), &second].concat();
+    both.segments[0] = bytes.clone().into();
+    assert_eq!(both.replay(10).unwrap().len(), 2);
+    let value = bytes.windows(3).rposition(|window| window == b"old").unwrap();
+    bytes[value] = b'O';
+    both.segments[0] = bytes.into();
+    assert_eq!(both.replay(10), Err(Unreachable::Damaged(Damaged)));
+}
+
+#[test]
 fn debug_output_has_no_values() {
     assert!(!format!("{:?}", entry("a", EntryKind::Updated, 11, Some("password"))).contains("password"));
 }
