@@ -84,6 +84,11 @@ impl IdleLatency {
         IdleLatency { shortest: Duration::MAX, tolerance }
     }
 
+    /// The estimate, which is [`Duration::MAX`] before the first response.
+    pub fn get(&self) -> Duration {
+        self.shortest
+    }
+
     /// Records a response time, and returns whether it exceeds twice the idle time by more than the tolerance.
     pub fn is_slow(&mut self, latency: Duration) -> bool {
         self.shortest = self.shortest.min(latency);

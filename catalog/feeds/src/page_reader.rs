@@ -16,8 +16,11 @@ const PAGE_BYTES_MAX: usize = 8 << 20;
 /// The delay of a small read that counts as noise.
 const LATENCY_TOLERANCE: Duration = Duration::from_millis(2);
 
-/// A busy etcd gets pages that are this many times smaller, because each page delays its other clients.
-const BUSY_PAGE_DIVISOR: i64 = 16;
+/// A busy etcd gets pages that are up to this many times smaller, because each page delays its other clients.
+const BUSY_PAGE_DIVISOR_MAX: u128 = 16;
+
+/// The shortest time that the base rate allows for a full page. A smaller page must still last for one round trip.
+const FULL_PAGE_TIME: Duration = Duration::from_millis(100);
 
 /// The state of one fill's reads. Its futures do not borrow it, so that a session can follow its watch meanwhile.
 pub(crate) struct PageReader<'a> {
@@ -64,7 +67,7 @@ impl<'a> PageReader<'a> {
     /// for each request.
     pub fn shrink_if_busy(&self, mut request: ReadRange) -> ReadRange {
         if self.limits.is_adaptive() && self.pace.is_backing_off() && request.limit > 1 {
-            request.limit = (request.limit / BUSY_PAGE_DIVISOR).max(1);
+            request.limit = (request.limit / busy_page_divisor(self.idle.get())).max(1);
         }
         request
     }
@@ -92,13 +95,28 @@ impl<'a> PageReader<'a> {
             self.pace.record_overload();
         }
         let TimedPage { page, took, probe } = result?;
+        let is_slow = probe.map(|latency| self.idle.is_slow(latency));
         if self.writes.is_busy(page.revision.unsigned_abs(), self.started_at.elapsed().as_millis() as u64) {
             self.pace.record_load();
-        } else if let Some(latency) = probe {
-            self.pace.record_response(self.idle.is_slow(latency));
+        } else if let Some((latency, is_slow)) = probe.zip(is_slow) {
+            self.pace.record_response(is_slow);
             tracing::debug!(?latency, speed = self.pace.speed(), keys = page.kvs.len(), "read a page");
         }
         (self.last_read, self.has_read) = (ReadCost::remote(&page.kvs), true);
         Ok((page, u64::try_from(took.as_millis()).unwrap_or(u64::MAX)))
+    }
+}
+
+fn busy_page_divisor(round_trip: Duration) -> i64 {
+    (FULL_PAGE_TIME.as_micros() / round_trip.as_micros().max(1)).clamp(1, BUSY_PAGE_DIVISOR_MAX) as i64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn distant_etcd_gets_larger_pages_to_keep_the_base_rate() {
+        assert_eq!([0, 1, 25, 100, 300].map(|ms| busy_page_divisor(Duration::from_millis(ms))), [16, 16, 4, 1, 1]);
     }
 }

@@ -23,16 +23,22 @@ impl Default for ReadAhead {
 }
 
 impl ReadAhead {
-    /// Sends the objects of a list, until it ends or the receiver is dropped.
+    /// Sends the objects of a list, until it ends or the receiver is dropped. `own` has one permit, so that the list advances
+    /// even while a blocked cluster holds all shared memory.
     pub async fn read<'a>(
         &'a self,
         list: &mut List<'_>,
+        own: &'a Semaphore,
         sender: mpsc::UnboundedSender<Listed<'a>>,
     ) -> Result<(), Error> {
         while let Some(object) = list.next().await? {
             let bytes = u32::try_from(object.len()).unwrap_or(BYTES_MAX).clamp(OBJECT_BYTES_MIN, BYTES_MAX);
-            let permit = self.0.acquire_many(bytes).await.expect("the semaphore is never closed");
-            if sender.send((object, permit)).is_err() {
+            let permit = tokio::select! {
+                biased;
+                shared = self.0.acquire_many(bytes) => shared,
+                own = own.acquire() => own,
+            };
+            if sender.send((object, permit.expect("the semaphores are never closed"))).is_err() {
                 break;
             }
         }
