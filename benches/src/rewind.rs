@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use etcd_sync_benches::data::{self, Layout};
-use etcd_sync_benches::measure::{median, percentile, usage};
+use etcd_sync_benches::measure::{percentile, usage};
 use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::compare::{Difference, dump};
 use etcd_sync_harness::etcd::Cluster;
@@ -31,20 +31,21 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let keys = args.keys_or(KEYS);
     let mut section = Section::new(format!("The undo log, with {} keys", thousands(keys as f64)));
     let mut pair = Pair::start(production_options(), data::with_namespaces(keys, VALUE_BYTES, Layout::DEFAULT)).await?;
-    let (mut syncs, mut lags) = ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()]);
+    let (mut syncs, mut lags) = ([Vec::new(), Vec::new()], Vec::new());
     for _ in 0..args.rounds {
         for (index, flags) in VARIANTS.into_iter().enumerate() {
             syncs[index].push(etcd_sync(args, &pair.link.primary, &pair.link.primary.endpoint(0), flags).await?);
         }
-        lags.iter_mut().zip(median_lags(args).await?).for_each(|(rounds, lag)| rounds.push(lag));
+        lags.push(median_lags(args).await?);
     }
     let [with, without] = syncs.map(Run::median);
     section
         .add("First sync", with.wall, "s", with.profile_beside(&without))
         .with_baseline(WITHOUT, without.wall)
         .target(AtMost(1.05));
-    let note = format!("rounds: {:.2?}; baseline: {:.2?}", lags[0], lags[1]);
-    let [lag, baseline] = lags.map(|rounds| median(rounds.into_iter()).unwrap_or_default());
+    // Show the round with the median ratio, because only the lags of one round are comparable.
+    lags.sort_by(|one, other| (one[0] / one[1]).total_cmp(&(other[0] / other[1])));
+    let ([lag, baseline], note) = (lags[lags.len() / 2], format!("rounds, with and without the log: {lags:.2?}"));
     section
         .add(format!("Lag at {} changes/s, p50", thousands(CHANGES_PER_SECOND as f64)), lag, "ms", note)
         .with_baseline(WITHOUT, baseline)

@@ -226,7 +226,6 @@ async fn no_release_replicates_or_promotes_during_an_unfinished_rewind() -> Resu
             [("failover", &failover[..]), ("switchover", scenario::SWITCHOVER), ("before-uninstall", &[])]
         {
             let output = earlier.run(&link, command, flags).await?;
-            println!("{release} {command}: {:?} {}", output.code, output.stderr);
             let role = link.standby.get(&link.keys.role).await?;
             ensure!(role.is_some_and(|role| role.value == "standby"), "{release} {command}: {output:?}");
         }

@@ -120,7 +120,9 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut Report) ->
         }
         // The primary may have changed while the prompts waited.
         let now = clusters.primary_facts(&plan).await.context("the primary cannot be read")?;
-        let now = PrimaryFacts { seen_before: primary.objects.into_keys().collect(), ..now };
+        // The samples of a declined resource can still prove an encryption key.
+        let (seen_before, samples) = (primary.objects.into_keys().collect(), [primary.samples, now.samples].concat());
+        let now = PrimaryFacts { seen_before, samples, ..now };
         plan.check(scope, keyring, &now);
         if let Some(refusal) = plan.refusal(scope, keyring, &now, options.allow_unproved_encryption) {
             return refuse(refusal);

@@ -39,7 +39,8 @@ struct Objects<'a> {
 impl Objects<'_> {
     fn destroys(&self, change: &Change) -> bool {
         let wanted = change.wanted.as_ref().map(|wanted| &wanted.value);
-        change.replaced().is_some_and(|present| real::destroys(self.scope, self.keyring, present, wanted))
+        let mut present = change.stored.copy().into_iter().chain(change.replaced_local());
+        present.any(|present| real::destroys(self.scope, self.keyring, present, wanted))
     }
 
     /// The keys of the `real` changes, and of all changes that would remove or shrink an object that these need.

@@ -71,10 +71,7 @@ impl Plan {
         let mut plan = Plan::default();
         for (key, earlier, stored) in keys {
             plan.uncertain.extend(earlier.is_uncertain.then(|| key.clone()));
-            // Only one value of a key can be saved. So the live object stays, and the earlier value waits in its turn.
-            let has_both = stored.live.is_some() && stored.waiting.is_some();
-            let wanted = earlier.version.map(|wanted| Version { is_waiting: wanted.is_waiting || has_both, ..wanted });
-            let change = Change { key, wanted, stored };
+            let change = Change { key, wanted: earlier.version, stored };
             let is_needed = match &change.wanted {
                 // The primary may have had the key, so its deletion would be a guess.
                 None if earlier.is_uncertain => false,
@@ -129,9 +126,15 @@ impl Change {
         self.wanted.as_ref().map(|wanted| object::key_value(&self.key, &wanted.value))
     }
 
-    /// The value that the change removes: the primary's, or a local object under a key that the primary had then.
+    /// The value to save: the primary's, or else the local object. Only one value of a key can be saved.
     fn replaced(&self) -> Option<&KeyValue> {
-        self.stored.copy().or(self.stored.live.as_ref().filter(|_| self.writes_live()))
+        self.stored.copy().or(self.replaced_local())
+    }
+
+    /// The local object that gives way, because the primary had an object of its name.
+    fn replaced_local(&self) -> Option<&KeyValue> {
+        let is_local = self.stored.is_local || self.stored.waiting.is_some();
+        self.stored.live.as_ref().filter(|_| is_local && self.writes_live())
     }
 
     /// Whether the live object has another UID, and must be deleted in an earlier transaction. Watchers would otherwise see
@@ -144,12 +147,23 @@ impl Change {
             .is_some_and(|(wanted, live)| wanted != live)
     }
 
-    /// Whether the standby's controllers may delete or create objects because of this change.
+    /// Whether the standby's controllers may delete or create objects because they see this change before the others. An edit
+    /// that keeps the object's identity and owners cannot start a cascade.
     pub fn involves_controllers(&self, scope: &Scope, keyring: &Keyring) -> bool {
-        let header = || object::header(scope, keyring, &self.key, &self.wanted.as_ref()?.value);
-        object::is_container(scope, &self.key)
+        let header = |value: Option<&Bytes>| object::header(scope, keyring, &self.key, value?);
+        let wanted = header(self.wanted.as_ref().map(|wanted| &wanted.value));
+        let is_related = object::is_container(scope, &self.key)
             || content::may_own(scope, &self.key)
-            || object::owner_uids(header().as_ref()).next().is_some()
+            || object::owner_uids(wanted.as_ref()).next().is_some();
+        let is_edit = || {
+            let live = header(self.stored.live.as_ref().filter(|_| self.writes_live()).map(|live| &live.value));
+            wanted.as_ref().zip(live).is_some_and(|(wanted, live)| {
+                wanted.uid == live.uid
+                    && !(wanted.deleting || live.deleting)
+                    && object::owner_uids(Some(wanted)).eq(object::owner_uids(Some(&live)))
+            })
+        };
+        is_related && !is_edit()
     }
 
     pub fn ops(&self, keys: &StateKeys) -> impl Iterator<Item = Op> {

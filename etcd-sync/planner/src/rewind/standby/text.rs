@@ -24,8 +24,10 @@ impl Plan {
                     .map(|change| &change.key),
             )
         };
-        let local = self.changes.iter().filter(|change| change.stored.copy().is_none() && change.replaced().is_some());
-        let local = names(local.map(|change| &change.key));
+        let local = |is_saved: bool| {
+            let changes = self.changes.iter().filter(|change| change.stored.waiting.is_none() == is_saved);
+            names(changes.filter_map(|change| Some(&change.replaced_local()?.key)))
+        };
         let real = count(self.real.len() as u64, "object");
         let kept = format!(
             "stay as they are, because deleting {real} would destroy machines, volumes or load balancers. To rewind them too, \
@@ -36,8 +38,18 @@ impl Plan {
         let mut text = wrap(&format!("The standby returns to {target} of the primary:"), "", "");
         for (heading, keys, limit) in [
             ("to bring back", with(false, true), KEYS_SHOWN),
-            ("of these replace objects that were created on the standby, which are saved first", local, KEYS_SHOWN),
+            (
+                "of these replace objects that were created on the standby, which are saved first",
+                local(true),
+                KEYS_SHOWN,
+            ),
             ("to revert", with(true, true), KEYS_SHOWN),
+            (
+                "of these replace objects that were created on the standby. Those are NOT saved, because the primary's \
+                 newer values are saved under their keys. To keep them, copy them with kubectl first",
+                local(false),
+                usize::MAX,
+            ),
             ("to delete", with(true, false), KEYS_SHOWN),
             (&kept, names(&self.kept), usize::MAX),
             ("DESTROYED: these objects stand for real resources", destroyed, usize::MAX),

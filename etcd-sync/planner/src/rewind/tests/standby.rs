@@ -102,11 +102,24 @@ fn local_object_under_an_earlier_key_is_named_and_saved_and_stays_if_it_is_real(
 }
 
 #[test]
-fn earlier_value_waits_if_both_a_local_object_and_a_waiting_value_have_its_key() {
+fn local_object_beside_a_newer_waiting_value_is_named_as_not_saved() {
     let name = "configmaps/shop/a";
     let (key, earlier, mut stored) = changed(Some(plain(name)), Some(object(name, json!({"uid": "local"}))));
     (stored.waiting, stored.is_local) = (Some(object(name, json!({"spec": "newer"}))), true);
-    let keys = StateKeys::new("default");
-    let ops: Vec<Op> = plan(vec![(key.clone(), earlier, stored)], 0).changes[0].ops(&keys).collect();
-    assert_eq!(ops, [Op::Put { key: keys.waiting_entry(&key), value: plain(name).value, lease: 0 }]);
+    let plan = plan(vec![(key.clone(), earlier, stored)], 0);
+    let first = plan.changes[0].ops(&StateKeys::new("default")).next();
+    assert_eq!(first, Some(Op::Put { key, value: plain(name).value, lease: 0 }));
+    assert!(plan.text(Moment::default()).contains("NOT"));
+}
+
+#[test]
+fn only_changes_that_can_start_a_cascade_involve_the_controllers() {
+    let involves =
+        |earlier, now| plan(vec![changed(earlier, now)], 0).changes[0].involves_controllers(&scope(), &Keyring::none());
+    let (key, owner) = ("replicasets/shop/web-1", "deployments/shop/web");
+    let scaled = |replicas: u32| Some(object(owner, json!({"spec": {"replicas": replicas}})));
+    assert!(!involves(scaled(1), scaled(2)));
+    assert!(!involves(Some(plain("configmaps/shop/a")), None));
+    assert!(involves(scaled(1), None) && involves(None, scaled(1)));
+    assert!(involves(Some(owned(key, owner)), Some(plain(key))));
 }

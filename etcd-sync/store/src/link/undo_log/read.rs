@@ -89,10 +89,12 @@ async fn load_at(
     let (recorder, newest) = recorded.map_err(|reason| unavailable(Some(reason)))?;
     segments.extend(newest);
     let latest = checkpoint.applied();
-    // Revisions out of scope move the checkpoint late, and repairs write it without the primary, so both times count.
-    let complete_ms = record.primary_contact.as_ref().map_or(0, |contact| {
-        if contact.revision <= latest { contact.at_ms } else { contact.at_ms.min(checkpoint.at_ms) }
-    });
+    let complete_ms = match &record.primary_contact {
+        Some(contact) if contact.revision <= latest => contact.at_ms,
+        // Revisions out of scope move the checkpoint late, and repairs write it without the primary, so both times count.
+        Some(contact) if !contact.stalled => contact.at_ms.min(checkpoint.at_ms),
+        _ => 0,
+    };
     let log = UndoLog { earliest: span.earliest, latest, complete_ms, segments };
     Ok(LoadedLog { log, record, head: stored, recorder, is_complete })
 }

@@ -135,7 +135,9 @@ impl<'a> RewindSteps<'a> {
                     .map(|kv| KeyValue { key: key.clone(), ..kv });
             }
             let wanted = value.version.as_ref().map(|version| key_value(key, &version.value));
-            encryption.unwrap_keys(&Vec::from_iter(stored.copy().cloned().into_iter().chain(wanted))).await;
+            encryption
+                .unwrap_keys(&Vec::from_iter(stored.live.iter().chain(&stored.waiting).cloned().chain(wanted)))
+                .await;
             keys.push((key.clone(), value.clone(), stored));
         }
         let (keyring, destroyed_max) = (&encryption.keyring, self.target.destroyed_max);

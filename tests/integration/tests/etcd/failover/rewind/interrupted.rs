@@ -32,6 +32,8 @@ async fn rewind_killed_between_two_transactions_completes_and_keeps_every_saved_
     let expected = snapshot(&link, revision).await?;
     write("newer").await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
+    // Otherwise the command would store the rest of the log, which also contains the withheld value.
+    await_stored(&link).await?;
     link.primary.kill_all()?;
     kill_leader(&link, &daemon).await?;
 
