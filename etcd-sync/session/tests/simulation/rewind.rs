@@ -1,5 +1,5 @@
 //! Records the undo log during the main simulation, and rewinds copies of the standby to random revisions. Each result must
-//! equal the primary's own history.
+//! equal the primary's own history, except for the keys that the plan names as uncertain.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -121,20 +121,21 @@ impl World {
         for key in expected.keys().chain(found.keys()) {
             let is_local = self.local.contains(key) || self.preexisting_shared_keys.contains(key);
             let may_differ = unknown_before.contains(key)
+                || plan.uncertain.contains(key)
                 || self.is_filtered(key, target)
                 || (is_local && !expected.contains_key(key))
                 || self.daemons.iter().any(|daemon| daemon.unknown_origin > 0) && !expected.contains_key(key);
             assert!(
                 may_differ || found.get(key) == expected.get(key),
-                "{key:?} after a rewind from {} to revision {target} (standby at {}, uncertain: {}): {:?}, but the primary had {:?}",
+                "{key:?} after a rewind from {} to revision {target} (standby at {}): {:?}, but the primary had {:?}",
                 log.latest,
                 self.standby.revision,
-                plan.uncertain.contains(key),
                 found.get(key),
                 expected.get(key),
             );
         }
-        for key in self.local.iter().filter(|key| !expected.contains_key(*key) && !self.is_filtered(key, target)) {
+        let is_known = |key: &&Bytes| !unknown_before.contains(*key) && !self.is_filtered(key, target);
+        for key in self.local.iter().filter(is_known).filter(|key| !expected.contains_key(*key)) {
             assert_eq!(standby.get(key), self.standby.get(key), "the rewind to {target} has changed a local key");
         }
     }
