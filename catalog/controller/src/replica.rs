@@ -59,7 +59,7 @@ pub async fn run<E: std::error::Error + Send + Sync + 'static>(
     let decoder = Decoder::new(&decoder).map_err(|error| Error(error.to_string()))?;
     let (namespace, election) = (args.namespace(), settings.map(|settings| Election::new(local.clone(), settings)));
     let (permission, follow_role) = role::follow(source, local.clone(), namespace.clone());
-    let feeds = feed::Shared { local: local.clone(), store, decoder, limits: *limits, read_ahead: Default::default() };
+    let feeds = feed::Shared { local: local.clone(), store, decoder, limits: *limits };
     let shared = Arc::new(cluster::Shared { local, namespace, pair_names, gates, feeds });
 
     let control = async |term| {

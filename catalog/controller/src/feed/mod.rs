@@ -7,7 +7,6 @@ mod definitions;
 mod discovery;
 mod health;
 mod plan;
-mod read_ahead;
 mod resource;
 mod retired;
 mod session;

@@ -7,8 +7,7 @@ use common_runtime::retry::Backoff;
 use etcd_sync_catalog_core::row::Change;
 use etcd_sync_catalog_core::version::copy_key;
 use serde::Deserialize;
-use tokio::sync::{Notify, Semaphore, mpsc, watch};
-use tokio::task::yield_now;
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -118,19 +117,9 @@ async fn fill<'a>(context: &Context<'a>, target: &Target, path: &'a str) -> Resu
     context.writer.begin_list(target).await?;
     let (mut list, mut listed) =
         (List::new(context.remote, path, context.shared.limits.page_size as u32), Digest::default());
-    let own = Semaphore::new(1);
-    let (sender, mut objects) = mpsc::unbounded_channel();
-    let read = async { Ok(context.shared.read_ahead.read(&mut list, &own, sender).await) };
-    let write = async {
-        while let Some((object, _permit)) = objects.recv().await {
-            store(context, target, Event::Put(object), Some(&mut listed)).await?;
-            // The read shares this task, and must get ahead.
-            yield_now().await;
-        }
-        Ok::<(), Failure>(())
-    };
-    // A failed read does not cancel a write.
-    tokio::try_join!(read, write)?.0?;
+    while let Some(object) = list.next().await? {
+        store(context, target, Event::Put(object), Some(&mut listed)).await?;
+    }
     let stored = context.writer.end_list(target, list.revision()).await?;
     Ok((list, stored == listed))
 }

@@ -4,7 +4,6 @@ use common_runtime::clock;
 use etcd_sync_catalog_core::decode::Decoder;
 use etcd_sync_catalog_store::Store;
 
-use super::read_ahead::ReadAhead;
 use crate::args::LimitArgs;
 
 /// The database, the decoder and the limits.
@@ -14,7 +13,6 @@ pub struct Shared {
     pub store: Store,
     pub decoder: Decoder,
     pub limits: LimitArgs,
-    pub read_ahead: ReadAhead,
 }
 
 /// The current time in Unix milliseconds.
