@@ -21,7 +21,7 @@ impl Segment {
         self.0.is_empty()
     }
 
-    /// Uses LZ4, because gzip doubles the CPU time that the log costs the leader, and that shows in the lag.
+    /// Uses LZ4, because gzip would double the CPU time that the log costs the leader.
     pub fn compress(&self) -> Bytes {
         let info = FrameInfo::new()
             .block_size(BlockSize::Max256KB)
