@@ -200,6 +200,9 @@ async fn no_release_replicates_or_promotes_during_an_unfinished_rewind() -> Resu
     let (current, keys) = (Build::current()?, config_keys(20));
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     put_all(&link.primary, &keys).await?;
+    // The uninstall hook considers a promotion only if an object waits.
+    let volume = r#"{"apiVersion":"v1","kind":"PersistentVolume","metadata":{"name":"data","uid":"data"}}"#;
+    link.primary.put("/registry/persistentvolumes/data", volume).await?;
     let leader = current.start_caught_up_daemon(&link, &[]).await?;
     leader.wait_line("the undo log records", WAIT_TIMEOUT).await?;
     let to = format!("--to=revision:{}", link.primary.revision().await?);
@@ -215,6 +218,7 @@ async fn no_release_replicates_or_promotes_during_an_unfinished_rewind() -> Resu
     ensure!(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.is_rewinding()), "{failed:?}");
     link.primary.put(&keys[1], "written after the stop").await?;
     let stopped = link.synchronized_state().await?;
+    ensure!(link.standby.get(link.keys.waiting_entry(b"/registry/persistentvolumes/data")).await?.is_some());
 
     for release in RELEASES {
         let earlier = Build::of_release(release)?;

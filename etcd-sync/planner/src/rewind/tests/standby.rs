@@ -109,7 +109,8 @@ fn local_object_beside_a_newer_waiting_value_is_named_as_not_saved() {
     let plan = plan(vec![(key.clone(), earlier, stored)], 0);
     let first = plan.changes[0].ops(&StateKeys::new("default")).next();
     assert_eq!(first, Some(Op::Put { key, value: plain(name).value, lease: 0 }));
-    assert!(plan.text(Moment::default()).contains("NOT"));
+    let text = Vec::from_iter(plan.text(Moment::default()).split_whitespace()).join(" ");
+    assert!(text.contains("1 of these replace objects that were created on the standby. Those are NOT saved"));
 }
 
 #[test]
