@@ -15,7 +15,7 @@ pub(crate) struct KeySpan {
 
 impl KeySpan {
     pub(crate) fn of(txn: &Txn) -> Option<KeySpan> {
-        let keys = txn.success.iter().map(|(Op::Put { key, .. } | Op::Delete { key } | Op::Get { key })| key);
+        let keys = txn.success.iter().map(Op::key);
         Some(KeySpan { first: keys.clone().min()?.clone(), last: keys.max()?.clone() })
     }
 }

@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::{is_standby, mark};
 use etcd_sync_core::link::finished::Finished;
-use etcd_sync_core::link::foreign::{self, DamageKind, Recreated};
+use etcd_sync_core::link::foreign::{self, Damage, DamageKind, Recreated};
 use etcd_sync_core::link::reverted::save_ops;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
@@ -25,6 +25,8 @@ pub struct ChangeTracker<'a> {
     scope: &'a Scope,
     keys: &'a StateKeys,
     revision_keys: Vec<Bytes>,
+    /// The keys that the current revision records as damaged.
+    revision_damaged: HashSet<Bytes>,
     is_own_revision: bool,
     revision: Revision,
     touched: BTreeMap<Bytes, Revision>,
@@ -58,6 +60,7 @@ impl<'a> ChangeTracker<'a> {
             scope,
             keys,
             revision_keys: Vec::new(),
+            revision_damaged: HashSet::new(),
             is_own_revision: false,
             revision: 0,
             touched,
@@ -88,11 +91,15 @@ impl<'a> ChangeTracker<'a> {
             self.revision_keys.push(event.key().clone());
         }
         if let Event::Put(entry) = event
-            && entry.mod_revision > self.baseline.ledger_revision
             && let Some(key) = entry.key.strip_prefix(&self.keys.edited_prefix[..])
-            && Recreated::decode(&entry.value).is_some_and(|one| one.existed_at != self.baseline.position)
         {
-            self.unverified.insert(Bytes::copy_from_slice(key));
+            if Damage::decode(&entry.value).is_some() {
+                self.revision_damaged.insert(entry.key.slice_ref(key));
+            } else if entry.mod_revision > self.baseline.ledger_revision
+                && Recreated::decode(&entry.value).is_some_and(|one| one.existed_at != self.baseline.position)
+            {
+                self.unverified.insert(Bytes::copy_from_slice(key));
+            }
         }
     }
 
@@ -101,7 +108,13 @@ impl<'a> ChangeTracker<'a> {
         if self.is_own_revision {
             self.written.insert(self.revision);
         }
+        let still_damaged = std::mem::take(&mut self.revision_damaged);
         for key in self.revision_keys.drain(..) {
+            // The leader has deleted another client's object, and has not written the primary's yet.
+            if still_damaged.contains(&key) {
+                self.repaired.remove(&key);
+                continue;
+            }
             if self.is_own_revision && self.baseline.damaged.contains(&key) {
                 self.repaired.insert(key.clone());
             } else {
@@ -314,6 +327,26 @@ mod tests {
         assert_eq!(tracker.changed(), [(Bytes::from(a), 3), (Bytes::from(b), 11)]);
         // Revision 4 is covered by the ledger, 8 is a synchronizer's, and 7 is another client's.
         assert_eq!([4, 8, 7].map(|created| tracker.may_be_copy(created)), [true, true, false]);
+    }
+
+    #[test]
+    fn deleting_a_replacement_is_no_repair() {
+        let (scope, keys) = (Scope::new(&ScopeConfig::default()).unwrap(), StateKeys::new("default"));
+        let (key, checkpoint) = ("/registry/configmaps/apps/a", "/etcd-sync/default/checkpoint");
+        let baseline = TrackerBaseline { damaged: [Bytes::from(key)].into(), ..TrackerBaseline::default() };
+        let mut tracker = ChangeTracker::new(&scope, &keys, baseline);
+        let value = Damage::new(DamageKind::Deleted, 1, 0).encode();
+        let entry = keys.edited_entry(key.as_bytes());
+        let record = Event::Put(KeyValue { key: entry, value, create_revision: 7, mod_revision: 7, lease: 0 });
+        for event in [delete(key, 5), put(key, 6), record, delete(key, 7), put(checkpoint, 7)] {
+            tracker.on_event(&event);
+        }
+        tracker.finish_revision();
+        assert_eq!((tracker.changed(), tracker.is_repaired(&key.into())), (vec![(key.into(), 5)], false));
+
+        [put(key, 8), put(checkpoint, 8)].iter().for_each(|event| tracker.on_event(event));
+        tracker.finish_revision();
+        assert_eq!((tracker.changed(), tracker.is_repaired(&key.into())), (vec![], true));
     }
 
     #[test]

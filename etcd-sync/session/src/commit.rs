@@ -1,11 +1,13 @@
 //! Building and sending the transactions of a session.
 
+use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::scope::Scope;
+use foldhash::HashSet;
 
 use super::context::Context;
 use super::flight::{self, PendingCommit, PipelinedCommit, Purpose, Sent};
@@ -76,9 +78,12 @@ impl Committer<'_> {
         self.out.push(Effect::Commit { id, txn });
     }
 
-    /// Adds the operations for the writes in `changes`, and commits them.
+    /// Adds the operations for the writes in `changes`, and commits them. An operation that `changes` already has takes
+    /// precedence over one on the same key.
     pub(super) fn commit_writes(&mut self, mut changes: Changes) {
-        changes.ops.extend(changes.writes.iter().flat_map(|write| self.standby.ops(self.ctx, write)));
+        let given: HashSet<Bytes> = changes.ops.iter().map(|op| op.key().clone()).collect();
+        let ops = changes.writes.iter().flat_map(|write| self.standby.ops(self.ctx, write));
+        changes.ops.extend(ops.filter(|op| !given.contains(op.key())));
         self.commit(changes);
     }
 

@@ -98,6 +98,12 @@ pub enum Op {
 }
 
 impl Op {
+    pub fn key(&self) -> &Bytes {
+        match self {
+            Op::Put { key, .. } | Op::Delete { key } | Op::Get { key } => key,
+        }
+    }
+
     /// Total size of the key and the value.
     pub fn size_bytes(&self) -> usize {
         match self {

@@ -109,6 +109,12 @@ impl Ledger {
         self.keys.contains(key) || self.keys.len() < EDITED_KEYS_MAX
     }
 
+    /// Adds a key whose entry a transaction has stored at `revision`. The next write of the key must remove it.
+    pub fn add_written(&mut self, key: Bytes, revision: Revision) {
+        self.written.insert(copy_key(key.clone()));
+        self.add(key, revision, 0);
+    }
+
     /// Drops the pending changes of an entry that was written together with its key.
     pub fn on_entry_written(&mut self, key: &Bytes) {
         if self.written.contains(key) {

@@ -17,8 +17,8 @@ use crate::foreign::RepairHandler;
 use crate::output::Output;
 use crate::standby::StandbyState;
 
-/// Keys per transaction. Each needs a compare, and possibly a ledger operation.
-const TXN_KEYS_MAX: usize = 60;
+/// A key's write, and its entry in each of the two ledgers.
+const OPS_PER_KEY_MAX: usize = 3;
 
 impl DeletionRepair {
     /// Plans a round: first deletes objects that were recreated with another UID, then writes the primary's objects,
@@ -52,7 +52,7 @@ impl DeletionRepair {
             putting.insert(key.clone());
             puts.push(Step { write: Write::Put { key, value }, expected: 0 });
         }
-        transactions(&deletes, puts, repair.ctx.config.limits)
+        [deletes, puts].into_iter().flat_map(|steps| transactions(steps, repair.ctx.config.limits)).collect()
     }
 
     /// Finds the keys of a round that the standby still lacks, and dequeues the others.
@@ -77,6 +77,14 @@ impl DeletionRepair {
             };
             let is_other_object = |standby: &&KeyValue| has_other_uid(repair.ctx, header.as_deref(), standby);
             if let Some(standby) = values.standby.as_ref().filter(|standby| !is_other_object(standby)) {
+                let damaged = repair.standby.repairs.keys.get(&key);
+                if damaged.is_some_and(|damaged| damaged.changed_at > standby.mod_revision) {
+                    // Another client has changed the key since the read, so it still needs its repair.
+                    continue;
+                }
+                // An intact owner may differ only because it lags. Suspecting it would make its undo log entry uncertain.
+                let is_suspect =
+                    self.lost.remove(&key).is_some() || damaged.is_some() || repair.standby.ledger.contains(&key);
                 // The standby has the primary's object. It may be listed as local if an abandoned transaction wrote it.
                 // Remove it from the ledger only if the primary's value is already applied, because only that proves
                 // that the synchronizer wrote it.
@@ -84,10 +92,9 @@ impl DeletionRepair {
                     repair.standby.ledger.remove(key.clone(), 0);
                 }
                 repair.standby.drop_damage(&key);
-                if standby.value != primary.value {
+                if is_suspect && standby.value != primary.value {
                     repair.standby.repairs.schedule_comparison(&key, standby.mod_revision, repair.ctx.now.ms);
                 }
-                self.lost.remove(&key);
                 continue;
             }
             if primary.mod_revision > repair.standby.checkpoint.applied() {
@@ -165,22 +172,20 @@ struct Missing {
     puts: Vec<Step>,
 }
 
-/// Cuts a round into transactions: deletions before everything else.
-fn transactions(deletes: &[Step], puts: Vec<Step>, limits: BatchLimits) -> VecDeque<Vec<Step>> {
-    // A key may take two operations: its write and its ledger entry.
-    let keys_max = TXN_KEYS_MAX.min(limits.ops / 2).min(limits.keys_compared()).max(1);
-    let mut txns: VecDeque<Vec<Step>> = deletes.chunks(keys_max).map(<[Step]>::to_vec).collect();
-    let (mut txn, mut bytes) = (Vec::new(), 0);
-    for step in puts {
+/// Cuts steps into transactions.
+fn transactions(steps: Vec<Step>, limits: BatchLimits) -> Vec<Vec<Step>> {
+    let keys_max = (limits.ops / OPS_PER_KEY_MAX).min(limits.keys_compared()).max(1);
+    let (mut txns, mut txn, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for step in steps {
         let size = step.write.size_bytes();
         if !txn.is_empty() && (txn.len() >= keys_max || bytes + size > limits.bytes) {
-            txns.push_back(std::mem::take(&mut txn));
+            txns.push(std::mem::take(&mut txn));
             bytes = 0;
         }
         bytes += size;
         txn.push(step);
     }
-    txns.push_back(txn);
+    txns.push(txn);
     txns
 }
 

@@ -194,6 +194,10 @@ impl DeletionRepair {
         let mut changes = Changes { purpose: Purpose::RepairDeletions, ..Changes::default() };
         for Step { write, expected } in steps {
             changes.compares.push(Compare::ModRevision { key: write.key().clone(), revision: expected });
+            if let Write::Delete { key } = &write {
+                let times = self.repair_count(key, repair.ctx.now.ms);
+                changes.ops.extend(repair.standby.record_deletion_op(repair.ctx, key, times));
+            }
             changes.writes.push(write);
         }
         Some(changes)

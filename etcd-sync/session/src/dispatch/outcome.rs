@@ -41,11 +41,14 @@ impl Session {
                 shared.out.count_writes(&shared.ctx, &puts.writes, 0);
             }
             PendingCommit::Batch(batch) => {
-                let Batch { checkpoint, value, writes, purpose, sent_ms, .. } = *batch;
+                let Batch { checkpoint, value, writes, purpose, txn, sent_ms, .. } = *batch;
                 shared.pipeline.fastest_commit_ms = shared.pipeline.fastest_commit_ms.min(shared.ctx.now.ms - sent_ms);
                 writes.iter().for_each(|write| shared.losses.forget(&shared.standby, write));
                 shared.repair().on_overwritten(&writes, reply.revision);
                 shared.standby.on_applied(&shared.ctx.scope, &writes, reply.revision);
+                if matches!(purpose, Purpose::RepairDeletions | Purpose::DeleteConflicts) {
+                    shared.standby.on_deletions_recorded(&shared.ctx, &txn.success, reply.revision);
+                }
                 shared.out.count_writes(&shared.ctx, &writes, checkpoint.revision);
                 match (&mut self.stage, purpose) {
                     (Stage::Streaming(streaming), Purpose::RepairDeletions) => {

@@ -1,5 +1,6 @@
 //! A session's view of the standby: the checkpoint, and the keys that are not exact copies.
 
+mod replaced;
 mod restored;
 mod writes;
 

@@ -173,6 +173,10 @@ impl NameConflicts {
         let mut changes = Changes { purpose: Purpose::DeleteConflicts, ..Changes::default() };
         for (key, revision) in self.found.drain(..) {
             changes.compares.push(Compare::CreateRevision { key: key.clone(), revision });
+            // A damaged key had a copy, so the standby lacks an object until the batch follows.
+            if let Some(damage) = committer.standby.repairs.damage(&key) {
+                changes.ops.extend(committer.standby.record_deletion_op(committer.ctx, &key, damage.times));
+            }
             changes.writes.push(Write::Delete { key });
         }
         committer.commit_writes(changes);

@@ -237,10 +237,7 @@ impl Histories {
     /// Prevents two generations from changing the same key at the same revision, which would make them
     /// indistinguishable. That is unrealistic with a million keys, but likely with the few used here.
     fn avoid_coincidence(&mut self, ops: &[Op]) {
-        let key_of = |op: &Op| match op {
-            Op::Put { key, .. } | Op::Delete { key } | Op::Get { key } => key.clone(),
-        };
-        let keys: Vec<Bytes> = ops.iter().map(key_of).collect();
+        let keys: Vec<Bytes> = ops.iter().map(Op::key).cloned().collect();
         loop {
             let revision = self.primary().revision + 1;
             if keys.iter().all(|key| !self.touched.contains(&(key.clone(), revision))) {

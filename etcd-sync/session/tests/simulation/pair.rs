@@ -105,7 +105,8 @@ impl Pair {
         panic!("it does not come to rest");
     }
 
-    fn step(&mut self) -> bool {
+    /// Handles one pending request or message, or else advances the clock. Returns false if the session is idle.
+    pub fn step(&mut self) -> bool {
         if let Some(read) = self.daemon.reads.pop() {
             self.answer(read);
             return true;

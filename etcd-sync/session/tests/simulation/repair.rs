@@ -270,3 +270,86 @@ fn reverted_edit_is_backed_up_unless_the_primary_is_reachable() {
     pair.assert_equal();
     assert_eq!(value(&pair, &entry).unwrap(), "first");
 }
+
+/// Deletes an object on the standby, and creates another with the same name.
+fn replace_on_standby(pair: &mut Pair, key: &'static str) {
+    let metadata = serde_json::json!({ "name": "web", "namespace": "apps", "uid": "u-local" });
+    pair.standby.write(vec![delete(key)]);
+    pair.standby
+        .write(vec![put(key, &serde_json::json!({ "apiVersion": "apps/v1", "kind": "Any", "metadata": metadata }))]);
+}
+
+fn run_until_absent(pair: &mut Pair, key: &str) {
+    for _ in 0..1_000 {
+        if pair.standby.get(key.as_bytes()).is_none() {
+            return;
+        }
+        pair.step();
+    }
+    panic!("{key} is not deleted");
+}
+
+/// Stops the repair of a replaced Deployment between its deletion and its put.
+fn half_repaired() -> Pair {
+    let mut pair = synchronized();
+    replace_on_standby(&mut pair, OWNER);
+    run_until_absent(&mut pair, OWNER);
+    pair
+}
+
+#[test]
+fn replaced_object_stays_on_record_until_it_is_written_again() {
+    let mut pair = half_repaired();
+    assert_eq!(damage(&pair).map(|damage| damage.touch), Some(DamageKind::Deleted));
+    pair.wait(5_000);
+    pair.assert_equal();
+    assert_eq!(pair.standby.get(&pair.keys().edited_entry(OWNER.as_bytes())), None);
+}
+
+#[test]
+fn new_session_finishes_the_repair_of_a_replaced_object_without_an_audit() {
+    let mut pair = half_repaired();
+    let audits = pair.daemon.audits;
+    pair.daemon.drop_session();
+    pair.restart_session();
+    pair.assert_equal();
+    assert_eq!((damage(&pair), pair.daemon.audits), (None, audits));
+}
+
+#[test]
+fn replaced_object_stays_on_record_while_an_update_of_the_primary_writes_it_again() {
+    let mut pair = synchronized();
+    pair.primary.write(vec![owned()]);
+    pair.run();
+    replace_on_standby(&mut pair, OWNED);
+    run_without_reads(&mut pair);
+    pair.primary.write(vec![owned()]);
+    run_until_absent(&mut pair, OWNED);
+
+    let entry = pair.keys().edited_entry(OWNED.as_bytes());
+    let damage = pair.standby.get(&entry).and_then(|kv| Damage::decode(&kv.value));
+    assert_eq!(damage.map(|damage| damage.touch), Some(DamageKind::Deleted));
+    pair.wait(5_000);
+    pair.assert_equal();
+    assert_eq!(pair.standby.get(&entry), None);
+}
+
+#[test]
+fn owner_is_repaired_if_it_is_edited_after_a_repair_round_has_read_it() {
+    let mut pair = synchronized();
+    pair.primary.write(vec![owned()]);
+    pair.run();
+    pair.standby.write(vec![delete(OWNED)]);
+    while !pair.daemon.reads.iter().any(is_read_of(Side::Standby, OWNER)) {
+        pair.step();
+    }
+    let mut reads = std::mem::take(&mut pair.daemon.reads);
+    let of_owner = reads.extract_if(.., |read| is_read_of(Side::Standby, OWNER)(read)).next().expect("it is read");
+    pair.answer(of_owner);
+
+    pair.standby.write(vec![deployment(1, "")]);
+    run_without_reads(&mut pair);
+    reads.into_iter().for_each(|read| pair.answer(read));
+    pair.wait(5_000);
+    pair.assert_equal();
+}

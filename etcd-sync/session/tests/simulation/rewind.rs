@@ -116,6 +116,10 @@ impl World {
             standby.write(change.ops(&keys).collect());
         }
         self.count_rewind(log, target, &plan);
+        for key in &plan.uncertain {
+            let is_touched = self.standby.changes(key).any(|revision| !self.is_own_revision(revision));
+            assert!(is_touched, "{key:?} is called uncertain, but only the synchronizer has written it");
+        }
 
         let (expected, found) = (self.in_scope(&self.primary, target), self.values(&standby, &keys));
         for key in expected.keys().chain(found.keys()) {

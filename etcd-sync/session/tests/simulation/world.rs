@@ -967,7 +967,7 @@ impl World {
     }
 
     /// Whether a revision of the standby wrote one of the synchronizer's marker keys.
-    fn is_own_revision(&self, revision: Revision) -> bool {
+    pub fn is_own_revision(&self, revision: Revision) -> bool {
         let keys = &self.daemons[0].keys;
         [&keys.checkpoint, &keys.copied].iter().any(|mark| self.standby.was_changed(mark, revision))
     }
