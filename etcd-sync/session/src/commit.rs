@@ -7,6 +7,7 @@ use etcd_sync_core::link::history::Witness;
 use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_undo_log::Manifest;
 use foldhash::HashSet;
 
 use super::context::Context;
@@ -15,7 +16,7 @@ use super::output::Output;
 use super::pipeline::Pipeline;
 use super::standby::StandbyState;
 use super::throttle::Throttle;
-use super::{Effect, Note};
+use super::{Effect, Note, manifest};
 use crate::batch::{Batch, BatchLimits, Write};
 
 /// Maximum number of ledger changes per transaction.
@@ -41,6 +42,8 @@ pub(super) struct Changes {
     /// Compares in addition to the fence.
     pub(super) compares: Vec<Compare>,
     pub(super) purpose: Purpose,
+    /// The primary's changes, if the link has an undo log.
+    pub(super) manifest: Option<Manifest>,
 }
 
 /// Builds fenced transactions and sends them.
@@ -107,8 +110,9 @@ impl Committer<'_> {
         checkpoint.writes = ahead.writes + 1;
         checkpoint.at_ms = self.ctx.now.unix_ms;
         checkpoint.own = self.standby.origins.own.to_record(checkpoint.seen);
-        let value = checkpoint.encode();
-        let Changes { writes, mut ops, compares, purpose } = changes;
+        let Changes { writes, mut ops, compares, purpose, manifest } = changes;
+        let (value, manifest_op) = manifest::encode(&self.ctx.fence.keys, &checkpoint, manifest);
+        ops.extend(manifest_op);
         ops.push(Op::Put { key: self.ctx.fence.keys.checkpoint.clone(), value: value.clone(), lease: 0 });
         let mut txn = self.ctx.fence.txn(guard, ops);
         txn.compares.extend(compares);
@@ -143,17 +147,15 @@ impl Committer<'_> {
         None
     }
 
-    /// Commits a batch of the primary's changes with its checkpoint, if `compares` succeed. `records` are the saved
-    /// values or the manifest that belong to it.
+    /// Commits a batch of the primary's changes with its checkpoint. `changes` has the saved values, the manifest and the
+    /// compares that belong to it.
     pub(super) fn commit_batch(
         &mut self,
         batch: Batch,
         witness: Option<Witness>,
         seen: Revision,
-        records: Vec<Op>,
-        compares: Vec<Compare>,
+        mut changes: Changes,
     ) {
-        let (mut writes, mut ops) = (Vec::new(), records);
         for write in batch.writes {
             if let Write::Delete { key } = &write
                 && self.standby.ledger.contains(key)
@@ -165,13 +167,13 @@ impl Committer<'_> {
                 }
                 continue;
             }
-            ops.extend(self.standby.ops(self.ctx, &write));
-            writes.push(write);
+            changes.ops.extend(self.standby.ops(self.ctx, &write));
+            changes.writes.push(write);
         }
         let (revision, offset) = (batch.revision, batch.offset);
         let checkpoint = Checkpoint { revision, offset, seen, witness, ..self.standby.checkpoint.clone() };
-        let purpose = if compares.is_empty() { Purpose::Changes } else { Purpose::Guarded };
-        self.commit_checkpoint(checkpoint, Changes { writes, ops, compares, purpose });
+        changes.purpose = if changes.compares.is_empty() { Purpose::Changes } else { Purpose::Guarded };
+        self.commit_checkpoint(checkpoint, changes);
     }
 
     /// Commits the list of paused kinds if it changed, before the checkpoint passes a skipped value. Requires that no

@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_core::object::Header;
 use etcd_sync_undo_log::{Change, ChangeKind, LogKeys, Manifest};
 
@@ -47,22 +48,26 @@ pub(super) fn kind_of_put(kv: &KeyValue, header: Option<&Header>) -> ChangeKind 
     }
 }
 
-/// The operation that writes the manifest, or `None` if there are no changes to describe.
-pub(super) fn put(
-    keys: &StateKeys,
-    standby: &StandbyState,
-    heads: &mut PrimaryHeads,
-    mut changes: Vec<Change>,
-) -> Option<Op> {
+/// The manifest of a commit, or `None` if there are no changes to describe.
+pub(super) fn describe(standby: &StandbyState, heads: &mut PrimaryHeads, mut changes: Vec<Change>) -> Option<Manifest> {
     let after_ms = heads.last_time_before(changes.first()?.revision);
     for change in &mut changes {
         change.is_damaged =
             standby.repairs.damage(&change.key).is_some() || standby.too_large.contains_key(&change.key);
     }
-    Some(Op::Put { key: LogKeys::new(keys).manifest, value: Manifest { after_ms, changes }.to_bytes(), lease: 0 })
+    Some(Manifest { after_ms, changes })
 }
 
-/// Whether the transaction's manifest lists several changes, so that a smaller batch would shrink it.
+/// Returns the value of the checkpoint, and the operation for the manifest unless that value includes it.
+pub(super) fn encode(keys: &StateKeys, checkpoint: &Checkpoint, manifest: Option<Manifest>) -> (Bytes, Option<Op>) {
+    let put = |manifest: Manifest| Op::Put { key: LogKeys::new(keys).manifest, value: manifest.to_bytes(), lease: 0 };
+    match manifest.as_ref().and_then(|manifest| manifest.encode_in(checkpoint)) {
+        Some(value) => (value, None),
+        None => (checkpoint.encode(), manifest.map(put)),
+    }
+}
+
+/// Whether the transaction has a separate manifest with several changes, so that a smaller batch would shrink it.
 pub(super) fn has_several_changes(keys: &StateKeys, txn: &Txn) -> bool {
     let manifest_key = LogKeys::new(keys).manifest;
     txn.success.iter().any(|op| match op {

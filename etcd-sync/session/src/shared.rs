@@ -8,7 +8,7 @@ use etcd_sync_core::scope::Scope;
 
 use super::batch::Write;
 use super::classify::Classifier;
-use super::commit::{Committer, copy_limits};
+use super::commit::{Changes, Committer, copy_limits};
 use super::context::Context;
 use super::feed::PrimaryFeed;
 use super::foreign::RepairHandler;
@@ -115,7 +115,7 @@ impl Shared {
         let replaced = batch.writes.iter().filter(replaces).map(Write::key);
         let ops = replaced.filter_map(|key| Some(save_op(ctx, key, losses.value_to_save(key)?.clone()))).collect();
         // Changes that pages already contain were skipped, so the last change of this batch cannot be the witness.
-        self.committer().commit_batch(batch, None, seen, ops, vec![]);
+        self.committer().commit_batch(batch, None, seen, Changes { ops, ..Changes::default() });
         true
     }
 }

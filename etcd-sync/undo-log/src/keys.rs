@@ -10,7 +10,7 @@ use crate::moment::Moment;
 pub struct LogKeys {
     /// The [`crate::Head`]. The link has an undo log if this key exists.
     pub head: Bytes,
-    /// The [`crate::Manifest`] of the last commit.
+    /// The last [`crate::Manifest`] that did not fit into its checkpoint.
     pub manifest: Bytes,
     pub segments_prefix: Bytes,
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::state::PrimaryContact;
 
 use crate::entry::Commit;
 use crate::moment::Moment;
@@ -27,6 +28,16 @@ pub struct UndoLog {
 pub struct Damaged;
 
 impl UndoLog {
+    /// The value of [`UndoLog::complete_ms`] for the checkpoint's position and the leader's last contact with the primary.
+    pub fn complete_until(applied: Moment, contact: Option<&PrimaryContact>) -> u64 {
+        match contact {
+            Some(contact) if contact.revision <= applied.revision => contact.at_ms,
+            // Revisions out of scope move the checkpoint late, and repairs write it without the primary, so both times count.
+            Some(contact) if !contact.stalled => contact.at_ms.min(applied.at_ms),
+            _ => 0,
+        }
+    }
+
     /// Passes each commit to `each`, oldest first. Only one segment is decompressed at a time.
     pub fn for_each_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Damaged> {
         for segment in &self.segments {

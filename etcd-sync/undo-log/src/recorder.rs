@@ -170,6 +170,7 @@ impl Recorder {
                 return Err(GapReason::Copy);
             }
             parsed.checkpoint = Some(checkpoint);
+            parsed.manifest = parsed.manifest.take().or_else(|| Manifest::from_checkpoint(&kv.value));
         } else if kv.key == self.manifest_key {
             parsed.manifest = Manifest::from_bytes(kv.value.clone());
         } else if kv.key == self.keys.primary_contact {

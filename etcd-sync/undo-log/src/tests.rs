@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::link::state::{Checkpoint, PrimaryContact, StateKeys};
 
 use super::*;
 
@@ -127,6 +127,35 @@ fn concatenated_segments_are_one_segment_and_a_changed_byte_is_damage() {
     bytes[value] = b'O';
     both.segments[0] = bytes.into();
     assert_eq!(both.replay(10), Err(Unreachable::Damaged(Damaged)));
+}
+
+#[test]
+fn checkpoint_includes_only_a_small_manifest_without_values() {
+    let stored = br#"{"format":1,"primary":"1","phase":"streaming","revision":11,"offset":0,"epoch":1,"writes":1,
+        "scope":"","seen":1,"base":1,"at_ms":1}"#;
+    let checkpoint = Checkpoint::decode(stored).unwrap();
+    let change = Change { revision: 11, key: Bytes::from_static(b"/registry/\xff"), ..Change::default() };
+    let manifest = |changes| Manifest { after_ms: 5, changes };
+
+    let small = manifest(vec![change.clone()]);
+    let value = small.encode_in(&checkpoint).unwrap();
+    assert_eq!((Checkpoint::decode(&value), Manifest::from_checkpoint(&value)), (Ok(checkpoint.clone()), Some(small)));
+    assert_eq!(Manifest::from_checkpoint(stored), None);
+
+    assert_eq!(manifest(vec![change.clone(); 100]).encode_in(&checkpoint), None);
+    let superseded = Some(Version { value: "password".into(), is_waiting: false });
+    assert_eq!(manifest(vec![Change { superseded, ..change }]).encode_in(&checkpoint), None);
+}
+
+#[test]
+fn log_of_a_stalled_link_is_not_complete_at_any_time() {
+    let complete_ms = |revision, stalled| {
+        UndoLog::complete_until(
+            Moment { revision: 10, at_ms: 4_000 },
+            Some(&PrimaryContact { revision, at_ms: 9_000, stalled }),
+        )
+    };
+    assert_eq!([complete_ms(10, false), complete_ms(12, false), complete_ms(12, true)], [9_000, 4_000, 0]);
 }
 
 #[test]

@@ -120,6 +120,34 @@ async fn migration_marker_blocks_writes_by_first_release_until_deleted() -> Resu
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs in make soak"]
+async fn earlier_releases_continue_from_a_checkpoint_with_a_manifest() -> Result<()> {
+    for release in [SECOND, THIRD] {
+        let (earlier, current) = (Build::of_release(release)?, Build::current()?);
+        let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+        let key = "/registry/configmaps/team-a/settings";
+        link.primary.put(key, "first").await?;
+        earlier.start_caught_up_daemon(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
+
+        let leader = current.start_caught_up_daemon(&link, &["--rewind-window=1h"]).await?;
+        let has_manifest = async || {
+            link.primary.put(key, "second").await?;
+            link.await_caught_up(WAIT_TIMEOUT).await?;
+            Ok(text(&link.standby, "/etcd-sync/default/checkpoint")
+                .await?
+                .is_some_and(|json| json.contains("manifest")))
+        };
+        await_true("the checkpoint has a manifest", WAIT_TIMEOUT, has_manifest).await?;
+        leader.terminate(WAIT_TIMEOUT).await?;
+
+        link.primary.put(key, "third").await?;
+        earlier.start_caught_up_daemon(&link, &[]).await?;
+        ensure!(text(&link.standby, key).await?.as_deref() == Some("third"), "{release}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn current_commands_work_beside_a_replica_of_the_first_release() -> Result<()> {
     let (earlier, current) = (Build::of_release(FIRST)?, Build::current()?);
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;

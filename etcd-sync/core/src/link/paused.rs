@@ -127,6 +127,11 @@ impl Paused {
         self.0.is_empty()
     }
 
+    /// The names of the paused resources, sorted.
+    pub fn resources(&self) -> Vec<String> {
+        self.0.keys().cloned().collect()
+    }
+
     /// Whether the key is a CRD that must not be overwritten on the standby.
     pub fn keeps_definition(&self, scope: &Scope, key: &[u8]) -> bool {
         crd_name(scope, key).is_some_and(|name| self.0.contains_key(name))

@@ -60,6 +60,7 @@ impl RepairHandler<'_> {
             ],
             writes: vec![Write::Put { key: key.clone(), value: wanted }],
             purpose: Purpose::SaveAndRepair,
+            ..Changes::default()
         })
     }
 

@@ -107,8 +107,8 @@ impl Streaming {
         self.moved_ms = shared.ctx.now.ms;
         let witness = shared.feed.adjust_for_filtered_changes(witness);
         let changes = std::mem::take(&mut batch.changes);
-        let manifest = manifest::put(&shared.ctx.fence.keys, &shared.standby, &mut shared.feed.heads, changes);
-        shared.committer().commit_batch(batch, witness, seen, Vec::from_iter(manifest), compares);
+        let manifest = manifest::describe(&shared.standby, &mut shared.feed.heads, changes);
+        shared.committer().commit_batch(batch, witness, seen, Changes { compares, manifest, ..Changes::default() });
         true
     }
 

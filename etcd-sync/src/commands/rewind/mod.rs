@@ -38,7 +38,7 @@ async fn list(config: &Config, options: &ListArgs) -> Result<()> {
     let reach = Reach::new(&head.head, None, now_ms());
     if options.output == TableOutput::Json {
         let mut document = json!(listing);
-        let reach = Reach { paused_kinds: record.paused_kinds.0.keys().cloned().collect(), ..reach };
+        let reach = Reach { paused_kinds: record.paused_kinds.resources(), ..reach };
         (document["rewind"], document["latestRevision"]) = (json!(reach), json!(log.latest));
         (document["paused"], document["pausedKinds"]) = (json!(record.condition), json!(record.paused_kinds));
         print_json(&document);

@@ -133,7 +133,7 @@ impl Plan {
         let needed: HashSet<Bytes> = planned.flat_map(|item| object::containers(scope, &item.earlier.key)).collect();
         items.extend(others.into_iter().filter(|item| item.current.is_none() && needed.contains(&item.earlier.key)));
         items.sort_by(|one, other| one.earlier.key.cmp(&other.earlier.key));
-        Plan { items, paused_kinds: paused.0.keys().filter(|_| paused.lacks_objects()).cloned().collect() }
+        Plan { items, paused_kinds: if paused.lacks_objects() { paused.resources() } else { Vec::new() } }
     }
 
     /// The items that will be written.

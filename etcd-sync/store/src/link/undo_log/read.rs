@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_undo_log::{Assembler, Damaged, GapReason, Head, LogKeys, Reach, Recorder, UndoLog};
+use etcd_sync_undo_log::{Assembler, Damaged, GapReason, Head, LogKeys, Moment, Reach, Recorder, UndoLog};
 use futures_util::TryStreamExt;
 
 use super::{KEYS_PAGE, LogError, StoredHead, read_head, segment_keys};
@@ -89,12 +89,8 @@ async fn load_at(
     let (recorder, newest) = recorded.map_err(|reason| unavailable(Some(reason)))?;
     segments.extend(newest);
     let latest = checkpoint.applied();
-    let complete_ms = match &record.primary_contact {
-        Some(contact) if contact.revision <= latest => contact.at_ms,
-        // Revisions out of scope move the checkpoint late, and repairs write it without the primary, so both times count.
-        Some(contact) if !contact.stalled => contact.at_ms.min(checkpoint.at_ms),
-        _ => 0,
-    };
+    let applied = Moment { revision: latest, at_ms: checkpoint.at_ms };
+    let complete_ms = UndoLog::complete_until(applied, record.primary_contact.as_ref());
     let log = UndoLog { earliest: span.earliest, latest, complete_ms, segments };
     Ok(LoadedLog { log, record, head: stored, recorder, is_complete })
 }
@@ -205,8 +201,7 @@ pub async fn reach(standby: &Etcd, keys: &StateKeys, record: &Record) -> Result<
         Some(_) if !checkpoint.is_some_and(is_recordable) => Some(GapReason::Copy),
         Some(span) => is_compacted(standby, keys, span.cursor).await?.then_some(GapReason::Compaction),
     };
-    let paused_kinds = record.paused_kinds.0.keys().cloned().collect();
-    Ok(Reach { paused_kinds, ..Reach::new(&head, interruption, now_ms()) })
+    Ok(Reach { paused_kinds: record.paused_kinds.resources(), ..Reach::new(&head, interruption, now_ms()) })
 }
 
 /// Whether the standby has compacted past a revision.
