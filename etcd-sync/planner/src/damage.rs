@@ -256,7 +256,8 @@ pub fn json(damaged: &[Damaged]) -> Value {
 /// the keys are unchanged.
 ///
 /// It writes the synchronizer's mark and adds the keys to the ledger of edited keys, so that they are still recognized
-/// as copies after a compaction.
+/// as copies after a compaction. It also removes the entry of a local object that it overwrites, because a resync would
+/// otherwise keep the copy as local.
 pub fn repair_txn(keys: &StateKeys, profiles: &Profiles, damaged: &[&Damaged]) -> Txn {
     let save = |one: &&Damaged| Some(save_ops(keys, profiles, &one.before.key, one.edit.clone()?, &one.before.value));
     let unchanged =
@@ -274,7 +275,9 @@ pub fn repair_txn(keys: &StateKeys, profiles: &Profiles, damaged: &[&Damaged]) -
     };
     let compares = std::iter::once(is_standby(keys)).chain(damaged.iter().map(unchanged)).collect();
     let saves = damaged.iter().filter_map(save).flatten();
-    let success = damaged.iter().flat_map(put).chain(saves).chain([mark(keys)]).collect();
+    let replaced = damaged.iter().filter(|one| one.damage_kind == DamageKind::Replaced);
+    let unlisted = replaced.map(|one| Op::Delete { key: keys.local_entry(&one.before.key) });
+    let success = damaged.iter().flat_map(put).chain(saves).chain(unlisted).chain([mark(keys)]).collect();
     Txn { compares, success, failure: vec![] }
 }
 
@@ -368,6 +371,16 @@ mod tests {
             }
             assert_eq!(tracker.unverified().len(), expected, "position {position}, seen {seen}");
         }
+    }
+
+    #[test]
+    fn repair_of_a_replaced_object_removes_it_from_the_ledger_of_local_keys() {
+        let (scope, keys) = (Scope::new(&ScopeConfig::default()).unwrap(), StateKeys::new("default"));
+        let Event::Put(before) = put("/registry/namespaces/apps", 3) else { unreachable!() };
+        let removal = Op::Delete { key: keys.local_entry(&before.key) };
+        let gone = Damaged::classify(&scope, &Keyring::none(), before, None).unwrap();
+        let replaced = Damaged { damage_kind: DamageKind::Replaced, ..gone };
+        assert!(repair_txn(&keys, scope.profiles(), &[&replaced]).success.contains(&removal));
     }
 
     #[test]

@@ -35,7 +35,7 @@ use world::World;
 
 #[test]
 fn standby_converges_under_random_faults() {
-    seeds::run("any_order_of_faults", |seed| World::new(seed).run(), world::Counts::assert_coverage);
+    seeds::run("standby_converges_under", |seed| World::new(seed).run(), world::Counts::assert_coverage);
 }
 
 #[test]

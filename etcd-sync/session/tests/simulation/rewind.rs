@@ -118,7 +118,9 @@ impl World {
         self.count_rewind(log, target, &plan);
         for key in &plan.uncertain {
             let is_touched = self.standby.changes(key).any(|revision| !self.is_own_revision(revision));
-            assert!(is_touched, "{key:?} is called uncertain, but only the synchronizer has written it");
+            // A dependent that has just stopped waiting may be compared again.
+            let has_waited = self.standby.changes(&keys.waiting_entry(key)).next().is_some();
+            assert!(is_touched || has_waited, "{key:?} is called uncertain, but only the synchronizer has written it");
         }
 
         let (expected, found) = (self.in_scope(&self.primary, target), self.values(&standby, &keys));
