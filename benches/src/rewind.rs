@@ -36,20 +36,25 @@ pub async fn measure(args: &Args) -> Result<Section> {
         for (index, flags) in VARIANTS.into_iter().enumerate() {
             syncs[index].push(etcd_sync(args, &pair.link.primary, &pair.link.primary.endpoint(0), flags).await?);
         }
-        lags.push(median_lags(args).await?);
+        lags.push(update_lags(args).await?);
     }
     let [with, without] = syncs.map(Run::median);
     section
         .add("First sync", with.wall, "s", with.profile_beside(&without))
         .with_baseline(WITHOUT, without.wall)
         .target(AtMost(1.05));
-    // Show the round with the median ratio, because only the lags of one round are comparable.
-    lags.sort_by(|one, other| (one[0] / one[1]).total_cmp(&(other[0] / other[1])));
-    let ([lag, baseline], note) = (lags[lags.len() / 2], format!("rounds, with and without the log: {lags:.2?}"));
-    section
-        .add(format!("Lag at {} changes/s, p50", thousands(CHANGES_PER_SECOND as f64)), lag, "ms", note)
-        .with_baseline(WITHOUT, baseline)
-        .target(AtMost(1.05));
+    for percent in [50.0, 99.0] {
+        let mut rounds: Vec<[f64; 2]> =
+            lags.iter_mut().map(|round| round.each_mut().map(|lags| percentile(lags, percent))).collect();
+        // Show the round with the median ratio, because only the lags of one round are comparable.
+        rounds.sort_by(|one, other| (one[0] / one[1]).total_cmp(&(other[0] / other[1])));
+        let [lag, baseline] = rounds[rounds.len() / 2];
+        let name = format!("Lag at {} changes/s, p{percent}", thousands(CHANGES_PER_SECOND as f64));
+        section
+            .add(name, lag, "ms", format!("rounds, with and without the log: {rounds:.2?}"))
+            .with_baseline(WITHOUT, baseline)
+            .target(AtMost(1.05));
+    }
 
     pair.link.standby = Cluster::start(production_options()).await?;
     etcd_sync_into(args, &pair.link.primary, &pair.link.standby, &pair.link.primary.endpoint(0), &[]).await?;
@@ -72,8 +77,9 @@ pub async fn measure(args: &Args) -> Result<Section> {
 }
 
 /// Measures each variant's lag of updates, because a created key has no previous value to record. The variants take short
-/// turns, because the machine's speed drifts by more than the difference between them.
-async fn median_lags(args: &Args) -> Result<[f64; 2]> {
+/// turns, because the machine's speed drifts by more than the difference between them. A synchronizer is suspended outside
+/// its turns, or it would store segments at the other's expense.
+async fn update_lags(args: &Args) -> Result<[Vec<f64>; 2]> {
     let items = data::items(CHANGES_PER_SECOND, 1_024, Layout::DEFAULT);
     let mut links = Vec::new();
     for flags in VARIANTS {
@@ -83,14 +89,18 @@ async fn median_lags(args: &Args) -> Result<[f64; 2]> {
         daemon.wait_line("Start Sync update", WAIT).await?;
         links.push((link, daemon));
     }
+    links.iter().try_for_each(|(_, daemon)| daemon.pause())?;
     let mut lags = [Vec::new(), Vec::new()];
     for turn in 0..LAG_TURNS {
         let updates = data::updates(&items, items.len(), turn);
         for index in if turn % 2 == 0 { [0, 1] } else { [1, 0] } {
-            lags[index].extend(steady::lags(&links[index].0, &updates, CHANGES_PER_SECOND).await?);
+            let (link, daemon) = &links[index];
+            daemon.resume()?;
+            lags[index].extend(steady::lags(link, &updates, CHANGES_PER_SECOND).await?);
+            daemon.pause()?;
         }
     }
-    Ok(lags.map(|mut lags| percentile(&mut lags, 50.0)))
+    Ok(lags)
 }
 
 /// Changes every key, and fails over to the revision before. Returns the journal, the seconds of the whole
