@@ -108,6 +108,17 @@ groups:
           description: >-
             All other kinds are still synchronized. etcd-sync status lists each paused kind with its reason. Bring both
             clusters to the same version. The synchronizer then copies the skipped objects automatically.
+      - alert: EtcdSyncUndoLogFull
+        expr: max by (namespace) (etcd_sync_undo_log_full) == 1
+        labels:
+          severity: warning
+        annotations:
+          runbook_url: docs/metrics.md#etcdsyncundologfull
+          summary: The undo log has reached its size limit, so recent changes may soon be impossible to undo.
+          description: >-
+            Run etcd-sync rewind list to see what has changed. If it shows a mistake, restore the objects before the
+            standby's next compaction. If the changes are normal, raise --rewind-max-bytes or shorten --rewind-window.
+            Replication is not affected.
       - alert: EtcdSyncLag
         expr: >-
           max by (namespace) (etcd_sync_monitor_lag_seconds) > 60

@@ -520,3 +520,14 @@ tests:
       - { expr: *firing, eval_time: 10m, exp_samples: [] }
       - { expr: *firing, eval_time: 20m, exp_samples: [{ labels: '{alertname="EtcdSyncPausedKinds"}', value: 1 }] }
       - { expr: *firing, eval_time: 40m, exp_samples: [] }
+
+  - name: a full undo log fires at once
+    interval: 30s
+    input_series: [
+      { series: 'etcd_sync_undo_log_full{namespace="dr",pod="a"}', values: '0x19 1x20 0x180' },
+      *verdicts, *is_standby, *is_primary, *leader, *role_a,
+    ]
+    promql_expr_test:
+      - { expr: *firing, eval_time: 9m, exp_samples: [] }
+      - { expr: *firing, eval_time: 11m, exp_samples: [{ labels: '{alertname="EtcdSyncUndoLogFull"}', value: 1 }] }
+      - { expr: *firing, eval_time: 30m, exp_samples: [] }
