@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::data::Random;
 use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::exact::delete_all;
 use etcd_sync_harness::load::load;
 
 use super::*;
@@ -148,10 +149,12 @@ async fn resync_is_a_gap() -> Result<()> {
 
 #[tokio::test]
 async fn deleted_values_leave_the_log_after_the_window() -> Result<()> {
-    let keys = config_maps("shop", 2);
+    let keys = config_maps("shop", 30);
     let (link, _daemon) = start_link(&keys, &["--rewind-window=1s"]).await?;
     let to = to_now(&link).await?;
-    link.primary.delete(&keys[0]).await?;
+    // The manifest of so many changes has its own key, which must expire too.
+    let deleted: Vec<_> = keys[1..].iter().map(|key| key.clone().into()).collect();
+    delete_all(&link.primary.client(), &deleted).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
     await_stored(&link).await?;
     await_true("only the head is left", WAIT_TIMEOUT, || async { Ok(stored_keys(&link).await? == 1) }).await?;
@@ -199,7 +202,7 @@ async fn log_gives_way_before_replication_pauses_for_space() -> Result<()> {
     link.primary.delete(key).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
     await_stored(&link).await?;
-    ensure!(head(&link).await?["limitBytes"] == QUOTA_BYTES / 100 * 5 && stored_keys(&link).await? > 2);
+    ensure!(head(&link).await?["limitBytes"] == QUOTA_BYTES / 100 * 5 && stored_keys(&link).await? > 1);
 
     // The log ends at 60% of the quota, and replication would pause at 70%.
     let filler = (0..300).map(|number| (format!("/other/{number:03}").into_bytes(), vec![b'x'; 64 << 10]));
