@@ -141,6 +141,7 @@ impl Driver<'_> {
         let mut raft_due = Instant::now() + RAFT_INTERVAL;
         let (mut quota_due, mut loop_check_due) = (Instant::now(), Instant::now() + LOOP_CHECK_INTERVAL);
         loop {
+            session.write_manifests(self.undo_feed.is_some_and(Feed::wants_manifests));
             while let Some(mut effect) = session.poll() {
                 if let (Effect::Commit { txn, .. }, Phase::Streaming) = (&mut effect, session.checkpoint().phase) {
                     watches.contact.add_to(txn, self.condition.fence);

@@ -24,6 +24,10 @@ const BACKEND_COMMIT_DELAY: Duration = Duration::from_millis(200);
 /// The database grows by up to this factor of the bytes written, because its pages are not full.
 const GROWTH_FACTOR: i64 = 2;
 
+/// The reserve is at least this many times the size of a transaction. etcd copies a large value again with each of the next
+/// few writes, because they go to the same page of its database.
+const TRANSACTIONS_PER_RESERVE: usize = 10;
+
 /// Tracks the standby's free space across sessions. Clones share their state.
 #[derive(Clone, Debug)]
 pub(super) struct QuotaGuard {
@@ -69,6 +73,17 @@ impl QuotaGuard {
         if needs_frequent_checks { INTERVAL_NEAR } else { INTERVAL }
     }
 
+    /// The size limit for a transaction with several changes, or `None` if the reserve is unknown.
+    pub(super) fn transaction_bytes_max(&self) -> Option<usize> {
+        let reserve_bytes = usize::try_from(self.usage.reserve_bytes.load(Ordering::Relaxed)).ok()?;
+        (reserve_bytes > 0).then_some(reserve_bytes / TRANSACTIONS_PER_RESERVE)
+    }
+
+    /// Counts bytes that are about to be written, so that the next poll comes in time.
+    pub(super) fn count(&self, bytes: i64) {
+        self.usage.growth.fetch_add(GROWTH_FACTOR * bytes, Ordering::Relaxed);
+    }
+
     /// Counts a transaction before it is sent, and polls again if recent writes may have used up the space. Returns the
     /// reason if it must not be sent.
     pub(super) async fn admit(&self, standby: &Etcd, txn: &Txn) -> Option<(&'static str, String)> {
@@ -81,12 +96,12 @@ impl QuotaGuard {
                 return Some(refusal);
             }
             earlier_growth.store(0, Ordering::Relaxed);
-            if bytes > load(room) + load(reserve_bytes) / 2 {
+            if GROWTH_FACTOR * bytes > load(room) + load(reserve_bytes) / 2 {
                 full.store(true, Ordering::Relaxed);
                 return Some((LABEL, self.text()));
             }
         }
-        growth.fetch_add(GROWTH_FACTOR * bytes, Ordering::Relaxed);
+        self.count(bytes);
         None
     }
 

@@ -170,9 +170,9 @@ impl Batcher {
         Batcher { queue, queued_bytes: 0, revision, index: 0, skip, is_mid_revision, lists_changes: false }
     }
 
-    /// Makes each batch list its changes for the undo log, and leave room for that list in the transaction.
-    pub fn list_changes(&mut self) {
-        self.lists_changes = true;
+    /// Sets whether each batch lists its changes for the undo log, and leaves room for that list in the transaction.
+    pub fn list_changes(&mut self, is_enabled: bool) {
+        self.lists_changes = is_enabled;
     }
 
     /// Queues one change in the primary's order; `None` for a change that is filtered but still moves the position.

@@ -241,6 +241,11 @@ impl Session {
         !matches!(self.stage, Stage::Opening { .. } | Stage::Planning(_))
     }
 
+    /// Changes [`SessionConfig::undo_log`] for the following commits.
+    pub fn write_manifests(&mut self, is_enabled: bool) {
+        self.shared.ctx.config.undo_log = is_enabled;
+    }
+
     pub fn scope(&self) -> &Scope {
         &self.shared.ctx.scope
     }

@@ -1,5 +1,6 @@
 //! The recorder that the session and the writer share.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -20,6 +21,7 @@ const SESSION_SILENCE: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub struct Feed {
     state: Mutex<State>,
+    is_space_low: AtomicBool,
     /// Wakes the writer.
     pub(super) changed: Notify,
 }
@@ -46,6 +48,15 @@ impl Feed {
     pub fn begin_at(&self, revision: Revision) {
         self.lock().start = Some(revision);
         self.changed.notify_one();
+    }
+
+    /// False while the log gives way, because manifests take space too.
+    pub fn wants_manifests(&self) -> bool {
+        !self.is_space_low.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_space_low(&self, is_low: bool) {
+        self.is_space_low.store(is_low, Ordering::Relaxed);
     }
 
     /// Records a message of a watch. Returns whether the recorder has everything that the watch has delivered.

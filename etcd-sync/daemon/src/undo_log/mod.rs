@@ -32,6 +32,7 @@ impl Daemon {
             scope: Arc::clone(&self.scope),
             config: self.run.rewind,
             reserve_percent: self.run.standby_quota_reserve,
+            quota: self.quota.clone(),
             feed: Arc::clone(&self.undo_feed),
             health: Arc::clone(&self.health),
         };

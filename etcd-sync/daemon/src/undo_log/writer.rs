@@ -22,6 +22,7 @@ use super::feed::{Feed, SEGMENT_BYTES};
 use super::space::Space;
 use crate::flags::RewindConfig;
 use crate::health::Health;
+use crate::quota::QuotaGuard;
 
 /// The interval between two segments, and between two checks of the limits.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -37,6 +38,7 @@ pub(crate) struct Writer {
     pub(crate) config: RewindConfig,
     /// `--standby-quota-reserve`.
     pub(crate) reserve_percent: u64,
+    pub(crate) quota: QuotaGuard,
     pub(crate) feed: Arc<Feed>,
     pub(crate) health: Arc<Health>,
 }
@@ -47,6 +49,8 @@ struct OpenLog {
     stored: StoredHead,
     retention: Retention,
     space: Space,
+    /// Whether the standby had enough space at the last two checks.
+    may_begin: bool,
     /// A segment that waits for room.
     waiting: Option<NewSegment>,
     /// Keys that are no longer part of the log. They are deleted after the next write of the head.
@@ -94,6 +98,7 @@ impl Writer {
             if is_due {
                 due = Instant::now() + INTERVAL;
                 self.check_limits(&mut log).await?;
+                self.feed.set_space_low(log.space.is_low);
             }
             if let Some(reason) = self.feed.take_gap() {
                 self.interrupt(&mut log, reason);
@@ -136,7 +141,16 @@ impl Writer {
         let mut retention = Retention::new(stored.head.clone(), segments);
         retention.head.window_ms = self.config.window_or_default().as_millis() as u64;
         let space = Space::assumed(self.config.max_bytes);
-        Ok(Some(OpenLog { keys: keys.clone(), stored, retention, space, waiting: None, obsolete, obsolete_bytes: 0 }))
+        Ok(Some(OpenLog {
+            keys: keys.clone(),
+            stored,
+            retention,
+            space,
+            may_begin: false,
+            waiting: None,
+            obsolete,
+            obsolete_bytes: 0,
+        }))
     }
 
     /// Updates the limit, frees the space of compacted segments, and removes old ones.
@@ -144,7 +158,10 @@ impl Writer {
         let is_compacted = async |revision| undo_log::is_compacted(&self.standby, &self.fence.keys, revision).await;
         let members = self.standby.answering_members(STATUS_TIMEOUT).await;
         let members: Vec<_> = members.into_iter().map(|(_, member)| member).collect();
-        log.space = Space::of(&members, self.config.max_bytes, self.reserve_percent).unwrap_or(log.space);
+        let space = Space::of(&members, self.config.max_bytes, self.reserve_percent).unwrap_or(log.space);
+        // A span begins one check after manifests are written again, because a commit without one would end it.
+        log.may_begin = !space.is_low && self.feed.wants_manifests();
+        log.space = space;
         let head = &mut log.retention.head;
         head.limit_bytes = log.space.limit_bytes;
         while let Some(&(deleted_at, _)) = head.uncompacted.first()
@@ -186,7 +203,7 @@ impl Writer {
     /// Begins a new span, unless a copy is running or there is no space.
     async fn begin(&self, log: &mut OpenLog) -> Result<()> {
         let wanted = self.feed.take_start();
-        if log.space.is_low || !log.retention.has_room_for(log.space.limit_bytes / 4) {
+        if !log.may_begin || !log.retention.has_room_for(log.space.limit_bytes / 4) {
             return Ok(());
         }
         // After a gap, a start from before it would only lead to the same gap.
@@ -232,6 +249,7 @@ impl Writer {
         {
             warn!("{warning}");
         }
+        self.quota.count(segment.as_ref().map_or(0, |segment| segment.info.bytes as i64));
         let (txn, changed) =
             (Txn { compares: self.guard(), ..Txn::default() }, "the role, the leader or the log has changed");
         let written = undo_log::commit(&self.standby, &log.keys, (head, log.stored.revision), segment.as_ref(), txn);

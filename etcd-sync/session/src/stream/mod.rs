@@ -64,9 +64,6 @@ pub(super) struct Streaming {
 
 impl Streaming {
     fn new(shared: &mut Shared, counted: BrakeState) -> Self {
-        if shared.ctx.config.undo_log {
-            shared.feed.batcher.list_changes();
-        }
         let mut deletion_repair = DeletionRepair::default();
         for key in shared.standby.repairs.lost() {
             // This cannot fail, because the ledger's limit is lower than the queue's.

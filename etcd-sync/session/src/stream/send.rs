@@ -117,6 +117,7 @@ impl Streaming {
         // Skip complete revisions without writes, such as those of Leases and Events. The periodic checkpoint covers
         // them.
         let is_needed = |batch: &Batch| !batch.writes.is_empty() || batch.offset + standby.checkpoint.offset > 0;
+        feed.batcher.list_changes(ctx.config.undo_log);
         let batch = feed.batcher.next(ctx.config.limits, |write| standby.ops_max(write)).filter(is_needed)?;
         self.name_conflicts.on_taken(ctx, standby, out, &batch);
         Some(batch)

@@ -126,6 +126,13 @@ impl Cluster {
         self.etcdctl(&["alarm", "disarm"]).await.map(drop)
     }
 
+    /// The size of the first member's database, which etcd compares with its quota.
+    pub async fn database_bytes(&self) -> Result<u64> {
+        let status: serde_json::Value =
+            serde_json::from_str(&self.etcdctl(&["endpoint", "status", "-w", "json"]).await?)?;
+        status[0]["Status"]["dbSize"].as_u64().with_context(|| format!("{status}"))
+    }
+
     /// Compacts the history up to and including `revision`, and waits until it is physically gone.
     pub async fn compact(&self, revision: Revision) -> Result<()> {
         match self.etcdctl(&["compaction", "--physical=true", &revision.to_string()]).await {

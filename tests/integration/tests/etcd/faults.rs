@@ -134,6 +134,32 @@ async fn quota_reserve_accounts_for_writes_since_last_database_size_check() -> R
     Ok(())
 }
 
+/// A backlog fills each transaction, and its manifest is one large value that etcd copies with the next writes.
+#[tokio::test]
+async fn quota_reserve_holds_during_a_backlog_of_large_edits() -> Result<()> {
+    const QUOTA_BYTES: u64 = 16 << 20;
+    let standby = ClusterOptions { quota_bytes: Some(QUOTA_BYTES), ..Default::default() };
+    let (link, key) = (Link::start(ClusterOptions::default(), standby).await?, &config_keys(1)[0]);
+    link.primary.put(key, "first").await?;
+    let daemon = link.daemon(&[])?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    for edit in 0..200 {
+        link.primary.put(key, vec![edit; 100 * KIB]).await?;
+    }
+    let daemon = link.daemon(&[])?;
+    let line = daemon.wait_line("paused: ", WAIT_TIMEOUT).await?;
+    ensure!(line.contains("reason=\"quota_reserve\""), "{line}");
+    for event in 0..5 {
+        link.standby.put(format!("/registry/events/own-{event}"), "written").await?;
+        // A hash makes etcd commit its database, which updates the size.
+        link.standby.etcdctl(&["endpoint", "hashkv"]).await?;
+    }
+    let size = link.standby.database_bytes().await?;
+    ensure!(size <= QUOTA_BYTES / 100 * 95, "more than half of the reserve is used: {size}");
+    Ok(())
+}
+
 #[tokio::test]
 async fn free_space_reserve_is_not_enforced_if_standby_quota_is_unknown() -> Result<()> {
     let standby = ClusterOptions { version: EtcdVersion::V3_5, ..Default::default() };

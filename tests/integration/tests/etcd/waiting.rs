@@ -393,7 +393,7 @@ async fn activation_resumes_without_loss_after_standby_was_full() -> Result<()> 
     stop(&link, &daemon).await?;
     link.primary.kill_all()?;
     let mut junk = 0;
-    while size(&link.standby).await? < QUOTA_BYTES - FREE_BYTES {
+    while link.standby.database_bytes().await? < QUOTA_BYTES - FREE_BYTES {
         link.standby.put(format!("/junk/{junk}"), vec![b'x'; 128 << 10]).await?;
         junk += 1;
     }
@@ -422,9 +422,4 @@ async fn activation_resumes_without_loss_after_standby_was_full() -> Result<()> 
     }
     ensure!(names(&link.standby, &link.keys.waiting_prefix).await?.is_empty());
     Ok(())
-}
-
-async fn size(cluster: &Cluster) -> Result<u64> {
-    let status: Value = serde_json::from_str(&cluster.etcdctl(&["endpoint", "status", "-w", "json"]).await?)?;
-    status[0]["Status"]["dbSize"].as_u64().with_context(|| format!("{status}"))
 }

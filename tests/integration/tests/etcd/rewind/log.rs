@@ -210,8 +210,21 @@ async fn log_gives_way_before_replication_pauses_for_space() -> Result<()> {
     await_true("only the head is left", WAIT_TIMEOUT, || async { Ok(stored_keys(&link).await? == 1) }).await?;
     ensure!(reach(&link).await?["gap"]["reason"] == "space");
     ensure_refused(&link, &to, "the standby had too little space").await?;
-    link.primary.put(key, object(key, "second")).await?;
+    // A commit that merges these edits would store the superseded values in its manifest.
+    daemon.pause()?;
+    for edit in 0..20 {
+        link.primary.put(key, object(key, &format!("edit-{edit}"))).await?;
+    }
+    daemon.resume()?;
     link.await_equal(WAIT_TIMEOUT).await?;
-    ensure!(daemon.metric("etcd_sync_paused").await == Some(0.0));
+    ensure!(daemon.metric("etcd_sync_paused").await == Some(0.0) && stored_keys(&link).await? == 1);
+
+    link.standby.make_space("/other/").await?;
+    await_recording(&link).await?;
+    let to = to_now(&link).await?;
+    link.primary.delete(key).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    let output = rewind(&link, "restore", &[&to, "--yes"]).await?;
+    ensure!(output.code == Some(0) && output.contains_text("1 restored"), "{output:?}");
     Ok(())
 }
