@@ -282,8 +282,8 @@ impl Session {
             (Stage::Copying(copying), ReadFor::Walk(ticket)) => copying.on_page(shared, ticket, result),
             (Stage::Copying(copying), ReadFor::Owner(side, key)) => copying.on_owner(shared, side, &key, result),
             (Stage::Sweeping(sweeping), ReadFor::Walk(ticket)) => sweeping.on_page(shared, ticket, result),
-            (Stage::Sweeping(sweeping), ReadFor::Marks(revision)) => {
-                sweeping.on_marks(shared, revision, result);
+            (Stage::Sweeping(sweeping), ReadFor::History(read)) => {
+                sweeping.on_history(shared, &read, result);
                 Ok(())
             }
             (Stage::Sweeping(sweeping), ReadFor::Save(key)) => sweeping.on_save(&key, result),

@@ -15,6 +15,7 @@ use super::repair_log::RepairLog;
 use super::{Effect, Note, RequestId, Stats};
 use crate::batch::Write;
 use crate::brake::Query;
+use crate::sweep::HistoryRead;
 
 /// Queued effects, pending reads and counters.
 #[derive(Debug, Default)]
@@ -33,8 +34,8 @@ pub(super) struct Output {
 pub(super) enum ReadFor {
     /// A page for the walk of a plan, a copy or a sweep.
     Walk(ReadTicket),
-    /// The marker keys at a past revision of the standby, for a sweep.
-    Marks(Revision),
+    /// The standby's history, for a sweep.
+    History(HistoryRead),
     /// An owner that a copy needs ahead of its page.
     Owner(Side, Bytes),
     /// A page of CRDs during streaming, with the remaining ranges.

@@ -17,7 +17,8 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, ReadTicket, Walk, WalkOptions, join};
 
-use self::history::read_marks;
+pub(super) use self::history::HistoryRead;
+use self::history::read_history;
 use self::live::LiveKeys;
 use super::classify::{Change, decide, is_key_in_scope, take_page};
 use super::commit::{Changes, is_endpoints};
@@ -75,8 +76,8 @@ pub(super) struct Sweeping {
     /// Keys to delete whose value is saved first.
     to_save: BTreeMap<Bytes, Saving>,
     live: LiveKeys,
-    /// Keys whose origin must be looked up in the standby's history, by the revision to read next.
-    lookups: BTreeMap<Revision, Vec<OriginLookup>>,
+    /// Keys whose origin must be looked up in the standby's history, by the read that they need next.
+    lookups: BTreeMap<HistoryRead, Vec<OriginLookup>>,
 }
 
 /// Progress of saving one value.
@@ -106,7 +107,7 @@ impl Sweeping {
 
     /// Restarts the sweep, because a key changed between its page and its deletion.
     pub(super) fn restart(&mut self, shared: &mut Shared) -> Result<(), Ended> {
-        let is_page = |(purpose, _): &(ReadFor, u64)| matches!(purpose, ReadFor::Walk(_) | ReadFor::Marks(_));
+        let is_page = |(purpose, _): &(ReadFor, u64)| matches!(purpose, ReadFor::Walk(_) | ReadFor::History(_));
         debug_assert!(!shared.out.reads.values().any(is_page), "no page is read while deletions are sent");
         let round = self.round + 1;
         if round == ROUNDS_MAX {
@@ -323,14 +324,12 @@ impl Sweeping {
     }
 
     fn classify_surplus(&mut self, shared: &mut Shared, kv: KeyValue) {
-        let (origin, bounds) = (shared.standby.origin(&kv), &shared.standby.origins.revision_bounds);
+        let (origin, bounds) = (shared.standby.origin(&kv), shared.standby.origins.revision_bounds);
         let KeyValue { key, create_revision, mod_revision, .. } = kv;
         match origin {
             Origin::Local => shared.standby.ledger.add(key, 0, 0),
             Origin::Synchronized => self.queue_deletion(&shared.loss_policy(), key, create_revision, mod_revision),
-            Origin::NeedsLookup => {
-                self.resolve_origin(&shared.loss_policy(), bounds.lookup(key, create_revision, mod_revision))
-            }
+            Origin::NeedsLookup => self.resolve_origin(shared, bounds.lookup(key, create_revision, mod_revision)),
         }
     }
 
@@ -359,9 +358,9 @@ impl Sweeping {
         if !shared.pipeline.in_flight.is_empty() {
             return Ok(());
         }
-        if let Some(&revision) = self.lookups.keys().next() {
+        if let Some(read) = self.lookups.keys().next() {
             if shared.out.reads.is_empty() {
-                read_marks(&shared.ctx, &mut shared.out, revision);
+                read_history(&shared.ctx, &mut shared.out, read.clone());
             }
             return Ok(());
         }

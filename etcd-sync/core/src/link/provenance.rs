@@ -14,6 +14,9 @@ use crate::scope::Scope;
 /// Maximum number of local keys in scope. A cluster with more is in active use, and is unsuitable as a standby.
 pub const LOCAL_KEYS_MAX: usize = 100_000;
 
+/// Maximum number of earlier versions that a lookup reads. A local key may change every second, and each version costs two reads.
+const EARLIER_VERSIONS_MAX: u32 = 16;
+
 /// The origin of a key that exists only on the standby.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
@@ -35,6 +38,11 @@ pub struct OriginLookup {
     pub revisions: Vec<Revision>,
     /// One of the checked revisions was compacted.
     pub compacted: bool,
+    /// The revision at which to read the next earlier version, once `revisions` is empty. An earlier session may have
+    /// overwritten the key between its creation and its last change.
+    pub earlier_version_at: Option<Revision>,
+    /// Number of earlier versions that were read.
+    pub earlier_versions: u32,
 }
 
 /// Revisions of the standby that delimit the periods in which the link could have written a key.
@@ -63,13 +71,37 @@ impl OriginBounds {
         }
     }
 
-    /// Prepares the history lookup for a key. The key is synchronized if the synchronizer created it or changed it
-    /// last.
+    /// Prepares the history lookup for a key. The key is synchronized if the synchronizer has written any of its
+    /// versions.
     pub fn lookup(&self, key: Bytes, create_revision: Revision, mod_revision: Revision) -> OriginLookup {
         let mut revisions = vec![create_revision, mod_revision];
         revisions.dedup();
         revisions.retain(|revision| !self.is_foreign(*revision));
-        OriginLookup { key, create_revision, mod_revision, revisions, compacted: false }
+        let earlier_version_at = self.earlier_version_at(create_revision, mod_revision);
+        OriginLookup {
+            key,
+            create_revision,
+            mod_revision,
+            revisions,
+            compacted: false,
+            earlier_version_at,
+            earlier_versions: 0,
+        }
+    }
+
+    /// Continues a lookup with the earlier version that was written at `revision`.
+    pub fn add_earlier_version(&self, lookup: &mut OriginLookup, revision: Revision) {
+        lookup.earlier_versions += 1;
+        lookup.revisions.extend((revision > lookup.create_revision && !self.is_foreign(revision)).then_some(revision));
+        lookup.earlier_version_at = self
+            .earlier_version_at(lookup.create_revision, revision)
+            .filter(|_| lookup.earlier_versions < EARLIER_VERSIONS_MAX);
+    }
+
+    /// The last revision before `revision` at which an earlier session can have overwritten a key. This session's writes do
+    /// not matter, because it also applies the primary's deletion of such a key.
+    fn earlier_version_at(&self, create_revision: Revision, revision: Revision) -> Option<Revision> {
+        Some(self.last_write.min(revision - 1)).filter(|&earlier| earlier > create_revision.max(self.base))
     }
 
     /// Whether the revision is in a period in which no synchronizer of this link wrote.
@@ -299,5 +331,19 @@ mod tests {
         assert_eq!(first_sync.lookup(Bytes::new(), 40, 55).revisions, [55]);
         assert_eq!(first_sync.lookup(Bytes::new(), 50, 55).revisions, [50, 55]);
         assert_eq!(first_sync.lookup(Bytes::new(), 55, 55).revisions, [55]);
+    }
+
+    #[test]
+    fn lookup_reads_a_limited_number_of_versions_that_earlier_sessions_can_have_written() {
+        let bounds = OriginBounds { base: 45, seen: 0, last_write: 100, session_start: 110 };
+        let first_read = |created, changed| bounds.lookup(Bytes::new(), created, changed).earlier_version_at;
+        assert_eq!([first_read(40, 120), first_read(50, 60)], [Some(100), Some(59)]);
+        assert_eq!([first_read(50, 50), first_read(40, 46), first_read(111, 120)], [None; 3]);
+
+        let mut lookup = bounds.lookup(Bytes::new(), 50, 120);
+        while let Some(revision) = lookup.earlier_version_at {
+            bounds.add_earlier_version(&mut lookup, revision);
+        }
+        assert_eq!(lookup.revisions, [50, 120].into_iter().chain((85..=100).rev()).collect::<Vec<_>>());
     }
 }

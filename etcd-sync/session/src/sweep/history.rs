@@ -8,59 +8,79 @@ use etcd_sync_core::link::side::Side;
 
 use super::Sweeping;
 use crate::context::Context;
-use crate::losses::LossPolicy;
 use crate::output::{Output, ReadFor};
 use crate::shared::Shared;
 use crate::{Note, ReadFailure};
 
+/// A read of the standby at a past revision.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum HistoryRead {
+    /// The marker keys, which show whether the synchronizer wrote that revision.
+    Marks(Revision),
+    /// One key, whose `mod_revision` is the next revision to check.
+    Version(Bytes, Revision),
+}
+
 impl Sweeping {
     /// Checks the synchronizer's recorded revisions first, which survive compaction. Otherwise queues a read of the
-    /// history.
-    pub(super) fn resolve_origin(&mut self, policy: &LossPolicy<'_>, lookup: OriginLookup) {
-        if lookup.revisions.iter().any(|&revision| policy.standby.origins.own.contains(revision)) {
-            self.queue_deletion(policy, lookup.key, lookup.create_revision, lookup.mod_revision);
-        } else {
-            self.queue(lookup);
+    /// history. If nothing is left to read, the key is local.
+    pub(super) fn resolve_origin(&mut self, shared: &mut Shared, mut lookup: OriginLookup) {
+        if lookup.revisions.iter().any(|&revision| shared.standby.origins.own.contains(revision)) {
+            return self.on_synchronized(shared, lookup);
+        }
+        let version = |lookup: &mut OriginLookup| {
+            Some(HistoryRead::Version(lookup.key.clone(), lookup.earlier_version_at.take()?))
+        };
+        match lookup.revisions.pop().map(HistoryRead::Marks).or_else(|| version(&mut lookup)) {
+            Some(read) => self.lookups.entry(read).or_default().push(lookup),
+            None => keep_as_local(shared, lookup),
         }
     }
 
-    /// Queues the next revision of a lookup, or returns the lookup if none is left.
-    fn queue(&mut self, mut lookup: OriginLookup) -> Option<OriginLookup> {
-        let Some(next) = lookup.revisions.pop() else { return Some(lookup) };
-        self.lookups.entry(next).or_default().push(lookup);
-        None
-    }
-
-    /// Handles the marker keys at a past revision. An error means that the revision is compacted.
-    pub(crate) fn on_marks(&mut self, shared: &mut Shared, revision: Revision, result: Result<Page, ReadFailure>) {
-        let is_own = result.as_ref().is_ok_and(|page| {
-            let marks: Vec<_> = page.kvs.iter().map(|kv| kv.mod_revision).collect();
-            is_own_revision(revision, &marks)
-        });
-        for mut lookup in self.lookups.remove(&revision).unwrap_or_default() {
-            lookup.compacted |= result.is_err();
-            if is_own {
-                let OriginLookup { key, create_revision, mod_revision, .. } = lookup;
-                self.queue_deletion(&shared.loss_policy(), key, create_revision, mod_revision);
-            } else if let Some(lookup) = self.queue(lookup) {
-                if lookup.compacted {
-                    shared.out.stats.unknown_origin += 1;
-                    shared.standby.origins.unknown.insert(Bytes::copy_from_slice(&lookup.key));
-                    shared.out.note(Note::UnknownOrigin { key: lookup.key.clone() });
+    /// Continues the lookups that wait for a read. An error means that the revision is compacted.
+    pub(crate) fn on_history(&mut self, shared: &mut Shared, read: &HistoryRead, result: Result<Page, ReadFailure>) {
+        let found: Vec<Revision> = result.iter().flat_map(|page| &page.kvs).map(|kv| kv.mod_revision).collect();
+        for mut lookup in self.lookups.remove(read).unwrap_or_default() {
+            match (read, found.first()) {
+                (HistoryRead::Marks(revision), _) if is_own_revision(*revision, &found) => {
+                    self.on_synchronized(shared, lookup);
+                    continue;
                 }
-                // Also record keys of unknown origin, or the next sweep would classify them as synchronized by their
-                // age.
-                shared.standby.ledger.add(lookup.key, 0, 0);
+                // A key that another client has both created and changed last is local without its earlier versions.
+                (HistoryRead::Marks(_), _) => lookup.compacted |= result.is_err() && lookup.earlier_versions == 0,
+                (HistoryRead::Version(..), Some(&revision)) => {
+                    shared.standby.origins.revision_bounds.add_earlier_version(&mut lookup, revision);
+                }
+                (HistoryRead::Version(..), None) => {}
             }
+            self.resolve_origin(shared, lookup);
         }
+    }
+
+    fn on_synchronized(&mut self, shared: &Shared, lookup: OriginLookup) {
+        self.queue_deletion(&shared.loss_policy(), lookup.key, lookup.create_revision, lookup.mod_revision);
     }
 }
 
-/// Reads the marker keys at a past revision of the standby.
-pub(super) fn read_marks(ctx: &Context, out: &mut Output, revision: Revision) {
-    let (checkpoint, copied) = (ctx.fence.keys.checkpoint.clone(), ctx.fence.keys.copied.clone());
-    let (first, last) = if checkpoint < copied { (checkpoint, copied) } else { (copied, checkpoint) };
-    let range = KeyRange { start: first, end: successor(&last) };
-    let request = ReadRange { range, limit: 0, keys_only: true, revision };
-    out.read(ctx, Side::Standby, request, ReadFor::Marks(revision));
+fn keep_as_local(shared: &mut Shared, lookup: OriginLookup) {
+    if lookup.compacted {
+        shared.out.stats.unknown_origin += 1;
+        shared.standby.origins.unknown.insert(Bytes::copy_from_slice(&lookup.key));
+        shared.out.note(Note::UnknownOrigin { key: lookup.key.clone() });
+    }
+    // Also record keys of unknown origin, or the next sweep would classify them as synchronized by their age.
+    shared.standby.ledger.add(lookup.key, 0, 0);
+}
+
+pub(super) fn read_history(ctx: &Context, out: &mut Output, read: HistoryRead) {
+    let request = match &read {
+        HistoryRead::Marks(revision) => {
+            let (checkpoint, copied) = (ctx.fence.keys.checkpoint.clone(), ctx.fence.keys.copied.clone());
+            let (first, last) = if checkpoint < copied { (checkpoint, copied) } else { (copied, checkpoint) };
+            let range = KeyRange { start: first, end: successor(&last) };
+            ReadRange { range, limit: 0, keys_only: true, revision: *revision }
+        }
+        HistoryRead::Version(key, revision) => ReadRange::single(key.clone(), true, *revision),
+    };
+    out.read(ctx, Side::Standby, request, ReadFor::History(read));
 }

@@ -235,6 +235,30 @@ fn last_streamed_keys_are_recognized_as_synchronized_after_compaction() {
 }
 
 #[test]
+fn overwritten_local_key_stays_a_copy_if_it_is_edited_before_the_watch_sees_the_overwrite() {
+    const OWN: &str = "/registry/configmaps/apps/own";
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.put(&format!("{MAP}-other"), false);
+    pair.run();
+    // The standby's watch delivers none of these events.
+    let edit_both = |pair: &mut Pair| pair.standby.write(vec![put(MAP, false), put(OWN, false)]);
+    edit_both(&mut pair);
+    for key in [MAP, &format!("{MAP}-other")] {
+        pair.put(key, false);
+        while pair.watch(Side::Primary) || pair.commit() {}
+        (0..2).for_each(|_| edit_both(&mut pair));
+    }
+    let created = |key: &str| pair.standby.get(key.as_bytes()).map(|kv| kv.create_revision);
+    assert_eq!(created(MAP), created(OWN), "the key was overwritten in place");
+    pair.daemon.drop_session();
+    pair.delete(MAP);
+    pair.primary.write(vec![put(POD, false)]);
+    pair.primary.compact(pair.primary.revision);
+    pair.take_over();
+    assert_eq!((pair.count(MAP), pair.count(OWN), pair.daemon.unknown_origin), (1, 1, 0));
+}
+
+#[test]
 fn keys_of_an_interrupted_copy_are_not_mistaken_for_local_keys_after_compaction() {
     const COPIED: usize = 200;
     let mut pair = Pair::new(&ScopeConfig::default());
