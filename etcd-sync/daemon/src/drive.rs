@@ -142,6 +142,7 @@ impl Driver<'_> {
         let (mut quota_due, mut loop_check_due) = (Instant::now(), Instant::now() + LOOP_CHECK_INTERVAL);
         loop {
             session.write_manifests(self.undo_feed.is_some_and(Feed::wants_manifests));
+            session.limit_batch_bytes(self.quota.batch_bytes_max());
             while let Some(mut effect) = session.poll() {
                 if let (Effect::Commit { txn, .. }, Phase::Streaming) = (&mut effect, session.checkpoint().phase) {
                     watches.contact.add_to(txn, self.condition.fence);

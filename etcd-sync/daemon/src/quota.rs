@@ -24,9 +24,9 @@ const BACKEND_COMMIT_DELAY: Duration = Duration::from_millis(200);
 /// The database grows by up to this factor of the bytes written, because its pages are not full.
 const GROWTH_FACTOR: i64 = 2;
 
-/// The reserve is at least this many times the size of a transaction. etcd copies a large value again with each of the next
-/// few writes, because they go to the same page of its database.
-const TRANSACTIONS_PER_RESERVE: usize = 10;
+/// The reserve is at least this many times the size of a batch. Its manifest can be one large value, which etcd copies again
+/// with each of the next few writes, because they go to the same page of its database.
+const BATCHES_PER_RESERVE: usize = 10;
 
 /// Tracks the standby's free space across sessions. Clones share their state.
 #[derive(Clone, Debug)]
@@ -73,14 +73,14 @@ impl QuotaGuard {
         if needs_frequent_checks { INTERVAL_NEAR } else { INTERVAL }
     }
 
-    /// The size limit for a transaction with several changes, or `None` if the reserve is unknown.
-    pub(super) fn transaction_bytes_max(&self) -> Option<usize> {
+    /// The size limit for a batch of the primary's changes, or `None` if the reserve is unknown.
+    pub(super) fn batch_bytes_max(&self) -> Option<usize> {
         let reserve_bytes = usize::try_from(self.usage.reserve_bytes.load(Ordering::Relaxed)).ok()?;
-        (reserve_bytes > 0).then_some(reserve_bytes / TRANSACTIONS_PER_RESERVE)
+        (reserve_bytes > 0).then_some(reserve_bytes / BATCHES_PER_RESERVE)
     }
 
     /// Counts bytes that are about to be written, so that the next poll comes in time.
-    pub(super) fn count(&self, bytes: i64) {
+    pub(super) fn add_growth(&self, bytes: i64) {
         self.usage.growth.fetch_add(GROWTH_FACTOR * bytes, Ordering::Relaxed);
     }
 
@@ -101,7 +101,7 @@ impl QuotaGuard {
                 return Some((LABEL, self.text()));
             }
         }
-        self.count(bytes);
+        self.add_growth(bytes);
         None
     }
 
@@ -154,10 +154,10 @@ impl QuotaGuard {
     /// The pause message. It omits sizes, because every changed message is logged and stored.
     fn text(&self) -> String {
         format!(
-            "the database of the standby's etcd has less than {}% of its quota left (--standby-quota-reserve). At the \
-             quota, etcd refuses all writes (alarm NOSPACE), including those of the standby's API server. Compact it \
-             and run etcdctl defrag on every member, because the file size counts, not the size in use. Or raise \
-             --quota-backend-bytes. Replication continues automatically when {}% is free",
+            "the database of the standby's etcd has less than {}% of its quota left (--standby-quota-reserve), or \
+             would have after the next write. At the quota, etcd refuses all writes (alarm NOSPACE), including those of \
+             the standby's API server. Compact it and run etcdctl defrag on every member, because the file size counts, \
+             not the size in use. Or raise --quota-backend-bytes. Replication continues automatically when {}% is free",
             self.reserve,
             resume_percent(self.reserve)
         )

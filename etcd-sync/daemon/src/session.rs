@@ -26,7 +26,7 @@ use super::probes::treats_kubernetes_as_plain_keys;
 use super::read_back::Reader;
 use super::time::clocks;
 use super::upgrade::upgrade_record;
-use super::{Daemon, TXN_BYTES_MIN, direction, role};
+use super::{Daemon, direction, role};
 
 impl Daemon {
     /// Runs a session. Returns its outcome and the phase that it reached.
@@ -148,11 +148,7 @@ impl Daemon {
         let is_log_stored = undo_head.map_err(Outcome::Failed)?.0.is_some();
         self.session.undo_log = self.has_undo_log(&start, is_log_stored).await;
         self.session.range_stream = primary.has_range_stream();
-        let mut config = self.session.clone();
-        if let Some(bytes_max) = self.quota.transaction_bytes_max() {
-            config.limits.bytes = config.limits.bytes.min(bytes_max.max(TXN_BYTES_MIN));
-        }
-        let session = Session::begin(config, Arc::clone(&self.scope), start)
+        let session = Session::begin(self.session.clone(), Arc::clone(&self.scope), start)
             .map_err(|refusal| Outcome::Ended(Ended::Refused(refusal)))?;
         // A resuming session passed the preflight before its copy. Repeat it only if an API server has since begun to
         // use either etcd.

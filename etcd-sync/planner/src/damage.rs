@@ -91,14 +91,14 @@ impl<'a> ChangeTracker<'a> {
             self.revision_keys.push(event.key().clone());
         }
         if let Event::Put(entry) = event
-            && let Some(key) = entry.key.strip_prefix(&self.keys.edited_prefix[..])
+            && let Some(key) = self.keys.edited_key(&entry.key)
         {
             if Damage::decode(&entry.value).is_some() {
-                self.revision_damaged.insert(entry.key.slice_ref(key));
+                self.revision_damaged.insert(key);
             } else if entry.mod_revision > self.baseline.ledger_revision
                 && Recreated::decode(&entry.value).is_some_and(|one| one.existed_at != self.baseline.position)
             {
-                self.unverified.insert(Bytes::copy_from_slice(key));
+                self.unverified.insert(Bytes::copy_from_slice(&key));
             }
         }
     }

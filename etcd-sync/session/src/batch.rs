@@ -148,6 +148,7 @@ pub struct Batcher {
     /// The last batch ended inside a revision, so another batch must complete it.
     is_mid_revision: bool,
     lists_changes: bool,
+    bytes_max: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -167,12 +168,26 @@ impl Batcher {
     pub fn resume(revision: Revision, offset: u64) -> Self {
         let skip = (offset > 0).then_some((revision, offset));
         let (queue, is_mid_revision) = (VecDeque::new(), offset > 0);
-        Batcher { queue, queued_bytes: 0, revision, index: 0, skip, is_mid_revision, lists_changes: false }
+        Batcher {
+            queue,
+            queued_bytes: 0,
+            revision,
+            index: 0,
+            skip,
+            is_mid_revision,
+            lists_changes: false,
+            bytes_max: None,
+        }
     }
 
     /// Sets whether each batch lists its changes for the undo log, and leaves room for that list in the transaction.
     pub fn list_changes(&mut self, is_enabled: bool) {
         self.lists_changes = is_enabled;
+    }
+
+    /// Sets a size limit that applies in addition to the one of [`Batcher::next`].
+    pub fn limit_bytes(&mut self, bytes_max: Option<usize>) {
+        self.bytes_max = bytes_max;
     }
 
     /// Queues one change in the primary's order; `None` for a change that is filtered but still moves the position.
@@ -246,7 +261,8 @@ impl Batcher {
     /// Takes the changes for the next transaction, if any are ready. `cost` returns the number of operations of a
     /// write, including ledger updates.
     pub fn next(&mut self, limits: BatchLimits, cost: impl Fn(&Write) -> usize) -> Option<Batch> {
-        let limits = BatchLimits { ops: limits.ops - usize::from(self.lists_changes), ..limits };
+        let bytes = self.bytes_max.map_or(limits.bytes, |bytes_max| bytes_max.min(limits.bytes));
+        let limits = BatchLimits { ops: limits.ops - usize::from(self.lists_changes), bytes };
         let (taken, whole) = self.count_fitting_changes(limits, &cost);
         let count = match (whole, taken) {
             (0, 0) => return None,

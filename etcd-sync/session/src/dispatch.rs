@@ -246,6 +246,11 @@ impl Session {
         self.shared.ctx.config.undo_log = is_enabled;
     }
 
+    /// Limits the following batches of the primary's changes, in addition to [`SessionConfig::limits`].
+    pub fn limit_batch_bytes(&mut self, bytes_max: Option<usize>) {
+        self.shared.feed.batcher.limit_bytes(bytes_max);
+    }
+
     pub fn scope(&self) -> &Scope {
         &self.shared.ctx.scope
     }

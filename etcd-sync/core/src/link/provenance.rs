@@ -36,7 +36,7 @@ pub struct OriginLookup {
     pub mod_revision: Revision,
     /// Revisions still to check, the next one last.
     pub revisions: Vec<Revision>,
-    /// One of the checked revisions was compacted.
+    /// The revision of the creation or of the last change was compacted.
     pub compacted: bool,
     /// The revision at which to read the next earlier version, once `revisions` is empty. An earlier session may have
     /// overwritten the key between its creation and its last change.

@@ -140,6 +140,11 @@ impl StateKeys {
         [&self.edited_prefix[..], key].concat().into()
     }
 
+    /// The inverse of [`Self::edited_entry`], or `None` for any other key.
+    pub fn edited_key(&self, entry: &Bytes) -> Option<Bytes> {
+        entry.starts_with(&self.edited_prefix).then(|| entry.slice(self.edited_prefix.len()..))
+    }
+
     pub fn saved_entry(&self, key: &[u8]) -> Bytes {
         [&self.saved_prefix[..], key].concat().into()
     }

@@ -98,7 +98,6 @@ impl Writer {
             if is_due {
                 due = Instant::now() + INTERVAL;
                 self.check_limits(&mut log).await?;
-                self.feed.set_space_low(log.space.is_low);
             }
             if let Some(reason) = self.feed.take_gap() {
                 self.interrupt(&mut log, reason);
@@ -108,6 +107,8 @@ impl Writer {
             }
             let is_ready = is_due || self.feed.unwritten_bytes() >= SEGMENT_BYTES;
             self.store(&mut log, is_ready).await?;
+            // Manifests stop only once the stored log has ended, because a commit without one can go unnoticed.
+            self.feed.set_space_low(log.space.is_low);
             self.health.set_rewind(Some(Reach::new(&log.retention.head, None, now_ms())));
             let _ = timeout_at(due, self.feed.changed.notified()).await;
             if self.feed.is_rewinding() && self.is_rewinding().await? {
@@ -249,7 +250,7 @@ impl Writer {
         {
             warn!("{warning}");
         }
-        self.quota.count(segment.as_ref().map_or(0, |segment| segment.info.bytes as i64));
+        self.quota.add_growth(segment.as_ref().map_or(0, |segment| segment.info.bytes as i64));
         let (txn, changed) =
             (Txn { compares: self.guard(), ..Txn::default() }, "the role, the leader or the log has changed");
         let written = undo_log::commit(&self.standby, &log.keys, (head, log.stored.revision), segment.as_ref(), txn);

@@ -22,10 +22,10 @@ impl StandbyState {
     pub(crate) fn on_deletions_recorded(&mut self, ctx: &Context, ops: &[Op], revision: Revision) {
         for op in ops {
             if let Op::Put { key: entry, value, .. } = op
-                && let Some(key) = entry.strip_prefix(&ctx.fence.keys.edited_prefix[..])
+                && let Some(key) = ctx.fence.keys.edited_key(entry)
                 && let Some(damage) = Damage::decode(value)
             {
-                let (key, damaged) = (entry.slice_ref(key), Damaged::without_cached_values(damage, State::Deleted));
+                let damaged = Damaged::without_cached_values(damage, State::Deleted);
                 self.repairs.insert(&key, Damaged { changed_at: revision, ..damaged });
                 self.edited.add_written(key, revision);
             }

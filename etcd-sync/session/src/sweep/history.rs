@@ -46,7 +46,7 @@ impl Sweeping {
                     self.on_synchronized(shared, lookup);
                     continue;
                 }
-                // A key that another client has both created and changed last is local without its earlier versions.
+                // A compacted earlier version does not make the origin unknown, because most such keys are local.
                 (HistoryRead::Marks(_), _) => lookup.compacted |= result.is_err() && lookup.earlier_versions == 0,
                 (HistoryRead::Version(..), Some(&revision)) => {
                     shared.standby.origins.revision_bounds.add_earlier_version(&mut lookup, revision);

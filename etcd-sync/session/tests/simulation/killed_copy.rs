@@ -26,14 +26,14 @@ fn restarted_copy_recognizes_keys_written_before_the_crash() {
     let assert_coverage = |counts: &Counts| {
         counts.assert_reached(&["first sync killed", "resync killed", "response lost", "copy deleted", "local key"]);
     };
-    seeds::run("a_killed_copy_recognizes", own_keys, assert_coverage);
+    seeds::run("restarted_copy_recognizes", own_keys, assert_coverage);
 }
 
 #[test]
 fn killed_first_sync_never_overwrites_without_backup_or_approval() {
     let assert_coverage =
         |counts: &Counts| counts.assert_reached(&["first sync killed", "saved", "paused", "paused midway"]);
-    seeds::run("a_killed_first_sync_replaces", overwrites, assert_coverage);
+    seeds::run("killed_first_sync_never", overwrites, assert_coverage);
 }
 
 fn own_keys(seed: u64) -> Counts {

@@ -276,10 +276,10 @@ impl Follower {
             update(&key, MetadataUpdate::Local(now.is_some_and(|entry| entry.value != UNKNOWN_ORIGIN)));
         } else if let Some(key) = keys.waiting_key(key) {
             update(&key, MetadataUpdate::Waiting(now.is_some()));
-        } else if let Some(key) = key.strip_prefix(&keys.edited_prefix[..]) {
+        } else if let Some(key) = keys.edited_key(key) {
             // An empty entry means that only the status differs.
             if now.into_iter().chain(previous).any(|entry| !entry.value.is_empty()) {
-                update(key, MetadataUpdate::Edited);
+                update(&key, MetadataUpdate::Edited);
             }
         } else if now
             .filter(counts)

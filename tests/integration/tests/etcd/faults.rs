@@ -147,6 +147,8 @@ async fn quota_reserve_holds_during_a_backlog_of_large_edits() -> Result<()> {
     for edit in 0..200 {
         link.primary.put(key, vec![edit; 100 * KIB]).await?;
     }
+    // These keys exceed the quota even if the edits are merged after the undo log has given way.
+    load(&link.primary.client(), filler_items("/registry/configmaps/team-a/big-", 16), 1).await?;
     let daemon = link.daemon(&[])?;
     let line = daemon.wait_line("paused: ", WAIT_TIMEOUT).await?;
     ensure!(line.contains("reason=\"quota_reserve\""), "{line}");
