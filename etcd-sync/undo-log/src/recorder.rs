@@ -40,7 +40,6 @@ struct Parsed {
     is_own: bool,
     /// By the keys of the objects, in the order of the events.
     objects: Vec<(Bytes, Place, Write)>,
-    listed_as_local: Vec<Bytes>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -108,6 +107,34 @@ impl Recorder {
         Ok(true)
     }
 
+    /// The standby's revision up to which the ledger of local keys was complete at the last checkpoint. The ledger lags, so pass a
+    /// new recorder the revisions from there to its start through [`Recorder::track_local`].
+    pub fn ledger_revision(&self) -> Revision {
+        self.checkpoint.seen.min(self.seen)
+    }
+
+    /// Updates the local keys for a revision, without recording it.
+    pub fn track_local(&mut self, StandbyRevision { events, .. }: &StandbyRevision) {
+        let is_own = events.iter().any(|(event, _)| self.keys.marks_own_revision(event.key()));
+        let mut listed = Vec::new();
+        for (event, previous) in events {
+            match event {
+                _ if !self.scope.in_scope(event.key()) => {
+                    listed.extend(self.keys.local_key(event.key()).filter(|_| matches!(event, Event::Put(_))));
+                }
+                // A key with a lease is never a copy.
+                Event::Put(kv) if !is_own => {
+                    if kv.create_revision == kv.mod_revision || previous.as_ref().is_some_and(|kv| kv.lease != 0) {
+                        listed.push(kv.key.clone());
+                    }
+                }
+                _ => _ = self.local.remove(event.key()),
+            }
+        }
+        // The keys are copied, because a slice would keep the whole response in memory.
+        self.local.extend(listed.iter().map(|key| Bytes::copy_from_slice(key)));
+    }
+
     fn record(&mut self, revision: &StandbyRevision) -> Result<(), GapReason> {
         let parsed = self.parse(&revision.events)?;
         let mut commit = Commit::default();
@@ -120,15 +147,7 @@ impl Recorder {
             (None, _) if parsed.is_own => {}
             _ => commit.entries = parsed.objects.iter().filter_map(|object| self.other(object, &parsed)).collect(),
         }
-        for (key, _, write) in parsed.objects.iter().filter(|(_, place, _)| *place == Place::Live) {
-            if parsed.is_own || !write.is_put {
-                self.local.remove(key);
-            } else if write.previous.is_none() {
-                // The key is copied, because a slice would keep the whole response in memory.
-                self.local.insert(Bytes::copy_from_slice(key));
-            }
-        }
-        self.local.extend(parsed.listed_as_local);
+        self.track_local(revision);
         if let Some(checkpoint) = parsed.checkpoint {
             self.checkpoint = checkpoint;
         }
@@ -175,8 +194,6 @@ impl Recorder {
             parsed.manifest = Manifest::from_bytes(kv.value.clone());
         } else if kv.key == self.keys.primary_contact {
             self.contact = serde_json::from_slice(&kv.value).ok();
-        } else if let Some(key) = self.keys.local_key(&kv.key) {
-            parsed.listed_as_local.push(Bytes::copy_from_slice(&key));
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_planner::rewind::standby::{Facts, Plan, Stored};
-use etcd_sync_undo_log::{Assembler, GapReason, Moment, Recorder, UndoLog};
+use etcd_sync_undo_log::{Assembler, GapReason, Moment, Recorder, StandbyRevision, UndoLog};
 
 use crate::model::Model;
 use crate::world::{Counts, World};
@@ -18,7 +18,7 @@ use crate::world::{Counts, World};
 pub struct Recording {
     recorder: Recorder,
     log: UndoLog,
-    /// The keys that were damaged, or local but not in the ledger yet, when the log began.
+    /// The keys that were damaged when the log began, and the local keys that a recorder could not know.
     unknown_before: BTreeSet<Bytes>,
 }
 
@@ -59,6 +59,7 @@ impl World {
             if self.random.below(3) == 0 {
                 self.counts.hit("undo log continued");
                 recording.recorder = self.new_recorder(recording.recorder.checkpoint().clone());
+                recording.unknown_before.extend(self.forgotten_local_keys(&recording.recorder));
             }
         }
         self.recording = Some(recording);
@@ -69,26 +70,42 @@ impl World {
         let (earliest, latest) = (Moment::of(&checkpoint), checkpoint.applied());
         let log = UndoLog { earliest, latest, complete_ms: 0, segments: Vec::new() };
         let recorder = self.new_recorder(checkpoint);
-        let unlisted = self.local.iter().filter(|key| !recorder.is_local(key));
-        let unknown_before = self.lost.iter().chain(&self.edited).chain(unlisted).cloned().collect();
+        let damaged = self.lost.iter().chain(&self.edited).cloned();
+        let unknown_before = damaged.chain(self.forgotten_local_keys(&recorder)).collect();
         Some(Recording { recorder, log, unknown_before })
     }
 
-    /// A recorder that has only the stored state, like a new leader's.
+    /// The local keys that a new recorder cannot know, because their creation was compacted before the ledger listed them.
+    fn forgotten_local_keys(&self, recorder: &Recorder) -> Vec<Bytes> {
+        let is_compacted = recorder.ledger_revision() < self.standby.compacted;
+        self.local.iter().filter(|key| is_compacted && !recorder.is_local(key)).cloned().collect()
+    }
+
+    /// A recorder that has only the stored state and the standby's history, like a new leader's.
     fn new_recorder(&self, checkpoint: Checkpoint) -> Recorder {
         let keys = &self.daemons[0].keys;
         let local = entries(&self.standby, &keys.local_prefix).into_keys();
-        Recorder::new(Arc::clone(&self.scope), keys, self.standby.revision, checkpoint, None, local)
+        let mut recorder = Recorder::new(Arc::clone(&self.scope), keys, self.standby.revision, checkpoint, None, local);
+        if recorder.ledger_revision() >= self.standby.compacted {
+            self.revisions_after(recorder.ledger_revision()).iter().for_each(|revision| recorder.track_local(revision));
+        }
+        recorder
     }
 
     fn record(&self, recorder: &mut Recorder) -> Result<(), GapReason> {
-        let mut assembler = Assembler::new(recorder.seen() + 1);
-        while let Some((_, events)) = self.standby.next_change(recorder.seen() + 1, &KeyRange::prefix(b"/")) {
-            for revision in assembler.on_events(&events, &self.standby.previous(&events), true) {
-                assert!(recorder.observe(&revision)?);
-            }
+        for revision in self.revisions_after(recorder.seen()) {
+            assert!(recorder.observe(&revision)?);
         }
         Ok(())
+    }
+
+    fn revisions_after(&self, mut after: Revision) -> Vec<StandbyRevision> {
+        let (mut assembler, mut revisions) = (Assembler::new(after + 1), Vec::new());
+        while let Some((revision, events)) = self.standby.next_change(after + 1, &KeyRange::prefix(b"/")) {
+            revisions.extend(assembler.on_events(&events, &self.standby.previous(&events), true));
+            after = revision;
+        }
+        revisions
     }
 
     fn check_rewind(&mut self, Recording { recorder, log, unknown_before }: &Recording) {

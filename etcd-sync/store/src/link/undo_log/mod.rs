@@ -1,6 +1,7 @@
 //! Reads and writes the undo log in the standby.
 
 mod foreign;
+mod history;
 mod read;
 mod write;
 
@@ -12,7 +13,8 @@ use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_undo_log::{Damaged, Head, LogKeys, Reach};
 
 pub use self::foreign::{ForeignChanges, ForeignWatch};
-pub use self::read::{LoadedLog, LogPart, is_compacted, load, reach, recorder_at};
+pub use self::history::recorder_at;
+pub use self::read::{LoadedLog, LogPart, is_compacted, load, reach};
 pub use self::write::{NewSegment, clear, commit, delete_keys};
 
 /// Segment keys read at once.

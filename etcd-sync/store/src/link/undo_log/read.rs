@@ -4,24 +4,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use common_etcd::{Error, Etcd, WatchError, WatchMessage};
+use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::{KeyRange, Revision};
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_undo_log::{Assembler, Damaged, GapReason, Head, LogKeys, Moment, Reach, Recorder, UndoLog};
+use etcd_sync_undo_log::{Damaged, GapReason, Head, LogKeys, Moment, Reach, Recorder, UndoLog};
 use futures_util::TryStreamExt;
 
-use super::{KEYS_PAGE, LogError, StoredHead, read_head, segment_keys};
+use super::history::{is_recordable, record_since};
+use super::{LogError, StoredHead, read_head, segment_keys};
 use crate::link::record::Record;
 
 /// How long to wait for a running leader to write the changes that it has in memory. It does so every five seconds.
 const LEADER_WAIT: Duration = Duration::from_secs(8);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
-
-/// The uncompressed size at which the entries from the history are compressed.
-const SEGMENT_BYTES: usize = 4 << 20;
 
 /// The undo log up to a revision of the standby.
 pub struct LoadedLog {
@@ -118,76 +116,6 @@ async fn read_segments(
     Ok(values)
 }
 
-/// Records the standby's history after revision `after`, up to `until`. Returns the recorder and the compressed segments,
-/// or the reason why that history cannot be recorded.
-async fn record_since(
-    standby: &Etcd,
-    keys: &StateKeys,
-    scope: &Arc<Scope>,
-    after: Revision,
-    until: Revision,
-) -> Result<Result<(Recorder, Vec<Bytes>), GapReason>, LogError> {
-    let mut recorder = match recorder_at(standby, keys, scope, after).await? {
-        Ok(recorder) if after < until => recorder,
-        recorder => return Ok(recorder.map(|recorder| (recorder, Vec::new()))),
-    };
-    let mut watch = standby.watch_ranges_with_previous(&scope.standby_ranges(), after + 1).await?;
-    let (mut assembler, mut segments, mut reached) = (Assembler::new(after + 1), Vec::new(), after);
-    while reached < until {
-        let revisions = match watch.next().await {
-            Ok(WatchMessage::Events { events, previous, complete }) => {
-                assembler.on_events(&events, &previous, complete)
-            }
-            Ok(WatchMessage::Progress { revision }) => vec![assembler.on_progress(revision)],
-            Err(WatchError::Compacted { .. }) => return Ok(Err(GapReason::Compaction)),
-            Err(error) => return Err(error.into()),
-        };
-        reached = revisions.last().map_or(reached, |last| last.revision);
-        for revision in revisions.iter().filter(|revision| revision.revision <= until) {
-            if let Err(reason) = recorder.observe(revision) {
-                return Ok(Err(reason));
-            }
-        }
-        let bytes = recorder.unwritten_bytes();
-        if bytes >= SEGMENT_BYTES || (reached >= until && bytes > 0) {
-            segments.push(recorder.take_segment().0.compress());
-        }
-    }
-    Ok(Ok((recorder, segments)))
-}
-
-/// Creates a recorder that continues after a revision of the standby, or returns the reason why none can.
-pub async fn recorder_at(
-    standby: &Etcd,
-    keys: &StateKeys,
-    scope: &Arc<Scope>,
-    revision: Revision,
-) -> Result<Result<Recorder, GapReason>, LogError> {
-    let value = async |key: &Bytes| {
-        Ok::<_, Error>(
-            standby.read(ReadRange::single(key.clone(), false, revision)).await?.kvs.pop().map(|kv| kv.value),
-        )
-    };
-    let local = async {
-        let range = KeyRange::prefix(&keys.local_prefix);
-        let mut pages = standby.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision });
-        let mut local = Vec::new();
-        while let Some(page) = pages.next().await? {
-            local.extend(page.kvs.iter().map(|kv| Bytes::copy_from_slice(&kv.key[keys.local_prefix.len()..])));
-        }
-        Ok(local)
-    };
-    let (checkpoint, contact, local) =
-        match tokio::try_join!(value(&keys.checkpoint), value(&keys.primary_contact), local) {
-            Err(Error::Compacted { .. }) => return Ok(Err(GapReason::Compaction)),
-            read => read?,
-        };
-    let checkpoint = checkpoint.map(|value| Checkpoint::decode(&value)).transpose()?;
-    let Some(checkpoint) = checkpoint.filter(is_recordable) else { return Ok(Err(GapReason::Copy)) };
-    let contact = contact.and_then(|value| serde_json::from_slice(&value).ok());
-    Ok(Ok(Recorder::new(Arc::clone(scope), keys, revision, checkpoint, contact, local)))
-}
-
 /// Finds the earliest moment that can be reached, without reading the segments.
 pub async fn reach(standby: &Etcd, keys: &StateKeys, record: &Record) -> Result<Reach, LogError> {
     let checkpoint = record.checkpoint().ok().flatten();
@@ -210,8 +138,4 @@ pub async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: Revision) 
         Err(Error::Compacted { .. }) => Ok(true),
         read => read.map(|_| false),
     }
-}
-
-fn is_recordable(checkpoint: &Checkpoint) -> bool {
-    checkpoint.phase == Phase::Streaming || checkpoint.is_rewinding()
 }

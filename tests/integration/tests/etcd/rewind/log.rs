@@ -1,15 +1,19 @@
 //! The undo log's limits and gaps, and which links have one.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::scope::{Scope, ScopeConfig};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::data::Random;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::delete_all;
 use etcd_sync_harness::load::load;
+use etcd_sync_store::Side;
+use etcd_sync_store::link::undo_log::recorder_at;
 
 use super::*;
 
@@ -226,5 +230,28 @@ async fn log_gives_way_before_replication_pauses_for_space() -> Result<()> {
     link.await_caught_up(WAIT_TIMEOUT).await?;
     let output = rewind(&link, "restore", &[&to, "--yes"]).await?;
     ensure!(output.code == Some(0) && output.contains_text("1 restored"), "{output:?}");
+    Ok(())
+}
+
+/// A command or a new leader continues the log at a revision that the ledger of local keys does not cover yet.
+#[tokio::test]
+async fn recorder_knows_local_keys_that_the_ledger_does_not_list_yet() -> Result<()> {
+    let keys = config_maps("shop", 2);
+    let (copy, local) = (&keys[0], &keys[1]);
+    let (link, daemon) = start_link(&keys[..1], &[]).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    link.standby.put(local, object(local, "local")).await?;
+    link.standby.put(copy, object(copy, "edited")).await?;
+    let revision = link.standby.put(local, object(local, "edited")).await?;
+
+    let (standby, scope) = (link.standby.store(Side::Standby)?, Arc::new(Scope::new(&ScopeConfig::default())?));
+    let are_local = async || -> Result<[bool; 2]> {
+        let recorder = recorder_at(&standby, &link.keys, &scope, revision).await?.ok().context("no recorder")?;
+        Ok([copy, local].map(|key| recorder.is_local(key.as_bytes())))
+    };
+    assert_eq!(are_local().await?, [false, true]);
+    // The log continues without that history.
+    link.standby.compact(revision).await?;
+    assert_eq!(are_local().await?, [false, false]);
     Ok(())
 }

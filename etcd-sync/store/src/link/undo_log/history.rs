@@ -1,0 +1,126 @@
+//! Records the standby's history from a past revision.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use common_etcd::{Error, Etcd, WatchError, WatchMessage};
+use etcd_sync_core::etcd::kv::{KeyRange, Revision};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::scope::Scope;
+use etcd_sync_undo_log::{Assembler, GapReason, Recorder};
+
+use super::{KEYS_PAGE, LogError};
+
+/// The uncompressed size at which the entries from the history are compressed.
+const SEGMENT_BYTES: usize = 4 << 20;
+
+/// Creates a recorder that continues after a revision of the standby, or returns the reason why none can.
+pub async fn recorder_at(
+    standby: &Etcd,
+    keys: &StateKeys,
+    scope: &Arc<Scope>,
+    revision: Revision,
+) -> Result<Result<Recorder, GapReason>, LogError> {
+    Ok(record_since(standby, keys, scope, revision, revision).await?.map(|(recorder, _)| recorder))
+}
+
+/// Records the standby's history after revision `after`, up to `until`. Returns the recorder and the compressed segments,
+/// or the reason why that history cannot be recorded.
+pub(super) async fn record_since(
+    standby: &Etcd,
+    keys: &StateKeys,
+    scope: &Arc<Scope>,
+    after: Revision,
+    until: Revision,
+) -> Result<Result<(Recorder, Vec<Bytes>), GapReason>, LogError> {
+    let record = async |watch_after: fn(&Recorder) -> Revision| {
+        let mut recorder = match read_state(standby, keys, scope, after).await? {
+            Ok(recorder) => recorder,
+            Err(reason) => return Ok(Err(reason)),
+        };
+        let after = watch_after(&recorder);
+        Ok(watch(standby, scope, &mut recorder, after, until).await?.map(|segments| (recorder, segments)))
+    };
+    match record(Recorder::ledger_revision).await {
+        // Without the history before `after`, only the ledger shows which keys are local.
+        Ok(Err(GapReason::Compaction)) | Err(LogError::Watch(WatchError::Client(Error::MessageTooLarge { .. }))) => {
+            record(Recorder::seen).await
+        }
+        recorded => recorded,
+    }
+}
+
+/// Passes the revisions after `after`, up to `until`, to the recorder. Returns the compressed segments.
+async fn watch(
+    standby: &Etcd,
+    scope: &Scope,
+    recorder: &mut Recorder,
+    after: Revision,
+    until: Revision,
+) -> Result<Result<Vec<Bytes>, GapReason>, LogError> {
+    if after >= until {
+        return Ok(Ok(Vec::new()));
+    }
+    let mut watch = standby.watch_ranges_with_previous(&scope.standby_ranges(), after + 1).await?;
+    let (mut assembler, mut segments, mut reached) = (Assembler::new(after + 1), Vec::new(), after);
+    while reached < until {
+        let revisions = match watch.next().await {
+            Ok(WatchMessage::Events { events, previous, complete }) => {
+                assembler.on_events(&events, &previous, complete)
+            }
+            Ok(WatchMessage::Progress { revision }) => vec![assembler.on_progress(revision)],
+            Err(WatchError::Compacted { .. }) => return Ok(Err(GapReason::Compaction)),
+            Err(error) => return Err(error.into()),
+        };
+        reached = revisions.last().map_or(reached, |last| last.revision);
+        for revision in revisions.iter().filter(|revision| revision.revision <= until) {
+            if revision.revision <= recorder.seen() {
+                recorder.track_local(revision);
+            } else if let Err(reason) = recorder.observe(revision) {
+                return Ok(Err(reason));
+            }
+        }
+        let bytes = recorder.unwritten_bytes();
+        if bytes >= SEGMENT_BYTES || (reached >= until && bytes > 0) {
+            segments.push(recorder.take_segment().0.compress());
+        }
+    }
+    Ok(Ok(segments))
+}
+
+/// Creates a recorder from the link's stored state at a revision.
+async fn read_state(
+    standby: &Etcd,
+    keys: &StateKeys,
+    scope: &Arc<Scope>,
+    revision: Revision,
+) -> Result<Result<Recorder, GapReason>, LogError> {
+    let value = async |key: &Bytes| {
+        Ok::<_, Error>(
+            standby.read(ReadRange::single(key.clone(), false, revision)).await?.kvs.pop().map(|kv| kv.value),
+        )
+    };
+    let local = async {
+        let range = KeyRange::prefix(&keys.local_prefix);
+        let mut pages = standby.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision });
+        let mut local = Vec::new();
+        while let Some(page) = pages.next().await? {
+            local.extend(page.kvs.iter().map(|kv| Bytes::copy_from_slice(&kv.key[keys.local_prefix.len()..])));
+        }
+        Ok(local)
+    };
+    let (checkpoint, contact, local) =
+        match tokio::try_join!(value(&keys.checkpoint), value(&keys.primary_contact), local) {
+            Err(Error::Compacted { .. }) => return Ok(Err(GapReason::Compaction)),
+            read => read?,
+        };
+    let checkpoint = checkpoint.map(|value| Checkpoint::decode(&value)).transpose()?;
+    let Some(checkpoint) = checkpoint.filter(is_recordable) else { return Ok(Err(GapReason::Copy)) };
+    let contact = contact.and_then(|value| serde_json::from_slice(&value).ok());
+    Ok(Ok(Recorder::new(Arc::clone(scope), keys, revision, checkpoint, contact, local)))
+}
+
+pub(super) fn is_recordable(checkpoint: &Checkpoint) -> bool {
+    checkpoint.phase == Phase::Streaming || checkpoint.is_rewinding()
+}
