@@ -83,8 +83,10 @@ impl DeletionRepair {
                     continue;
                 }
                 // An intact owner may differ only because it lags. Suspecting it would make its undo log entry uncertain.
-                let is_suspect =
-                    self.lost.remove(&key).is_some() || damaged.is_some() || repair.standby.ledger.contains(&key);
+                // So may a new key that an audit missed just before this session wrote it.
+                let was_lost =
+                    self.lost.remove(&key).is_some() && !repair.standby.origins.own.contains(standby.mod_revision);
+                let is_suspect = was_lost || damaged.is_some() || repair.standby.ledger.contains(&key);
                 // The standby has the primary's object. It may be listed as local if an abandoned transaction wrote it.
                 // Remove it from the ledger only if the primary's value is already applied, because only that proves
                 // that the synchronizer wrote it.

@@ -90,3 +90,17 @@ fn untracked_standby_job_is_deleted_before_same_name_primary_job_is_copied() {
 fn delayed_repair_of_a_deleted_key_is_not_flagged_as_a_duplicate_write() {
     World::new(2_053_682).run();
 }
+
+/// A new recorder starts between the creation of a local key and its next edit, before the ledger lists that key.
+#[test]
+fn rewind_leaves_a_new_local_key_alone_after_the_log_is_continued() {
+    for seed in [1_760, 4_089] {
+        rewind::run(seed);
+    }
+}
+
+/// An audit reads the standby just before a new key is written.
+#[test]
+fn new_key_that_an_audit_missed_is_not_uncertain_in_a_rewind() {
+    rewind::run(6_179);
+}
