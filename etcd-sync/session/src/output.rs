@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::provenance::HistoryRead;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::STATE_ROOT;
 use etcd_sync_core::walk::ReadTicket;
@@ -15,7 +16,6 @@ use super::repair_log::RepairLog;
 use super::{Effect, Note, RequestId, Stats};
 use crate::batch::Write;
 use crate::brake::Query;
-use crate::sweep::HistoryRead;
 
 /// Queued effects, pending reads and counters.
 #[derive(Debug, Default)]

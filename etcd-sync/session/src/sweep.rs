@@ -12,12 +12,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Page};
-use etcd_sync_core::link::provenance::{Origin, OriginLookup};
+use etcd_sync_core::link::provenance::{HistoryRead, Origin, OriginLookup};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, ReadTicket, Walk, WalkOptions, join};
 
-pub(super) use self::history::HistoryRead;
 use self::history::read_history;
 use self::live::LiveKeys;
 use super::classify::{Change, decide, is_key_in_scope, take_page};

@@ -45,6 +45,15 @@ pub struct OriginLookup {
     pub earlier_versions: u32,
 }
 
+/// A read of the standby at a past revision, for an [`OriginLookup`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HistoryRead {
+    /// The marker keys, which show whether the synchronizer wrote that revision.
+    Marks(Revision),
+    /// One key, whose `mod_revision` is the next revision to check.
+    Version(Bytes, Revision),
+}
+
 /// Revisions of the standby that delimit the periods in which the link could have written a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OriginBounds {

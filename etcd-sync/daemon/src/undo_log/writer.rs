@@ -211,7 +211,9 @@ impl Writer {
         let wanted = wanted.filter(|start| log.stored.head.span.is_none_or(|span| *start > span.cursor));
         let newest = self.standby.identity().await?.revision;
         for start in wanted.into_iter().chain([newest]) {
-            if let Ok(recorder) = undo_log::recorder_at(&self.standby, &self.fence.keys, &self.scope, start).await? {
+            let found = undo_log::recorder_at(&self.standby, &self.fence.keys, &self.scope, start).await;
+            // After an error, the next attempt must not skip the changes since this revision.
+            if let Ok(recorder) = found.inspect_err(|_| self.feed.begin_at(start))? {
                 let earliest = Moment::of(recorder.checkpoint());
                 info!(revision = earliest.revision, "the undo log records the changes after this revision");
                 log.retention.begin(earliest, start);

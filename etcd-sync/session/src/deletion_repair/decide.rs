@@ -82,8 +82,8 @@ impl DeletionRepair {
                     // Another client has changed the key since the read, so it still needs its repair.
                     continue;
                 }
-                // An intact owner may differ only because it lags. Suspecting it would make its undo log entry uncertain.
-                // So may a new key that an audit missed just before this session wrote it.
+                // An intact owner, or a new key that an audit missed just before this session wrote it, may differ only
+                // because it lags. Suspecting it would make its undo log entry uncertain.
                 let was_lost =
                     self.lost.remove(&key).is_some() && !repair.standby.origins.own.contains(standby.mod_revision);
                 let is_suspect = was_lost || damaged.is_some() || repair.standby.ledger.contains(&key);

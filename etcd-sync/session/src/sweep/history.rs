@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision, successor};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
-use etcd_sync_core::link::provenance::{OriginLookup, is_own_revision};
+use etcd_sync_core::link::provenance::{HistoryRead, OriginLookup, is_own_revision};
 use etcd_sync_core::link::side::Side;
 
 use super::Sweeping;
@@ -11,15 +11,6 @@ use crate::context::Context;
 use crate::output::{Output, ReadFor};
 use crate::shared::Shared;
 use crate::{Note, ReadFailure};
-
-/// A read of the standby at a past revision.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum HistoryRead {
-    /// The marker keys, which show whether the synchronizer wrote that revision.
-    Marks(Revision),
-    /// One key, whose `mod_revision` is the next revision to check.
-    Version(Bytes, Revision),
-}
 
 impl Sweeping {
     /// Checks the synchronizer's recorded revisions first, which survive compaction. Otherwise queues a read of the

@@ -77,8 +77,10 @@ impl World {
 
     /// The local keys that a new recorder cannot know, because their creation was compacted before the ledger listed them.
     fn forgotten_local_keys(&self, recorder: &Recorder) -> Vec<Bytes> {
-        let is_compacted = recorder.ledger_revision() < self.standby.compacted;
-        self.local.iter().filter(|key| is_compacted && !recorder.is_local(key)).cloned().collect()
+        let compacted = recorder.ledger_revision() + 1..=self.standby.compacted;
+        let is_forgotten =
+            |key: &&Bytes| self.standby.get(key).is_some_and(|kv| compacted.contains(&kv.create_revision));
+        self.local.iter().filter(is_forgotten).cloned().collect()
     }
 
     /// A recorder that has only the stored state and the standby's history, like a new leader's.
@@ -86,9 +88,8 @@ impl World {
         let keys = &self.daemons[0].keys;
         let local = entries(&self.standby, &keys.local_prefix).into_keys();
         let mut recorder = Recorder::new(Arc::clone(&self.scope), keys, self.standby.revision, checkpoint, None, local);
-        if recorder.ledger_revision() >= self.standby.compacted {
-            self.revisions_after(recorder.ledger_revision()).iter().for_each(|revision| recorder.track_local(revision));
-        }
+        let revisions = self.revisions_after(recorder.ledger_revision().max(self.standby.compacted));
+        revisions.iter().for_each(|revision| recorder.track_local(revision));
         recorder
     }
 

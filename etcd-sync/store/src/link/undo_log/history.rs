@@ -15,6 +15,9 @@ use super::{KEYS_PAGE, LogError};
 /// The uncompressed size at which the entries from the history are compressed.
 const SEGMENT_BYTES: usize = 4 << 20;
 
+/// Maximum number of revisions that a new recorder reads to find local keys. The ledger is not updated during a pause.
+const LOCAL_HISTORY_MAX: Revision = 20_000;
+
 /// Creates a recorder that continues after a revision of the standby, or returns the reason why none can.
 pub async fn recorder_at(
     standby: &Etcd,
@@ -34,20 +37,22 @@ pub(super) async fn record_since(
     after: Revision,
     until: Revision,
 ) -> Result<Result<(Recorder, Vec<Bytes>), GapReason>, LogError> {
-    let record = async |watch_after: fn(&Recorder) -> Revision| {
+    let mut earliest = after - LOCAL_HISTORY_MAX;
+    loop {
         let mut recorder = match read_state(standby, keys, scope, after).await? {
             Ok(recorder) => recorder,
             Err(reason) => return Ok(Err(reason)),
         };
-        let after = watch_after(&recorder);
-        Ok(watch(standby, scope, &mut recorder, after, until).await?.map(|segments| (recorder, segments)))
-    };
-    match record(Recorder::ledger_revision).await {
-        // Without the history before `after`, only the ledger shows which keys are local.
-        Ok(Err(GapReason::Compaction)) | Err(LogError::Watch(WatchError::Client(Error::MessageTooLarge { .. }))) => {
-            record(Recorder::seen).await
-        }
-        recorded => recorded,
+        // The history up to `after` only completes the local keys, so any part of it may be skipped.
+        let watch_after = recorder.ledger_revision().max(earliest);
+        earliest = match watch(standby, scope, &mut recorder, watch_after, until).await {
+            Err(WatchError::Compacted { compact_revision, .. }) if watch_after < after => {
+                compact_revision.clamp(watch_after + 1, after)
+            }
+            Err(WatchError::Client(Error::MessageTooLarge { .. })) if watch_after < after => after,
+            Err(WatchError::Compacted { .. }) => return Ok(Err(GapReason::Compaction)),
+            recorded => return Ok(recorded?.map(|segments| (recorder, segments))),
+        };
     }
 }
 
@@ -58,20 +63,16 @@ async fn watch(
     recorder: &mut Recorder,
     after: Revision,
     until: Revision,
-) -> Result<Result<Vec<Bytes>, GapReason>, LogError> {
+) -> Result<Result<Vec<Bytes>, GapReason>, WatchError> {
     if after >= until {
         return Ok(Ok(Vec::new()));
     }
     let mut watch = standby.watch_ranges_with_previous(&scope.standby_ranges(), after + 1).await?;
     let (mut assembler, mut segments, mut reached) = (Assembler::new(after + 1), Vec::new(), after);
     while reached < until {
-        let revisions = match watch.next().await {
-            Ok(WatchMessage::Events { events, previous, complete }) => {
-                assembler.on_events(&events, &previous, complete)
-            }
-            Ok(WatchMessage::Progress { revision }) => vec![assembler.on_progress(revision)],
-            Err(WatchError::Compacted { .. }) => return Ok(Err(GapReason::Compaction)),
-            Err(error) => return Err(error.into()),
+        let revisions = match watch.next().await? {
+            WatchMessage::Events { events, previous, complete } => assembler.on_events(&events, &previous, complete),
+            WatchMessage::Progress { revision } => vec![assembler.on_progress(revision)],
         };
         reached = revisions.last().map_or(reached, |last| last.revision);
         for revision in revisions.iter().filter(|revision| revision.revision <= until) {

@@ -240,6 +240,8 @@ async fn recorder_knows_local_keys_that_the_ledger_does_not_list_yet() -> Result
     let (copy, local) = (&keys[0], &keys[1]);
     let (link, daemon) = start_link(&keys[..1], &[]).await?;
     daemon.terminate(WAIT_TIMEOUT).await?;
+    link.standby.put("/other/first", "").await?;
+    let before = link.standby.put("/other/second", "").await?;
     link.standby.put(local, object(local, "local")).await?;
     link.standby.put(copy, object(copy, "edited")).await?;
     let revision = link.standby.put(local, object(local, "edited")).await?;
@@ -250,7 +252,9 @@ async fn recorder_knows_local_keys_that_the_ledger_does_not_list_yet() -> Result
         Ok([copy, local].map(|key| recorder.is_local(key.as_bytes())))
     };
     assert_eq!(are_local().await?, [false, true]);
-    // The log continues without that history.
+    link.standby.compact(before).await?;
+    assert_eq!(are_local().await?, [false, true]);
+    // The log continues without the creation too.
     link.standby.compact(revision).await?;
     assert_eq!(are_local().await?, [false, false]);
     Ok(())
