@@ -121,11 +121,10 @@ pub async fn check_namespace(args: &ReplicaArgs, local: &kube::Client) -> Result
 }
 
 /// Completes when this replica loses leadership. Never completes during a process shutdown.
-async fn wait_for_leadership_loss(mut term: Shutdown, mut shutdown: Shutdown) {
-    tokio::select! {
-        biased;
-        () = shutdown.requested() => pending().await,
-        () = term.requested() => {}
+async fn wait_for_leadership_loss(mut term: Shutdown, shutdown: Shutdown) {
+    term.requested().await;
+    if shutdown.is_requested() {
+        pending().await
     }
 }
 
@@ -177,4 +176,31 @@ fn election_settings(args: &ReplicaArgs) -> Result<Option<Settings>, Error> {
     let namespace = flags.leader_elect_resource_namespace.clone().unwrap_or_else(|| args.namespace());
     let settings = flags.timing.settings(&namespace, &flags.leader_elect_resource_name, identity("etcd-sync-catalog"));
     settings.map(Some).map_err(|error| Error(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    /// Without an election, the term and the shutdown are one signal, which another thread sends.
+    #[test]
+    fn shutdown_is_never_mistaken_for_a_lost_lease() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let _entered = runtime.enter();
+        let (process, mut context) = (Shutdown::on_signals().unwrap(), Context::from_waker(Waker::noop()));
+        for _ in 0..200 {
+            let (guard, shutdown) = process.child();
+            let mut loss = pin!(wait_for_leadership_loss(shutdown.clone(), shutdown));
+            let sender = std::thread::spawn(move || drop(guard));
+            while !sender.is_finished() {
+                assert!(loss.as_mut().poll(&mut context).is_pending());
+            }
+        }
+        let (guard, term) = process.child();
+        drop(guard);
+        assert!(pin!(wait_for_leadership_loss(term, process)).poll(&mut context).is_ready());
+    }
 }

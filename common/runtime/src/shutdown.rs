@@ -46,6 +46,12 @@ impl Shutdown {
         (ShutdownGuard(sender), Shutdown(receiver))
     }
 
+    /// Whether the shutdown is requested. A pending [`Shutdown::requested`] does not prove the opposite, because waiting
+    /// tasks are notified one after another.
+    pub fn is_requested(&self) -> bool {
+        *self.0.borrow()
+    }
+
     /// Waits until the shutdown is requested.
     pub async fn requested(&mut self) {
         // Ignoring the error is safe, because a sender is dropped only after it has requested the shutdown.
