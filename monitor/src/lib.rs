@@ -45,6 +45,7 @@ pub fn command_line() -> clap::Command {
 
 /// Runs until SIGTERM or SIGINT, or until a cluster's ID changes.
 async fn monitor(config: MonitorConfig) -> Result<ExitCode> {
+    common_runtime::logging::log_build();
     let stop = Shutdown::on_signals().context("cannot listen for signals")?;
     let (config, stop) = direction::apply_follow_roles(config, stop).await?;
     let pair = Pair::new(&config.shared)?;

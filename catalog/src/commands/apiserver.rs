@@ -26,6 +26,7 @@ pub struct Args {
 
 /// Runs the command.
 pub async fn run(mut args: Args, common: Common) -> Result<ExitCode> {
+    common_runtime::logging::log_build();
     let shutdown = Shutdown::on_signals()?;
     let gates = args.component.gates();
     args.server.forward.allow_proxy_requests = gates.allow_proxy_requests;

@@ -30,6 +30,7 @@ pub struct Args {
 
 /// Runs the command.
 pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
+    common_runtime::logging::log_build();
     install_recorder();
     let gates = args.component.gates();
     let local = args.component.local().await?.context("there is no local cluster outside a pod: set --kubeconfig")?;

@@ -20,6 +20,7 @@ pub struct Args {
 
 /// Runs the command.
 pub async fn run(args: Args) -> Result<ExitCode> {
+    common_runtime::logging::log_build();
     let local = args.component.local().await?.context("there is no local cluster outside a pod: set --kubeconfig")?;
     run_policies(args.replica, local, Shutdown::on_signals()?).await?;
     Ok(ExitCode::SUCCESS)

@@ -33,6 +33,7 @@ pub struct Args {
 
 /// Runs the command.
 pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
+    common_runtime::logging::log_build();
     let Args { pair, write, mut server, component, controller } = args;
     let shutdown = Shutdown::on_signals()?;
     let gates = component.gates();

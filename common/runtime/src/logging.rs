@@ -80,6 +80,16 @@ pub(crate) fn init(config: LogConfig, tracer: Option<SdkTracer>) {
     let _ = subscriber.with(spans).try_init();
 }
 
+/// Logs the version and the commit of a release build. Call it when a long-running command starts.
+///
+/// The Makefile sets the commit only for release builds, so that a new commit does not rebuild the tests.
+pub fn log_build() {
+    let commit = option_env!("BUILD_COMMIT");
+    if commit.is_some() || !cfg!(debug_assertions) {
+        tracing::info!(version = env!("CARGO_PKG_VERSION"), commit = commit.unwrap_or("unknown"), "starting");
+    }
+}
+
 fn subscriber<W>(config: LogConfig, color: bool, writer: W) -> impl Subscriber + for<'a> LookupSpan<'a> + Send + Sync
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,

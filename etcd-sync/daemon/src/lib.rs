@@ -138,6 +138,7 @@ enum TermEnd {
 
 /// Synchronizes until SIGTERM or SIGINT.
 pub async fn run(config: Config, run: RunConfig) -> Result<()> {
+    common_runtime::logging::log_build();
     let stop = Shutdown::on_signals().context("cannot listen for signals")?;
     // Read the API server settings before `--follow-roles` can swap the clusters, because the Lease must stay in this
     // pod's cluster.

@@ -60,6 +60,7 @@ pub struct RunArgs {
 
 /// Takes part in the election until a signal arrives. Only the leader contacts the parent.
 pub async fn run(args: RunArgs) -> Result<()> {
+    common_runtime::logging::log_build();
     args.parent.validate()?;
     args.link.validate()?;
     let gates = args.gates.gates();

@@ -48,6 +48,7 @@ pub struct RunArgs {
 
 /// Serves until a signal arrives. The controllers run only while this replica leads.
 pub async fn run(args: RunArgs, parent: Cluster) -> Result<()> {
+    common_runtime::logging::log_build();
     args.cluster_api.validate().await?;
     let namespace = &args.election.leader_elect_resource_namespace;
     let election = Election::new(parent.client(), args.election.settings(names::HUB_LEASE)?);
