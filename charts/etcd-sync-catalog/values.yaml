@@ -99,7 +99,7 @@ global:
   images:
     etcdSync:
       repository: etcd-sync
-      tag: 0.1.0
+      tag: 0.5.0
       digest: ""
   imagePullSecrets: []
 image:

@@ -124,7 +124,7 @@ global:
     etcdSync:
       # This image has the hub, the agent and Helm.
       repository: etcd-sync-fleet
-      tag: 0.1.0
+      tag: 0.5.0
       digest: ""
   imagePullSecrets: []
 image:

@@ -37,7 +37,7 @@ global:
       # Without the registry and the tag.
       repository: etcd-sync
       # The version of the workspace (Cargo.toml), as in Chart.yaml.
-      tag: 0.1.0
+      tag: 0.5.0
       # "sha256:…": replaces the tag.
       digest: ""
       # For the platform's packager: the image supports arm64 and comes from a third party.
@@ -122,7 +122,7 @@ bootstrap:
   enabled: true
   skipPreflight: false
   # If the key of etcd's CA exists only on the PRIMARY's control plane nodes, a short-lived pod signs the client certificate there.
-  # Set its image if those nodes cannot pull this cluster's image: "registry.example.com/etcd-sync:0.1.0". Empty: the same image.
+  # Set its image if those nodes cannot pull this cluster's image: "registry.example.com/etcd-sync:0.5.0". Empty: the same image.
   primaryImage: ""
 
 # Before the release is uninstalled, a Job checks for volumes that are waiting for the promotion (docs/concepts.md). If the primary is
