@@ -129,6 +129,8 @@ global:
   imagePullSecrets: []
 image:
   pullPolicy: IfNotPresent
+  # Do not set this. After `helm upgrade --reuse-values`, it shows that the tag is only the default of an earlier chart.
+  defaultTag: 0.5.0
 
 runAs: 65532
 tolerations:

@@ -34,7 +34,7 @@ global:
   images:
     # Contains etcd-sync, etcd-sync-monitor and etcd-sync-catalog.
     etcdSync:
-      # Without the registry and the tag.
+      # Without the registry and the tag. etcd-sync-core, which lacks the catalog, works too.
       repository: etcd-sync
       # The version of the workspace (Cargo.toml), as in Chart.yaml.
       tag: 0.5.0
@@ -48,6 +48,8 @@ global:
 
 image:
   pullPolicy: IfNotPresent
+  # Do not set this. After `helm upgrade --reuse-values`, it shows that the tag is only the default of an earlier chart.
+  defaultTag: 0.5.0
 
 # Name of the link, 1 to 40 lower-case letters, digits and dashes. Its state is stored in the standby's etcd below
 # /etcd-sync/<link>/. Use the same name in each installation, or everything is copied again.

@@ -33,7 +33,7 @@ spec:
         {{- include "etcd-sync.podSecurity" . | nindent 8 }}
       containers:
         - name: etcd-sync-catalog
-          image: {{ include "etcd-sync.image" . | quote }}
+          image: {{ include "etcd-sync.imageOtherThanCore" (dict "root" . "name" "etcd-sync") | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [/usr/local/bin/etcd-sync-catalog]
           args: [run]

@@ -103,7 +103,7 @@ spec:
         {{- include "etcd-sync.podSecurity" .root | nindent 8 }}
       containers:
         - name: {{ .app }}
-          image: {{ include "etcd-sync.image" .root | quote }}
+          image: {{ include "etcd-sync.imageOtherThanCore" (dict "root" .root "name" "etcd-sync-fleet") | quote }}
           imagePullPolicy: {{ .root.Values.image.pullPolicy }}
           command: [/usr/local/bin/{{ .app }}]
           {{- include "fleet.args" . | nindent 10 }}

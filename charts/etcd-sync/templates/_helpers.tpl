@@ -10,10 +10,33 @@ helm.sh/chart: {{ printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace 
 {{- end }}
 
 {{- define "etcd-sync.image" -}}
-{{- $image := .Values.global.images.etcdSync -}}
-{{- with .Values.global.registry.address }}{{ trimSuffix "/" . }}/{{ end -}}
-{{ $image.repository }}
-{{- if $image.digest }}@{{ $image.digest }}{{ else }}:{{ $image.tag }}{{ end }}
+{{- include "etcd-sync.imageReference" (dict "root" . "image" .Values.global.images.etcdSync) -}}
+{{- end }}
+
+{{/*
+The image for the catalog's and the fleet's charts, which may be given the synchronizer's values. etcd-sync-core lacks their programs,
+so the image .name beside it is used instead, by its tag.
+*/}}
+{{- define "etcd-sync.imageOtherThanCore" -}}
+{{- $image := .root.Values.global.images.etcdSync -}}
+{{- if hasSuffix "etcd-sync-core" $image.repository -}}
+{{- $repository := print (trimSuffix "etcd-sync-core" $image.repository) .name -}}
+{{- $image = dict "repository" $repository "tag" $image.tag -}}
+{{- end -}}
+{{- include "etcd-sync.imageReference" (dict "root" .root "image" $image) -}}
+{{- end }}
+
+{{/*
+The reference to .image, which has a repository, a tag and a digest.
+`helm upgrade --reuse-values` keeps the defaults of the previous chart, including its tag. Such a tag is replaced, or the pods would
+keep the old programs. The charts of 0.1.0 have no image.defaultTag.
+*/}}
+{{- define "etcd-sync.imageReference" -}}
+{{- $defaultTag := .root.Values.image.defaultTag | default "0.1.0" -}}
+{{- $tag := eq .image.tag $defaultTag | ternary .root.Chart.AppVersion .image.tag -}}
+{{- with .root.Values.global.registry.address }}{{ trimSuffix "/" . }}/{{ end -}}
+{{ .image.repository }}
+{{- if .image.digest }}@{{ .image.digest }}{{ else }}:{{ $tag }}{{ end }}
 {{- end }}
 
 {{- define "etcd-sync.pullSecrets" -}}

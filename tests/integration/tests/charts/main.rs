@@ -10,6 +10,7 @@ mod fixture;
 mod fleet;
 mod form;
 mod helm;
+mod images;
 mod install;
 mod jobs;
 mod live;

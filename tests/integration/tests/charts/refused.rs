@@ -121,6 +121,7 @@ const NULLABLE: &[&str] = &[
     "drill.resources",
     "global.images.etcdSync.support_arm",
     "global.images.etcdSync.thirdparty",
+    "image.defaultTag",
     "monitor.resources",
     "primary.caSecret",
     "primary.clientSecret",

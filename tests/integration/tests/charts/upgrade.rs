@@ -23,7 +23,7 @@ use crate::release::{Release, await_holder, json_of, output_text, role};
 use crate::sites::{run_hook, uninstall};
 use crate::{CHART, NAMESPACE, file};
 
-const EARLIER: &str = "0.0.9";
+const EARLIER: &str = "0.1.0";
 /// The pods' termination grace period.
 const GRACE: Duration = Duration::from_secs(30);
 const WRITE_INTERVAL: Duration = Duration::from_millis(20);
@@ -41,6 +41,7 @@ async fn install_upgrade_and_uninstall(sites: &Sites, helm: &Helm) -> Result<()>
     run(sites, helm, &["install"], &package_earlier_version(helm)?, &values).await.context("install")?;
     let release = Release::installed(pair, &sites.standby.node).await?;
     ensure!(version(&release)? == EARLIER, "{}", version(&release)?);
+    ensure_image_tag(&release, EARLIER)?;
     let (one, other) = ("etcd-sync-64f8d-aaaaa", "etcd-sync-64f8d-bbbbb");
     let first = release.synchronizer(one).await?;
     first.wait_line("first sync begins", WAIT_TIMEOUT).await?;
@@ -106,9 +107,10 @@ async fn upgrade(
     monitor: Daemon,
 ) -> Result<(Vec<Daemon>, Daemon)> {
     let pair = &sites.pair;
-    run(sites, helm, &["upgrade"], &file(CHART), values).await?;
+    run(sites, helm, &["upgrade", "--reset-then-reuse-values"], &file(CHART), values).await?;
     let release = Release::installed(pair, &sites.standby.node).await?;
     ensure!(version(&release)? == env!("CARGO_PKG_VERSION"), "the pods stay: {}", version(&release)?);
+    ensure_image_tag(&release, env!("CARGO_PKG_VERSION"))?;
     let names = ["etcd-sync-7d9c5-ccccc", "etcd-sync-7d9c5-ddddd"];
     let mut pods = Vec::new();
     // Simulate a rolling update with maxSurge 1 and maxUnavailable 0: each new pod is ready before an old one stops.
@@ -156,7 +158,6 @@ async fn breaking_values_are_refused(sites: &Sites, helm: &Helm, values: &Path) 
         ensure!(job.status.code() == Some(code) && printed.contains(expected), "{mistake}: {printed}");
         ensure!(secrets(sites).await? == before, "{mistake}: the Secrets of those that run were changed");
     }
-    ports::release(unused_ports);
     Ok(())
 }
 
@@ -238,4 +239,14 @@ async fn keep_writing(api: &Api, stop: &AtomicBool) -> Result<usize> {
 fn version(release: &Release<'_>) -> Result<String> {
     let labels: &Value = &release.template("etcd-sync")?["metadata"]["labels"];
     Ok(labels["app.kubernetes.io/version"].as_str().context("a label")?.to_owned())
+}
+
+/// Checks the image of the synchronizer and the monitor.
+fn ensure_image_tag(release: &Release<'_>, tag: &str) -> Result<()> {
+    for name in ["etcd-sync", "etcd-sync-monitor"] {
+        let container: &Value = &release.template(name)?["spec"]["containers"][0];
+        let image = container["image"].as_str().context("no image")?;
+        ensure!(image.ends_with(&format!("etcd-sync:{tag}")), "{name} has the image {image}, not the tag {tag}");
+    }
+    Ok(())
 }

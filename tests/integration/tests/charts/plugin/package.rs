@@ -75,6 +75,14 @@ fn packaged_chart_has_the_platform_plugin_files() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn plugin_allows_an_upgrade_from_the_first_version() -> Result<()> {
+    let config = Package::new()?.read(CONFIG)?;
+    let supported = &config["supportedUpgradeVersions"];
+    ensure!(*supported == ">= 0.1.0", "the platform would refuse upgrades that are not {supported}");
+    Ok(())
+}
+
 /// The packager exports only the images in `global.images`, from the chart's registry.
 #[test]
 fn every_image_is_in_the_package() -> Result<()> {
