@@ -16,13 +16,45 @@ MUSL := $(MACHINE)-unknown-linux-musl
 DIST_ARCH := $(subst x86_64,amd64,$(subst aarch64,arm64,$(MACHINE)))
 STATIC := target/static/$(DIST_ARCH)
 
+# The synchronizer and the monitor, for `make install` and the image etcd-sync-core.
+CORE_PROGRAMS := etcd-sync etcd-sync-monitor
+CORE := target/core/$(DIST_ARCH)
+PREFIX ?= /usr/local
+
+# Release builds log this commit. Debug builds do not get it, so that a commit does not rebuild them.
+BUILD_COMMIT ?= $(shell [ -e .git ] && git describe --always --dirty --abbrev=12 --exclude='*' 2>/dev/null || echo unknown)
+RELEASE_CARGO = BUILD_COMMIT='$(BUILD_COMMIT)' cargo
+
 .PHONY: help
 help: ## Show this list
 	@awk -F ': .*## ' '/^[a-z-]+:.*## / { printf "  make %-22s %s\n", $$1, $$2 }' Makefile
 
 .PHONY: build
 build: require-rust ## Build the release programs into target/release
-	cargo build --locked --release $(PROGRAMS:%=-p %)
+	$(RELEASE_CARGO) build --locked --release $(PROGRAMS:%=-p %)
+
+.PHONY: core
+core: require-musl ## Build only the synchronizer and the monitor into target/core
+	$(RELEASE_CARGO) build --locked --profile quick --target $(MUSL) $(CORE_PROGRAMS:%=-p %)
+	install -D -t $(CORE) $(CORE_PROGRAMS:%="$${CARGO_TARGET_DIR:-target}"/$(MUSL)/quick/%)
+
+# Not empty if the owner of the checkout runs make through sudo. Nothing is built then: root usually has no Rust toolchain, and
+# would leave files in target/ that the owner cannot replace.
+THROUGH_SUDO := $(filter-out $(shell id -u),$(filter $(SUDO_UID),$(shell stat -c %u .)))
+
+.PHONY: install
+install: require-prefix $(if $(THROUGH_SUDO),,core) ## Build the synchronizer and the monitor, and install them into DESTDIR/PREFIX/bin
+	@scripts/install $(if $(THROUGH_SUDO),--prebuilt) '$(DESTDIR)' '$(PREFIX)' $(CORE_PROGRAMS:%=$(CORE)/%)
+
+# Fails before the build, which takes minutes.
+.PHONY: require-prefix
+require-prefix:
+	@scripts/install '$(DESTDIR)' '$(PREFIX)'
+
+.PHONY: core-image
+core-image: core ## Build the files of the image etcd-sync-core into target/core, for scripts/publish --core
+	install -m 0644 /etc/ssl/certs/ca-certificates.crt $(CORE)
+	scripts/dist/licenses $(MUSL) $(CORE) $(CORE_PROGRAMS)
 
 # The catalog runs the component that its link is named after.
 BIN := bin
@@ -39,24 +71,27 @@ $(BIN)/apiserver $(BIN)/clustersynchro-manager $(BIN)/controller-manager: $(if $
 
 .PHONY: build-catalog
 build-catalog: require-rust
-	cargo build --locked --release -p etcd-sync-catalog
+	$(RELEASE_CARGO) build --locked --release -p etcd-sync-catalog
 
 .PHONY: static
-static: require-rust ## Build the files of the images into target/static, for scripts/publish
-	@scripts/require musl-gcc
-	rustup target add $(MUSL)
-	cargo build --locked --release --target $(MUSL) $(PROGRAMS:%=-p %)
+static: require-musl ## Build the files of the images into target/static, for scripts/publish
+	$(RELEASE_CARGO) build --locked --release --target $(MUSL) $(PROGRAMS:%=-p %)
 	install -D -t $(STATIC) $(PROGRAMS:%="$${CARGO_TARGET_DIR:-target}"/$(MUSL)/release/%)
 	install -m 0644 /etc/ssl/certs/ca-certificates.crt $(STATIC)
 	scripts/dist/licenses $(MUSL) $(STATIC)
 	scripts/dist/helm $(STATIC)
 	scripts/dist/links target/links
 
+.PHONY: require-musl
+require-musl: require-rust
+	@scripts/require musl-gcc
+	@[ -d "$$(rustc --print target-libdir --target $(MUSL))" ] || rustup target add $(MUSL)
+
 # The generator of completions and man pages uses the profile and the target of `static`, to reuse its compiled crates.
 .PHONY: dist
 dist: require-dist static ## Build the archive, the .deb, the charts and the krew manifest into target/dist
 	rm -rf target/dist target/packaging
-	cargo run --locked --release --target $(MUSL) -p etcd-sync-packaging -- target/packaging
+	$(RELEASE_CARGO) run --locked --release --target $(MUSL) -p etcd-sync-packaging -- target/packaging
 	scripts/dist/archive $(DIST_ARCH) $(STATIC) target/packaging target/dist
 	scripts/dist/deb $(DIST_ARCH) $(STATIC) target/packaging target/dist
 	scripts/dist/finish target/dist

@@ -83,6 +83,7 @@ jobs:
           REGISTRY_USER: ${{ vars.REGISTRY_USER }}
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
       - run: scripts/publish --sign "$REGISTRY" target/static >target/dist/digests.txt
+      - run: scripts/publish --sign --core "$REGISTRY" target/static >>target/dist/digests.txt
       - name: Checksums of the files, the image and the charts
         run: |
           cd target/dist

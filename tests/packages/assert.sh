@@ -9,6 +9,13 @@ assert_equal() { [ "$2" = "$3" ] || fail "$1"$'\n'"found:    $2"$'\n'"expected: 
 # Usage: assert_contains SUBJECT TEXT PART
 assert_contains() { [[ $2 = *"$3"* ]] || fail "$1 lacks '$3':"$'\n'"$2"; }
 
+# Usage: assert_rejected MESSAGE COMMAND...
+assert_rejected() {
+  local output
+  if output="$("${@:2}" 2>&1)"; then fail "this should have failed: ${*:2}"; fi
+  assert_contains "the error of ${*:2}" "$output" "$1"
+}
+
 # Runs a command until it succeeds, for at most a minute.
 # Usage: eventually SUBJECT COMMAND...
 eventually() {
