@@ -1,4 +1,4 @@
-# Custom resources with every field that release 0.5.0 uses. The values are made up. Do not change this file after the release.
+# Custom resources that release 0.5.0 stores, with every kind. The values are made up. Do not change this file after the release.
 apiVersion: clusters.clusternet.io/v1beta1
 kind: ClusterRegistrationRequest
 metadata:
