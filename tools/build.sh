@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.6.11
+tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.6.11 demo-etcd-3.6
   kubernetes-1.36 kubernetes-1.34 kwok-0.8 informer-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
   kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
 
@@ -56,6 +56,18 @@ build_etcd() {
     build_program "etcd-$line" "go.etcd.io/etcd/$package/v3" "$dir/$program"
   done
   echo "etcd-$line $dir"
+}
+
+# The demo needs no etcdutl and no speed, so its etcd is built without optimization. The tests' etcd is used if it is built.
+build_demo_etcd() {
+  local line="$1" dir flags=(-gcflags "all=-N -l -dwarf=false" -ldflags "-s -w")
+  dir="$cache/etcd-$(pinned_version "etcd-$line" go.etcd.io/etcd/server/v3)"
+  if [ ! -x "$dir/etcd" ] || [ ! -x "$dir/etcdctl" ]; then
+    dir="$dir-unoptimized"
+    build_program "etcd-$line" go.etcd.io/etcd/server/v3 "$dir/etcd" "${flags[@]}"
+    build_program "etcd-$line" go.etcd.io/etcd/etcdctl/v3 "$dir/etcdctl" "${flags[@]}"
+  fi
+  echo "demo-etcd-$line $dir"
 }
 
 # The version is stamped as a release build does it; without it a server calls itself v0.0.0-master.
