@@ -90,8 +90,6 @@ impl fmt::Display for Difference {
 }
 
 /// Polls `condition` until it returns `Ok(None)`. On timeout, fails with the last reason or error.
-///
-/// Sleeps twice as long as each call took (20 ms to 10 s), so that an expensive condition does not use a whole core.
 pub async fn await_until<C, F>(what: &str, timeout: Duration, mut condition: C) -> Result<()>
 where
     C: FnMut() -> F,
@@ -108,9 +106,15 @@ where
         if started.elapsed() >= timeout {
             bail!("waited {timeout:?} in vain until {what}; at last: {reason}");
         }
-        tokio::time::sleep((call_started.elapsed() * 2).clamp(Duration::from_millis(20), Duration::from_secs(10)))
-            .await;
+        tokio::time::sleep(poll_pause(call_started.elapsed(), started.elapsed())).await;
     }
+}
+
+/// The pause between two polls. It grows with the duration of a poll and with the time waited so far, so that waiting
+/// tests leave the cores to the others.
+fn poll_pause(poll: Duration, waited: Duration) -> Duration {
+    let back_off = (waited / 8).clamp(Duration::from_millis(20), Duration::from_millis(250));
+    (poll * 2).clamp(back_off, Duration::from_secs(10))
 }
 
 /// Like [`await_until`], but waits for `Ok(true)`.
