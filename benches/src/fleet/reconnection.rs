@@ -8,6 +8,7 @@ use etcd_sync_benches::measure::percentile;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::fleet::{BOOTSTRAP_TOKEN, Program, Registered, SOCKETS, Site, plane_options};
 use etcd_sync_harness::kube::{KubePair, PairOptions, PlaneOptions};
+use etcd_sync_harness::ports;
 use etcd_sync_harness::virtual_ip::VirtualIp;
 use futures_util::future::try_join_all;
 use tempfile::NamedTempFile;
@@ -17,13 +18,13 @@ use crate::report::Section;
 use crate::report::Target::AtMost;
 
 const SECONDS_MAX: f64 = 60.0;
-const PORT: u16 = 6443;
 const POLL_PAUSE: Duration = Duration::from_millis(500);
 
 /// Moves the parent's address to its standby, and times the reconnection. Each agent needs a new token, because the
 /// signing keys differ.
 pub async fn measure(section: &mut Section, clusters: usize) -> Result<()> {
     let mut address = VirtualIp::new();
+    let port = ports::free(1)?[0];
     let options = PlaneOptions { controllers: false, addresses: vec![address.address()], ..PlaneOptions::default() };
     let parent = plane_options(options.clone());
     let pair = KubePair::start(PairOptions { primary: parent.clone(), standby: parent, ..PairOptions::default() });
@@ -31,11 +32,11 @@ pub async fn measure(section: &mut Section, clusters: usize) -> Result<()> {
     let (old, new) = (Site::over(&pair.primary)?, Site::over(&pair.standby)?);
     tokio::try_join!(old.install_hub(), new.install_hub())?;
     let (synchronizer, old_hub) = (pair.sync(&[]).await?, old.hub(&[TUNNEL_GATE]).await?);
-    address.open(PORT, old.plane.address().parse()?).await?;
+    address.open(port, old.plane.address().parse()?).await?;
 
     let bundle = NamedTempFile::new()?;
     fs::write(&bundle, [fs::read(old.plane.authority_file())?, fs::read(new.plane.authority_file())?].concat())?;
-    let url = format!("https://{}:{PORT}", address.address());
+    let url = format!("https://{}:{port}", address.address());
     let pin = format!("--cluster-reg-ca-file={}", bundle.path().display());
     let (mut programs, mut agents) = (Vec::new(), Vec::new());
     for number in 0..clusters {
@@ -52,8 +53,8 @@ pub async fn measure(section: &mut Section, clusters: usize) -> Result<()> {
 
     old.plane.kill_apiserver()?;
     old_hub.kill()?;
-    address.close(PORT).await;
-    address.open(PORT, new.plane.address().parse()?).await?;
+    address.close(port).await;
+    address.open(port, new.plane.address().parse()?).await?;
     let moved = Instant::now();
     let _hub = new.hub(&[TUNNEL_GATE]).await?;
     let mut seconds = await_connected(&new, &agents, moved).await?;

@@ -5,6 +5,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
+use crate::isolation;
+
 /// Addresses added to the loopback interface. Removed on drop.
 #[derive(Debug, Default)]
 pub struct Addresses(Vec<IpAddr>);
@@ -12,6 +14,7 @@ pub struct Addresses(Vec<IpAddr>);
 impl Addresses {
     /// Adds an address. Requires CAP_NET_ADMIN and Linux's `ip`.
     pub fn add(&mut self, address: IpAddr) -> Result<()> {
+        isolation::require("its own addresses")?;
         let output = ip("replace", address).output().context("run `ip` (package iproute2), to add an address")?;
         if !output.status.success() {
             bail!(

@@ -12,8 +12,8 @@ use anyhow::{Context, Result, bail, ensure};
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use crate::ports;
 use crate::process::Process;
+use crate::{isolation, ports};
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -83,6 +83,7 @@ impl Key {
 impl Bind {
     /// Starts a server with these keys and zones on a free port of 127.0.0.1 and waits until it answers.
     pub async fn start(keys: &[Key], zones: &[Zone]) -> Result<Bind> {
+        isolation::require("DNS")?;
         let mut last = String::new();
         for _ in 0..START_ATTEMPTS {
             let port = port()?;
@@ -90,7 +91,6 @@ impl Bind {
                 Ok(bind) => return Ok(bind),
                 Err(error) => last = format!("{error:#}"),
             }
-            ports::release([port]);
         }
         bail!("named does not start: {last}")
     }
@@ -217,7 +217,6 @@ impl Drop for Bind {
         if std::thread::panicking() {
             eprintln!("--- last lines of named on port {} ---\n{}", self.port, self.tail());
         }
-        ports::release([self.port]);
     }
 }
 
@@ -237,6 +236,7 @@ pub fn nslookup() -> Result<PathBuf> {
 }
 
 pub(crate) fn find_program(program: &str) -> Result<PathBuf> {
+    isolation::require_full_suite(program)?;
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain(["/usr/sbin".into(), "/usr/local/sbin".into()]);
     let found = folders.map(|folder| folder.join(program)).find(|program| program.is_file());

@@ -24,6 +24,7 @@ pub struct Browser {
 impl Browser {
     /// Starts a script, such as `dashboard.mjs`.
     pub fn start(script: &str, args: &[String]) -> Result<Browser> {
+        crate::isolation::require_full_suite("a browser")?;
         let folder = repository().join("tests/e2e-web");
         ensure!(folder.join("node_modules").is_dir(), "the browser's test is not installed: run `make web` first");
         let mut command = Command::new("node");

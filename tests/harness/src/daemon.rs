@@ -16,7 +16,7 @@ use crate::exact::WAIT_TIMEOUT;
 use crate::http::{self, Response};
 use crate::kube::pod::{self, Container};
 use crate::process::Process;
-use crate::{ports, tools};
+use crate::{ports, tools, watchdog};
 
 /// Timeout for requests to the daemon's HTTP server.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -78,7 +78,7 @@ impl Daemon {
         Daemon::spawn_on(name, program, port, &args, env)
     }
 
-    /// Starts a program whose arguments or variables make it listen on `port`, which is released with the daemon.
+    /// Starts a program whose arguments or variables make it listen on `port`.
     pub(crate) fn spawn_on(
         name: &str,
         program: &Path,
@@ -248,7 +248,6 @@ impl Drop for Daemon {
         if std::thread::panicking() {
             eprintln!("--- last lines of etcd-sync ---\n{}", self.tail());
         }
-        ports::release([self.port]);
     }
 }
 
@@ -305,6 +304,7 @@ pub async fn run_program(program: &Path, args: &[String], env: &[(&str, &str)], 
 
 pub(crate) fn clean_command(program: &Path, env: &[(&str, &str)]) -> Command {
     let mut command = Command::new(program);
+    watchdog::supervise(&mut command);
     command.env_clear();
     for name in ["PATH", "RUST_BACKTRACE"] {
         command.envs(std::env::var_os(name).map(|value| (name, value)));

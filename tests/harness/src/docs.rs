@@ -43,12 +43,6 @@ pub async fn run_block(page: &Path, name: &str, cluster: &Cluster, environment: 
     Ok(text)
 }
 
-/// Fails outside scripts/isolate, where the manual's example addresses could belong to real hosts.
-pub(crate) fn ensure_isolated() -> Result<()> {
-    ensure!(Path::new("/run/isolated-resolv.conf").exists(), "run this test with scripts/suite");
-    Ok(())
-}
-
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }

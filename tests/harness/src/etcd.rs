@@ -174,7 +174,6 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         // Errors can be ignored, because dropping each handle kills its process again.
         let _ = self.kill_all();
-        ports::release(self.members.iter().flat_map(Member::ports));
         if std::env::var_os("ETCD_SYNC_KEEP").is_some()
             && let Some(folder) = self.folder.take()
         {

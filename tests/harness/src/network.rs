@@ -10,6 +10,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use crate::etcd::Cluster;
+use crate::isolation;
 use crate::virtual_ip::forward;
 
 /// A network namespace, connected to the test's by a veth pair.
@@ -24,6 +25,7 @@ pub struct Network {
 impl Network {
     /// Creates the namespace and the link.
     pub fn new() -> Result<Network> {
+        isolation::require("its own network interfaces")?;
         let id = std::process::id() % 4_096;
         let (name, outside) = (format!("etcd-sync-{id}"), format!("es{id}o"));
         let (net, inside) = (format!("10.{}.{}", 200 + id / 256, id % 256), format!("es{id}i"));

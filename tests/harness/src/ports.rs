@@ -1,47 +1,68 @@
-//! Free loopback ports.
+//! Loopback ports that no other test uses, in this process or in another one.
 
-use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
+use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener};
-use std::sync::{LazyLock, Mutex};
+use std::ops::Range;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::sync::{Mutex, PoisonError};
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 
 /// The ports to choose from. They are below Linux's ephemeral range, where an outgoing connection could take a killed
 /// member's port or connect to itself.
-const CANDIDATES: std::ops::Range<u16> = 20_000..32_000;
+pub const CANDIDATES: Range<u16> = 12_000..32_000;
 
-/// Ports reserved by this process, so that none is used twice.
-static RESERVED: LazyLock<Mutex<HashSet<u16>>> = LazyLock::new(Mutex::default);
+/// Ports that a process reserves at once.
+const BLOCK_SIZE: u16 = 40;
 
-/// Reserves `count` free loopback ports within this process. Another process can still take one, so callers retry with
-/// new ports.
+static BLOCKS: Mutex<Vec<Block>> = Mutex::new(Vec::new());
+
+/// Reserves `count` free loopback ports until this process ends. So a client that still dials a stopped server never
+/// reaches another test's. A program that is not a test can still take such a port, so servers retry with new ones.
 pub fn free(count: usize) -> Result<Vec<u16>> {
-    let span = u64::from(CANDIDATES.end - CANDIDATES.start);
-    let first = RandomState::new().hash_one(std::process::id()) % span;
-    let mut reserved_ports = RESERVED.lock().expect("no panic while the lock is held");
+    let mut blocks = BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
     let mut found = Vec::with_capacity(count);
-    for step in 0..span {
-        if found.len() == count {
-            break;
-        }
-        let port = CANDIDATES.start + ((first + step) % span) as u16;
-        if !reserved_ports.contains(&port) && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            found.push(port);
+    while found.len() < count {
+        match blocks.last_mut().and_then(|block| block.unused.next()) {
+            Some(port) if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() => found.push(port),
+            Some(_) => {}
+            None => blocks.push(Block::reserve_any()?),
         }
     }
-    if found.len() < count {
-        bail!("no {count} free loopback ports in {CANDIDATES:?}");
-    }
-    reserved_ports.extend(&found);
     Ok(found)
 }
 
-/// Gives ports back, for a later [`free`].
-pub fn release(ports: impl IntoIterator<Item = u16>) {
-    // Called from drops: a poisoned lock must not turn a failing test into an abort.
-    let Ok(mut reserved_ports) = RESERVED.lock() else { return };
-    for port in ports {
-        reserved_ports.remove(&port);
+/// Consecutive ports that one process has reserved.
+struct Block {
+    unused: Range<u16>,
+    /// An abstract socket that is named after the block. Like a port, such a name belongs to a network namespace, has
+    /// at most one owner among all users, and is free again when its owner dies.
+    _reservation: UnixDatagram,
+}
+
+impl Block {
+    /// Reserves a block, starting the search at a random one.
+    fn reserve_any() -> Result<Block> {
+        let mut first_ports: Vec<u16> = CANDIDATES.step_by(BLOCK_SIZE.into()).collect();
+        let start = RandomState::new().hash_one(std::process::id()) as usize % first_ports.len();
+        first_ports.rotate_left(start);
+        for first in first_ports {
+            if let Some(block) = Block::reserve(first)? {
+                return Ok(block);
+            }
+        }
+        bail!("all loopback ports in {CANDIDATES:?} are reserved: run fewer tests at once, each in its own process")
+    }
+
+    /// Reserves the block that starts at `first`. Returns `None` if it has an owner.
+    fn reserve(first: u16) -> Result<Option<Block>> {
+        let name = SocketAddr::from_abstract_name(format!("etcd-sync-test-ports-{first}"))?;
+        match UnixDatagram::bind_addr(&name) {
+            Ok(socket) => Ok(Some(Block { unused: first..first + BLOCK_SIZE, _reservation: socket })),
+            Err(error) if error.kind() == ErrorKind::AddrInUse => Ok(None),
+            Err(error) => Err(error).context("reserve ports"),
+        }
     }
 }

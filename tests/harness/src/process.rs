@@ -1,4 +1,4 @@
-//! A child process that never outlives its handle.
+//! A child process that outlives neither its handle nor the test.
 
 use std::process::{Child, Command, ExitStatus};
 use std::time::{Duration, Instant};
@@ -7,6 +7,8 @@ use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
+
+use crate::watchdog;
 
 /// Variables that make a Go program use about a third less CPU time, for more memory: fewer garbage collections, and no idle threads
 /// that spin.
@@ -24,6 +26,7 @@ impl Process {
     /// Starts `command`; `name` appears in errors.
     pub fn spawn(name: impl Into<String>, mut command: Command) -> Result<Process> {
         let name = name.into();
+        watchdog::supervise(&mut command);
         let child = command.spawn().with_context(|| format!("start {name} ({:?})", command.get_program()))?;
         Ok(Process { name, child, status: None })
     }

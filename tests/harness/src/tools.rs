@@ -7,6 +7,8 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail, ensure};
 
+use crate::isolation;
+
 /// An etcd release line that the product supports; each is pinned to one release under `tools/`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EtcdVersion {
@@ -215,6 +217,7 @@ fn find(family: &str, line: &str, program: &str) -> Result<PathBuf> {
         return Ok(directory);
     }
     let tool = format!("{family}-{line}");
+    isolation::require_full_suite(&tool)?;
     let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
     if !built.contains_key(&tool) {
         built.insert(tool.clone(), build(&tool)?);

@@ -120,9 +120,3 @@ impl Toxiproxy {
         Ok(())
     }
 }
-
-impl Drop for Toxiproxy {
-    fn drop(&mut self) {
-        ports::release([self.api, self.port]);
-    }
-}

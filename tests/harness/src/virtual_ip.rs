@@ -9,6 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 
 use crate::addresses::Addresses;
+use crate::{isolation, ports};
 
 /// An address with forwarded ports, which are closed on drop.
 #[derive(Debug)]
@@ -41,7 +42,6 @@ impl VirtualIp {
 
     /// Adds a fixed address to the loopback interface of the test's network namespace.
     pub fn at(address: IpAddr) -> Result<VirtualIp> {
-        crate::docs::ensure_isolated()?;
         let mut added = Addresses::default();
         added.add(address)?;
         Ok(VirtualIp { address, _added: added, open: BTreeMap::new() })
@@ -53,6 +53,9 @@ impl VirtualIp {
 
     /// Forwards connections to one of its ports, until [`VirtualIp::close`].
     pub async fn open(&mut self, port: u16, to: SocketAddr) -> Result<()> {
+        if !ports::CANDIDATES.contains(&port) {
+            isolation::require("a fixed port")?;
+        }
         let listener = TcpListener::bind((self.address, port)).await;
         let listener = listener.with_context(|| format!("listen on {}:{port}", self.address))?;
         self.open.insert(port, tokio::spawn(forward(listener, to)));
@@ -102,16 +105,17 @@ mod tests {
     #[tokio::test]
     async fn port_is_forwarded_until_closed() -> Result<()> {
         let (mut vip, there) = (VirtualIp::new(), TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?);
-        vip.open(2379, there.local_addr()?).await?;
-        let mut here = TcpStream::connect((vip.address(), 2379)).await?;
+        let port = ports::free(1)?[0];
+        vip.open(port, there.local_addr()?).await?;
+        let mut here = TcpStream::connect((vip.address(), port)).await?;
         let (mut other, _) = there.accept().await?;
         other.write_all(b"hello").await?;
         let mut received = [0; 5];
         here.read_exact(&mut received).await?;
         assert_eq!(&received, b"hello");
-        vip.close(2379).await;
+        vip.close(port).await;
         assert!(matches!(here.read(&mut received).await, Ok(0) | Err(_)));
-        assert!(TcpStream::connect((vip.address(), 2379)).await.is_err());
+        assert!(TcpStream::connect((vip.address(), port)).await.is_err());
         Ok(())
     }
 }

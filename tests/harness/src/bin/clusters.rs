@@ -12,6 +12,7 @@ use anyhow::{Context, Result, ensure};
 use common_runtime::Shutdown;
 use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::isolation;
 use etcd_sync_harness::kube::objects::{APPS, config_map};
 use etcd_sync_harness::kube::{ControlPlane, Kubelet, Kwok};
 use etcd_sync_harness::sites::{ENCRYPTION_FILE, NAMESPACE, Site, Sites, TOKEN_SECRET, secret};
@@ -39,6 +40,7 @@ struct SiteControls<'a> {
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> Result<()> {
     let folder = std::env::args().nth(1).context("usage: clusters FOLDER (the folder must not exist yet)")?;
+    isolation::allow_host();
     fs::create_dir(&folder).with_context(|| format!("create {folder}"))?;
     let folder = fs::canonicalize(folder)?;
     let mut stop = Shutdown::on_signals()?;

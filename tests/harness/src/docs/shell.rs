@@ -9,12 +9,12 @@ use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 
-use super::{block, ensure_isolated, repository, split_commands};
+use super::{block, repository, split_commands};
 use crate::compare::await_until;
 use crate::exact::WAIT_TIMEOUT;
 use crate::process::GO_SAVE_CPU;
 use crate::terminal::Terminal;
-use crate::tools;
+use crate::{isolation, tools};
 
 /// The session script. It isolates the directories that the manual writes to, and runs the file `.command` for each
 /// input line.
@@ -44,7 +44,7 @@ pub struct Shell {
 impl Shell {
     /// Starts a session. Its `PATH` has the programs under test and the `other_programs`.
     pub fn start(other_programs: &[PathBuf]) -> Result<Shell> {
-        ensure_isolated()?;
+        isolation::require("mounts and the manual's example addresses")?;
         let home = tempfile::tempdir()?;
         for name in ["charts", "scripts"] {
             symlink(repository().join(name), home.path().join(name))?;

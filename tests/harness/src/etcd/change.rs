@@ -77,7 +77,6 @@ impl Cluster {
         self.etcdctl_at(surviving_index, &["member", "remove", &id]).await?;
         let old = std::mem::replace(&mut self.members[index], new);
         old.kill()?;
-        ports::release(old.ports());
         self.reset_client();
         // Wait for a possible election, because the removed member may have been the leader.
         for member in &self.members {

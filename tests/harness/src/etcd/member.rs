@@ -67,10 +67,6 @@ impl Member {
         member
     }
 
-    pub fn ports(&self) -> [u16; 4] {
-        [self.client_port, self.peer_port, self.metrics_port, self.plain_port]
-    }
-
     pub fn data_dir(&self, setup: &ClusterSetup) -> PathBuf {
         setup.folder.join(format!("{}.data", self.name))
     }

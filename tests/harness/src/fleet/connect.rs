@@ -67,9 +67,3 @@ impl ConnectListener {
         ])
     }
 }
-
-impl Drop for ConnectListener {
-    fn drop(&mut self) {
-        ports::release([self.address.port()]);
-    }
-}

@@ -188,7 +188,6 @@ impl Drop for Kwok {
     fn drop(&mut self) {
         // Errors can be ignored, because dropping the handle kills the process again.
         let _ = self.kill();
-        ports::release([self.port]);
     }
 }
 

@@ -322,7 +322,6 @@ impl Drop for ControlPlane {
         // Errors can be ignored, because dropping each handle kills its process again.
         let _ = self.kill_controllers();
         let _ = self.kill_apiserver();
-        ports::release([self.port]);
         if std::env::var_os("ETCD_SYNC_KEEP").is_some()
             && let Some(folder) = self.folder.take()
         {

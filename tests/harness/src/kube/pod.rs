@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use super::plane::ControlPlane;
 use crate::certs::Authority;
-use crate::tools;
+use crate::{isolation, tools};
 
 /// Mount path of the service account files.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -87,6 +87,7 @@ impl Container {
         pod: &str,
         node: &Node,
     ) -> Result<Container> {
+        isolation::require("mounts")?;
         let spec = &template["spec"];
         let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
         let container = list(&spec["containers"]).into_iter().find(|container| container["name"] == name);

@@ -15,8 +15,8 @@ pub use topology::Pooler;
 
 use crate::compare::await_until;
 use crate::exact::WAIT_TIMEOUT;
-use crate::ports;
 use crate::process::Process;
+use crate::{isolation, ports};
 
 /// The password of the superuser `catalog`.
 pub const PASSWORD: &str = "postgres-test-password";
@@ -143,12 +143,12 @@ impl Drop for Postgres {
         {
             let _ = process.child().wait();
         }
-        ports::release([self.port]);
     }
 }
 
 /// A program of the newest installed release. Debian keeps them outside the `PATH`.
 pub fn program(name: &str) -> Result<PathBuf> {
+    isolation::require_full_suite("PostgreSQL")?;
     let releases = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten().map(|entry| entry.path());
     let complete = releases.map(|release| release.join("bin")).filter(|bin| bin.join("initdb").exists());
     match complete.max() {

@@ -127,7 +127,6 @@ async fn check_optional_values(sites: &Sites, helm: &Helm) -> Result<()> {
     nothing_is_missed(&monitor).await?;
     daemon.terminate(WAIT_TIMEOUT).await?;
     ensure_no_values_logged(&daemon)?;
-    ports::release(dead);
     Ok(())
 }
 

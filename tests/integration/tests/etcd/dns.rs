@@ -431,7 +431,6 @@ impl DnsProxy {
 impl Drop for DnsProxy {
     fn drop(&mut self) {
         self.tasks.iter().for_each(JoinHandle::abort);
-        ports::release([self.port]);
     }
 }
 

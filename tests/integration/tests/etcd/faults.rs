@@ -13,6 +13,7 @@ use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::data::Item;
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::isolation;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
 use etcd_sync_harness::tools::EtcdVersion;
@@ -196,6 +197,7 @@ impl SmallDisk {
     const SIZE: &str = "size=200m";
 
     fn mount() -> Result<SmallDisk> {
+        isolation::require("mounts")?;
         let folder = tempfile::tempdir()?;
         let mount =
             Command::new("mount").args(["-t", "tmpfs", "-o", Self::SIZE, "tmpfs"]).arg(folder.path()).status()?;

@@ -26,6 +26,7 @@ mod following;
 mod foreign;
 mod foresight;
 mod harness;
+mod host_safety;
 mod input;
 mod isolation;
 mod kill;

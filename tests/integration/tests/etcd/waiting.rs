@@ -374,7 +374,6 @@ async fn an_installation_that_never_worked_can_be_uninstalled() -> Result<()> {
         ensure!(output.is_complete() && output.stdout.contains("can be uninstalled"), "{output:?}");
         ensure!(output.stdout.contains(expected), "{expected}: {output:?}");
     }
-    ports::release(port);
     Ok(())
 }
 

@@ -9,6 +9,7 @@ use anyhow::{Result, ensure};
 use etcd_sync_catalog_core::query::{Query, Start};
 use etcd_sync_catalog_store::{Space, Store};
 use etcd_sync_harness::data::Random;
+use etcd_sync_harness::isolation;
 use etcd_sync_harness::postgres::{PASSWORD, Postgres};
 use serde_json::json;
 use tempfile::TempDir;
@@ -160,6 +161,7 @@ pub struct Volume(TempDir);
 
 impl Volume {
     pub fn mount(size: &str) -> Result<Volume> {
+        isolation::require("mounts")?;
         let directory = tempfile::tempdir()?;
         run(Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs"]).arg(directory.path()))?;
         Ok(Volume(directory))
