@@ -113,7 +113,7 @@ where
 /// The pause between two polls. It grows with the duration of a poll and with the time waited so far, so that waiting
 /// tests leave the cores to the others.
 fn poll_pause(poll: Duration, waited: Duration) -> Duration {
-    let back_off = (waited / 8).clamp(Duration::from_millis(20), Duration::from_millis(250));
+    let back_off = (waited / 8).clamp(Duration::from_millis(20), Duration::from_millis(100));
     (poll * 2).clamp(back_off, Duration::from_secs(10))
 }
 

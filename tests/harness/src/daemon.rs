@@ -305,7 +305,8 @@ pub async fn run_program(program: &Path, args: &[String], env: &[(&str, &str)], 
 pub(crate) fn clean_command(program: &Path, env: &[(&str, &str)]) -> Command {
     let mut command = Command::new(program);
     watchdog::supervise(&mut command);
-    command.env_clear();
+    // Commands save values in their working directory, which must not be the checkout.
+    command.env_clear().current_dir(std::env::temp_dir());
     for name in ["PATH", "RUST_BACKTRACE"] {
         command.envs(std::env::var_os(name).map(|value| (name, value)));
     }

@@ -1,4 +1,4 @@
-//! Selects short test runs for `make test` and long ones for `make soak`.
+//! Selects short test runs for `make test-all` and long ones for `make soak`.
 //!
 //! A test that only repeats another with a different version or cipher is marked `#[ignore = "runs in make soak"]`.
 

@@ -114,7 +114,7 @@ impl Helm {
     }
 }
 
-/// Flags for `install` and `upgrade`. Helm's OpenAPI validation takes seconds of CPU time, so `make test` repeats it only in the
+/// Flags for `install` and `upgrade`. Helm's OpenAPI validation takes seconds of CPU time, so `make test-all` repeats it only in the
 /// `install` tests, which cover every values file. `make soak` always validates.
 pub fn validation_flags() -> &'static [&'static str] {
     if soak::is_enabled() { &[] } else { &["--disable-openapi-validation"] }

@@ -1,5 +1,5 @@
 //! Random faults under load. After each, the standby matches or replication pauses with the correct reason. Data that
-//! only the standby has is never lost without approval. Five rounds in `make test`, thirty in `make soak`.
+//! only the standby has is never lost without approval. It runs five rounds, and thirty in `make soak`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,6 +5,7 @@ use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Daemon, Output, run_command_with};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::isolation;
 use etcd_sync_harness::link::{Link, await_ready};
 use tempfile::TempDir;
 
@@ -144,6 +145,7 @@ async fn two_primaries_pause_replication_and_direction_survives_daemon_restarts(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn follow_roles_works_after_rejoin_and_assigns_no_role_to_rebuilt_cluster() -> Result<()> {
+    isolation::require("DNS")?;
     let (pair, services) = Fixture::failed_over(ClusterOptions::default(), &["--all-keys"]).await?;
     pair.a().restart_all().await?;
     pair.rejoin(&["--all-keys"], "a").await?;
