@@ -96,12 +96,14 @@ dist: require-dist static ## Build the archive, the .deb, the charts and the kre
 	scripts/dist/deb $(DIST_ARCH) $(STATIC) target/packaging target/dist
 	scripts/dist/finish target/dist
 
-# The profile and the features of the tests, so that `make test` reuses this build. Naming a small test turns on the features of
-# the dev-dependencies.
+# The demos check their own requirements. With PROGRAMS_DIR=DIRECTORY, they use the programs there and build none.
 .PHONY: demo
-demo: etcd-3.6 require-rust require-protoc ## Two etcds, a first sync, a kill, a compaction, and the exact report
-	cargo build --locked --workspace --bin etcd-sync --bin etcd-sync-catalog --bin demo --test golden
-	"$${CARGO_TARGET_DIR:-target}/debug/demo"
+demo: ## Two etcds: a first sync, /check, a crash, a restore, a failover and a rejoin. KEEP=1 leaves a pair running
+	@demo/run
+
+.PHONY: demo-catalog
+demo-catalog: ## Search the pods of a killed primary with the catalog
+	@demo/catalog
 
 .PHONY: clusters
 clusters: etcd-3.6 kubernetes-1.36 kwok helm net require-rust require-protoc ## Two management clusters to try things on, with the chart installed, until Ctrl-C (as root)
@@ -109,12 +111,48 @@ clusters: etcd-3.6 kubernetes-1.36 kwok helm net require-rust require-protoc ## 
 	"$${CARGO_TARGET_DIR:-target}/debug/clusters" "$${CLUSTERS:-/tmp/clusters}"
 
 .PHONY: test
-test: require-tests require-dist crane ## All tests, also those against real etcds, control planes and a browser (as root)
+test: require-quick-tests ## Unit tests, simulations, and each command against real etcds (as any user)
+	scripts/suite --quick
+	cargo test --locked --workspace --doc
+	@echo "make test passed. make test-all (as root) adds Kubernetes, Helm, the fleet, PostgreSQL, DNS, network faults and a browser."
+
+.PHONY: test-all
+test-all: require-tests ## All tests, also those against control planes, PostgreSQL, name servers and a browser (as root)
 	scripts/suite
 	scripts/isolate cargo test --locked --offline --workspace --doc
+	$(TEST_SCRIPTS)
+
+.PHONY: test-rest
+test-rest: require-tests ## The tests that test-all adds to test (as root)
+	scripts/suite --rest
+	$(TEST_SCRIPTS)
+
+# The tests that are not written in Rust. They use the programs that the suite has built, and mostly wait, so they run at once.
+SCRIPT_TESTS := test-pages test-publish test-layout test-version test-install test-demo test-demo-catalog
+TEST_SCRIPTS = $(MAKE) --no-print-directory --jobs --output-sync --keep-going $(SCRIPT_TESTS)
+TESTED_PROGRAMS := "$${CARGO_TARGET_DIR:-target}/debug"
+.PHONY: $(SCRIPT_TESTS)
+
+test-pages:
 	scripts/isolate node --test tests/e2e-web/*.test.mjs
-	scripts/isolate tests/publish "$${CARGO_TARGET_DIR:-target}/debug"
-	scripts/isolate tests/packages/layout "$${CARGO_TARGET_DIR:-target}/debug"
+
+test-publish:
+	scripts/isolate tests/publish $(TESTED_PROGRAMS)
+
+test-layout:
+	scripts/isolate tests/packages/layout $(TESTED_PROGRAMS)
+
+test-version:
+	scripts/isolate tests/packages/version
+
+test-install:
+	scripts/isolate tests/packages/install-make $(TESTED_PROGRAMS)
+
+test-demo:
+	scripts/isolate tests/demo $(TESTED_PROGRAMS)
+
+test-demo-catalog:
+	PROGRAMS_DIR=$(TESTED_PROGRAMS) scripts/isolate demo/catalog
 
 SOAK_TESTS := soak-suite soak-simulation
 SOAK_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
@@ -183,9 +221,13 @@ $(TOOLS):
 	@scripts/require go
 	tools/build.sh $@
 
+.PHONY: require-quick-tests
+require-quick-tests: require-rust require-protoc
+	@scripts/require go curl jq openssl sqlite3
+
 .PHONY: require-tests
-require-tests: net web require-rust require-protoc
-	@scripts/require go postgres pgbouncer sqlite3
+require-tests: require-quick-tests net web require-dist crane
+	@scripts/require postgres pgbouncer
 
 # Downloads the sources that contain the licence texts, because tests/packages/layout has no network.
 .PHONY: require-dist
