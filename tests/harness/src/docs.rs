@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, anyhow, ensure};
 
 pub use self::shell::Shell;
+use crate::daemon::clean_command;
 use crate::etcd::Cluster;
 use crate::tools::EtcdVersion;
 
@@ -34,7 +35,9 @@ pub async fn run_block(page: &Path, name: &str, cluster: &Cluster, environment: 
     let folder = etcdctl.parent().context("etcdctl has no directory")?.to_owned();
     let path = std::env::var_os("PATH").unwrap_or_default();
     let path = std::env::join_paths(std::iter::once(folder).chain(std::env::split_paths(&path)))?;
-    let mut shell = tokio::process::Command::new("bash");
+    let mut shell = tokio::process::Command::from(clean_command(Path::new("bash"), &[]));
+    // The manual's commands must work with the default waiting time.
+    shell.env_remove("ETCD_SYNC_SILENT_FOR");
     shell.args(["-euo", "pipefail", "-c", &block]).env("PATH", path).env("ETCDCTL_ENDPOINTS", cluster.endpoint(0));
     shell.envs(environment.iter().copied()).kill_on_drop(true);
     let output = shell.output().await?;

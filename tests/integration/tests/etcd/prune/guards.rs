@@ -95,7 +95,8 @@ async fn nothing_is_deleted_without_a_place_to_save_it() -> Result<()> {
 
     // Simulate a full disk with a file size limit of 1 KiB.
     let full = folder.path().join("full");
-    let mut command = Command::new("sh");
+    let mut command = Command::new("/bin/sh");
+    command.env_clear();
     command.args(["-c", "trap '' XFSZ; ulimit -f 1; exec \"$0\" \"$@\""]).arg(tools::etcd_sync()?).arg("prune");
     command.args(link.flags(&["--yes", &format!("--backup={}", full.display())])).stdin(Stdio::null());
     let output = tokio::task::spawn_blocking(move || command.output()).await??;
