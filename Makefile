@@ -51,8 +51,12 @@ install: require-prefix $(if $(THROUGH_SUDO),,core) ## Build the synchronizer an
 require-prefix:
 	@scripts/install '$(DESTDIR)' '$(PREFIX)'
 
+.PHONY: require-jq
+require-jq:
+	@scripts/require jq
+
 .PHONY: core-image
-core-image: core ## Build the files of the image etcd-sync-core into target/core, for scripts/publish --core
+core-image: require-jq core ## Build the files of the image etcd-sync-core into target/core, for scripts/publish --core
 	install -m 0644 /etc/ssl/certs/ca-certificates.crt $(CORE)
 	scripts/dist/licenses $(MUSL) $(CORE) $(CORE_PROGRAMS)
 
@@ -148,7 +152,7 @@ test-version:
 test-install:
 	scripts/isolate tests/packages/install-make $(TESTED_PROGRAMS)
 
-test-demo:
+test-demo: demo-etcd-3.6
 	scripts/isolate tests/demo $(TESTED_PROGRAMS)
 
 test-demo-catalog:
@@ -175,6 +179,7 @@ soak-packages: etcd-3.6 dist ## Install from the archive, the .deb and git, and 
 	tests/packages/install-deb target/dist
 	cargo fetch --locked
 	tests/packages/install-git $(MUSL) "$${CARGO_TARGET_DIR:-target}"
+	$(MAKE) install demo demo-catalog DESTDIR='$(CURDIR)/target/installed'
 
 .PHONY: bench
 bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks/README.md
@@ -215,7 +220,7 @@ structure: ## Check dependencies between crates, pure code, import cycles, and s
 words: ## Words that were replaced, in texts and identifiers (scripts/words.txt)
 	@scripts/words
 
-TOOLS := etcd etcd-3.6 etcd-3.7 kubernetes kubernetes-1.36 kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint
+TOOLS := etcd demo-etcd-3.6 etcd-3.6 etcd-3.7 kubernetes kubernetes-1.36 kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint
 .PHONY: $(TOOLS)
 $(TOOLS):
 	@scripts/require go
