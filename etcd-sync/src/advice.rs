@@ -1,25 +1,19 @@
-//! Adds the advised next step to refusals and errors.
+//! Finds the advised next step after a refusal or an error.
 
-use anyhow::{Error, anyhow};
 use etcd_sync_facts::situation::Observer;
-use etcd_sync_planner::situation::{Obstacle, advise};
+use etcd_sync_planner::situation::{Obstacle, Report, advise};
 
-/// Observes the pair after `command` has refused, and prints the advice if the state of the pair is the reason.
-pub async fn explain_refusal(mut observer: Observer, command: &str, obstacle: Obstacle) {
+/// Observes the pair after `command` has refused. Returns advice if the state of the pair is the reason.
+pub async fn for_refusal(mut observer: Observer, command: &str, obstacle: Obstacle) -> Option<Report> {
     if obstacle == Obstacle::Unconfirmed {
-        return;
+        return None;
     }
     let advice = advise(&observer.state().await.with_obstacle(obstacle));
-    if advice.explains_refusal_of(command, obstacle) {
-        eprint!("\n{}", observer.render(&advice).text());
-    }
+    advice.explains_refusal_of(command, obstacle).then(|| observer.render(&advice))
 }
 
-/// Appends the advice to the error of a command that only reads, unless the pair is replicating.
-pub async fn explain_error(mut observer: Observer, error: Error) -> Error {
+/// Observes the pair after a command that only reads has failed. Returns advice unless the pair is replicating.
+pub async fn for_error(mut observer: Observer) -> Option<Report> {
     let advice = observer.report().await;
-    match advice.situation.is_replicating() {
-        true => error,
-        false => anyhow!("{error:#}\n\n{}", advice.text().trim_end()),
-    }
+    (!advice.situation.is_replicating()).then_some(advice)
 }

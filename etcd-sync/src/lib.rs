@@ -13,6 +13,7 @@ use clap::CommandFactory;
 use common_runtime::config::ConfigError;
 
 use crate::cli::dispatch::dispatch;
+use crate::cli::format::reporter_without_config;
 use crate::cli::invocation::Invocation;
 pub use crate::commands::completion::script as completion_script;
 
@@ -23,7 +24,11 @@ const WORKER_THREADS: usize = 1;
 pub fn run() -> ExitCode {
     match Invocation::load() {
         Ok(invocation) => {
-            invocation.config.program("etcd-sync", WORKER_THREADS).run(async || dispatch(invocation).await)
+            let reporter = invocation.command.reporter().install();
+            let program = invocation.config.program("etcd-sync", WORKER_THREADS);
+            let code = program.run(async || dispatch(invocation, reporter).await);
+            reporter.fail_to_start("the program could not start. The reason is on stderr");
+            code
         }
         Err(error @ ConfigError::CommandLine(_)) => error.report(),
         // An installation with an invalid configuration has never worked, so do not block its removal.
@@ -33,7 +38,11 @@ pub fn run() -> ExitCode {
                 commands::before_uninstall::allow_unchecked(&error.to_string()).into(),
             )
         }
-        Err(error) => error.report(),
+        Err(error) => {
+            let reporter = reporter_without_config(std::env::args_os(), &etcd_sync_config::environment::read());
+            reporter.fail_to_start(&error.to_string());
+            error.report()
+        }
     }
 }
 

@@ -24,11 +24,11 @@ use crate::commands::restore::flags::RestoreArgs;
 use crate::commands::revisions::flags::RevisionsArgs;
 use crate::commands::rewind::flags::RewindArgs;
 use crate::commands::sign::flags::SignArgs;
-use crate::commands::status::flags::StatusArgs;
 use crate::commands::switchover::flags::SwitchoverArgs;
 use crate::commands::undo::flags::UndoArgs;
 use crate::commands::unlink::flags::UnlinkArgs;
 use crate::flags::confirm::ConfirmArgs;
+use crate::flags::output::OutputArgs;
 
 /// Keep a standby cluster's etcd ready to take over from the primary
 #[derive(Clone, Debug, Parser)]
@@ -57,7 +57,7 @@ pub enum CommandArgs {
     /// Show the replication state, lag and leader.
     ///
     /// Also shows anything that blocks replication.
-    Status(StatusArgs),
+    Status(OutputArgs),
     /// Preview what a synchronization would change.
     ///
     /// Lists the keys that would be created, overwritten, deleted or left unchanged. Nothing is written.
@@ -126,7 +126,7 @@ pub enum CommandArgs {
     /// Activate waiting objects on a promoted cluster.
     ///
     /// Runs the `activate` step of a switch again, on the cluster of --standby-endpoints.
-    Activate,
+    Activate(OutputArgs),
     /// Rehearse a switch without affecting users
     Drill(DrillArgs),
     /// Show past and unfinished switches.

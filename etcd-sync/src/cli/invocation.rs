@@ -27,18 +27,18 @@ use crate::commands::restore::flags::RestoreConfig;
 use crate::commands::revisions::flags::RevisionsArgs;
 use crate::commands::rewind::flags::RewindArgs;
 use crate::commands::sign::flags::SignArgs;
-use crate::commands::status::flags::StatusArgs;
 use crate::commands::switchover::flags::SwitchoverConfig;
 use crate::commands::undo::flags::UndoConfig;
 use crate::commands::unlink::flags::UnlinkArgs;
 use crate::flags::confirm::ConfirmArgs;
 use crate::flags::dns::DnsConfig;
+use crate::flags::output::OutputArgs;
 
 /// A command with its validated settings.
 #[derive(Clone, Debug)]
 pub enum CommandConfig {
     Run(RunConfig),
-    Status(StatusArgs),
+    Status(OutputArgs),
     Plan(PlanArgs),
     Check(CheckArgs),
     Preflight(PreflightConfig),
@@ -53,7 +53,7 @@ pub enum CommandConfig {
     Switchover(SwitchoverConfig),
     Failover(FailoverConfig),
     Rewind(RewindArgs),
-    Activate,
+    Activate(OutputArgs),
     Drill(DrillConfig),
     Journal(JournalArgs),
     Repair(ConfirmArgs),
@@ -84,7 +84,7 @@ impl CommandConfig {
             C::Status(_) | C::Plan(_) | C::Check(_) | C::Preflight(_) | C::Drill(_) => Purpose::Link,
             C::Accept(_) | C::Prune(_) | C::Repair(_) | C::Restore(_) | C::Rewind(_) | C::Unlink(_) => Purpose::Link,
             C::Switchover(_) | C::Failover(_) | C::Undo(_) | C::Discard(_) => Purpose::Link,
-            C::Activate | C::Dns(_) | C::RestartServices(_) => Purpose::Promotion,
+            C::Activate(_) | C::Dns(_) | C::RestartServices(_) => Purpose::Promotion,
             C::Revisions(_) => Purpose::NextStandby,
             C::Rejoin(rejoin) => Purpose::Rejoin { switched_back: rejoin.switched_back },
             C::Journal(_) => Purpose::OpenRun,
@@ -95,7 +95,7 @@ impl CommandConfig {
     pub fn advised_name(&self) -> Option<&'static str> {
         Some(match self {
             CommandConfig::Accept(_) => "accept",
-            CommandConfig::Activate => "activate",
+            CommandConfig::Activate(_) => "activate",
             CommandConfig::BeforeUninstall => "before-uninstall",
             CommandConfig::Check(_) => "check",
             CommandConfig::Discard(_) => "discard",
@@ -149,7 +149,7 @@ impl Invocation {
             CommandArgs::Switchover(args) => CommandConfig::Switchover(SwitchoverConfig::new(args, environment)?),
             CommandArgs::Failover(args) => CommandConfig::Failover(FailoverConfig::new(args, environment)?),
             CommandArgs::Rewind(args) => CommandConfig::Rewind(args.with_environment(environment)),
-            CommandArgs::Activate => CommandConfig::Activate,
+            CommandArgs::Activate(args) => CommandConfig::Activate(args),
             CommandArgs::Drill(args) => CommandConfig::Drill(DrillConfig::new(args, environment)?),
             CommandArgs::Journal(args) => CommandConfig::Journal(args.with_environment(environment)),
             CommandArgs::Repair(args) => CommandConfig::Repair(args),
@@ -177,7 +177,7 @@ impl Invocation {
             | CommandConfig::Console => NeedsEtcd { primary: false, standby: false },
             // The journal is stored in the standby, and must be readable without the primary.
             CommandConfig::Journal(journal) => NeedsEtcd { primary: journal.abandon, standby: true },
-            CommandConfig::Activate
+            CommandConfig::Activate(_)
             | CommandConfig::Repair(_)
             | CommandConfig::Rewind(RewindArgs::List(_))
             | CommandConfig::Unlink(_) => NeedsEtcd { primary: false, standby: true },

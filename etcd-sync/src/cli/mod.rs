@@ -3,6 +3,7 @@
 pub mod args;
 mod direction;
 pub mod dispatch;
+pub mod format;
 pub mod help;
 pub mod invocation;
 #[cfg(test)]

@@ -6,11 +6,11 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_store::link::role::role;
 
-use crate::executor::activate::Activation;
-use crate::output::{Outcome, print, refuse};
+use crate::executor::activate::{Activated, Activation};
+use crate::output::{Ending, Outcome, Report, refuse};
 
 /// Activates the waiting objects. Exits with code 1 if any remain.
-pub async fn run(config: Config) -> Result<Outcome> {
+pub async fn run(config: Config) -> Result<Ending> {
     let (etcd, keys, encryption) = (config.standby.etcd()?, StateKeys::new(&config.link), config.encryption()?);
     // After a failover of another link, this link's primary may still run and manage the same volumes.
     if let Ok(Role::None) = role(&config.primary.etcd()?).await {
@@ -21,6 +21,16 @@ pub async fn run(config: Config) -> Result<Outcome> {
         ));
     }
     let done = Activation { etcd: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption }.run().await?;
-    print(&format!("{done}\n"));
-    Ok(if done.is_complete() { Outcome::Success } else { Outcome::Differences })
+    let outcome = Outcome::success_if(done.is_complete());
+    Ok(Ending::new(done, Ok(outcome)))
+}
+
+impl Report for Activated {
+    fn text(&self) -> String {
+        format!("{self}\n")
+    }
+
+    fn json(&self) -> serde_json::Value {
+        Activated::json(self)
+    }
 }

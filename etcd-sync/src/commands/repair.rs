@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
+use etcd_sync_core::link::reverted::RevertedEdits;
 use etcd_sync_daemon::repair_keys;
 use etcd_sync_facts::damage::{DamageScan, History, damaged};
 use etcd_sync_facts::saved::SavedStore;
@@ -13,11 +14,10 @@ use etcd_sync_planner::reverted;
 use etcd_sync_store::link::record::Record;
 use etcd_sync_store::link::reverted::reverted_edits;
 use etcd_sync_store::link::role::keys_for_writes;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::output::TableOutput;
-use crate::output::{Confirmation, Outcome, print, print_json, refuse};
+use crate::output::{Ending, Outcome, Report, refuse, show};
 
 /// Printed if a compaction may hide further damage.
 const COMPACTION_NOTE: &str = "Earlier deletions by other clients are NOT KNOWN: etcd compacted part of this\n\
@@ -30,7 +30,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(4);
 const ROUNDS_MAX: u32 = 5;
 
 /// Repairs the damaged keys. Exits with code 1 if refused, or if any remain damaged.
-pub async fn run(config: Config, options: ConfirmArgs) -> Result<Outcome> {
+pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
     let (etcd, encryption) = (config.standby.etcd()?, config.encryption()?);
     let keys = etcd_sync_core::link::state::StateKeys::new(&config.link);
     let keys = keys_for_writes(&etcd, &keys).await.context("the standby's record cannot be read")?;
@@ -38,23 +38,18 @@ pub async fn run(config: Config, options: ConfirmArgs) -> Result<Outcome> {
     ensure_standby(record.role.as_ref().map(|role| &role.value[..])).or_else(refuse)?;
     let scan = || damaged(&etcd, &keys, &config.scope, &encryption);
     let DamageScan { damaged: found, is_complete } = scan().await?;
-    let is_table = options.output == TableOutput::Table;
-    if is_table {
-        print(&text(&found, KEYS_SHOWN));
-        print(if is_complete { "" } else { COMPACTION_NOTE });
+    show(&text(&found, KEYS_SHOWN));
+    show(if is_complete { "" } else { COMPACTION_NOTE });
+    let mut report = RepairReport { found, is_complete, repaired: None };
+    if options.dry_run || report.found.is_empty() {
+        let outcome = Outcome::success_if(is_complete && report.found.is_empty());
+        return Ok(Ending::new(report, Ok(outcome)));
     }
-    let done = |is_good: bool| if is_good && is_complete { Outcome::Success } else { Outcome::Differences };
-    if options.dry_run || found.is_empty() {
-        if !is_table {
-            print_json(&json!({ "damaged": json(&found), "left": json(&found), "historyKnown": is_complete }));
-        }
-        return Ok(done(found.is_empty()));
-    }
-    if let Confirmation::No(reason) = options.ask_count(found.len() as u64, "repair them")? {
-        return refuse(reason);
+    if let Err(refusal) = options.ask_count(report.found.len() as u64, "repair them")?.or_refuse() {
+        return Ok(Ending::new(report, Err(refusal)));
     }
     let history = History { standby: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption };
-    let (mut left, mut store) = (found.clone(), SavedStore::default());
+    let (mut left, mut store) = (report.found.clone(), SavedStore::default());
     for _ in 0..ROUNDS_MAX {
         let (containers, rest): (Vec<Damaged>, Vec<Damaged>) =
             left.into_iter().partition(|one| one.is_container(&config.scope));
@@ -70,16 +65,44 @@ pub async fn run(config: Config, options: ConfirmArgs) -> Result<Outcome> {
         }
     }
     let edits = reverted_edits(&etcd, &keys).await.context("the saved values cannot be read")?;
-    match is_table {
-        true if left.is_empty() => print("All keys were repaired.\n"),
-        true => print(&format!("Some keys were not repaired. {}", text(&left, KEYS_SHOWN))),
-        false => print_json(&json!({
-            "damaged": json(&found), "left": json(&left), "historyKnown": is_complete,
-            "revertedEdits": reverted::json(&edits),
-        })),
+    let outcome = Outcome::success_if(is_complete && left.is_empty());
+    report.repaired = Some(Repaired { left, edits });
+    Ok(Ending::new(report, Ok(outcome)))
+}
+
+struct RepairReport {
+    found: Vec<Damaged>,
+    /// Whether the standby's whole history was checked.
+    is_complete: bool,
+    repaired: Option<Repaired>,
+}
+
+struct Repaired {
+    /// The keys that are still damaged.
+    left: Vec<Damaged>,
+    edits: RevertedEdits,
+}
+
+impl Report for RepairReport {
+    fn text(&self) -> String {
+        let Some(Repaired { left, edits }) = &self.repaired else { return String::new() };
+        let mut report = match left.is_empty() {
+            true => "All keys were repaired.\n".to_owned(),
+            false => format!("Some keys were not repaired. {}", text(left, KEYS_SHOWN)),
+        };
+        for (name, row) in reverted::rows(edits) {
+            report += &common_text::wrap(&format!("{name}: {row}."), "", "  ");
+        }
+        report
     }
-    for (name, row) in reverted::rows(&edits).into_iter().filter(|_| is_table) {
-        print(&common_text::wrap(&format!("{name}: {row}."), "", "  "));
+
+    fn json(&self) -> Value {
+        let left = self.repaired.as_ref().map_or(&self.found, |repaired| &repaired.left);
+        let mut document =
+            json!({ "damaged": json(&self.found), "left": json(left), "historyKnown": self.is_complete });
+        if let Some(repaired) = &self.repaired {
+            document["revertedEdits"] = reverted::json(&repaired.edits);
+        }
+        document
     }
-    Ok(done(left.is_empty()))
 }

@@ -25,6 +25,7 @@ use etcd_sync_planner::restore::{GENERATION_DELAY, Item, order};
 use etcd_sync_store::link::undo_log;
 use etcd_sync_undo_log::LogKeys;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -53,6 +54,13 @@ impl Activated {
     /// Whether there were no waiting objects.
     pub fn is_empty(&self) -> bool {
         self.is_complete() && self.activated + self.dropped == 0
+    }
+
+    pub fn json(&self) -> Value {
+        let waiting = self.kept.iter();
+        let waiting = waiting
+            .map(|(blocker, (count, keys))| json!({ "reason": blocker.to_string(), "count": count, "keys": keys }));
+        json!({ "activated": self.activated, "discarded": self.dropped, "waiting": waiting.collect::<Vec<_>>() })
     }
 
     fn count(&mut self, kv: &KeyValue, decision: ActivationDecision) {

@@ -2,17 +2,26 @@
 
 use std::path::PathBuf;
 
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 use common_runtime::flags::{non_empty_text, number};
 
 /// Form of a table's output.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum TableOutput {
     /// Text for people.
+    #[default]
     #[value(alias = "text")]
     Table,
     /// One JSON document.
     Json,
+}
+
+/// The flags of a command that has only an output format.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct OutputArgs {
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
+    pub output: TableOutput,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -40,8 +40,6 @@ pub enum Refusal {
     /// Stdout is a terminal, and the saved values may contain secrets.
     #[error("`--backup -` would show the saved values on the terminal: redirect stdout to a file")]
     Terminal,
-    #[error("`--backup -` and `-o json` both write to stdout: omit one of them")]
-    TwoOnStdout,
     #[error(
         "the pending approval is for a primary with cluster id {asked}, but --primary-endpoints point to cluster \
          {found}. Check the endpoints. If the primary was replaced, a running synchronizer requests a new approval \

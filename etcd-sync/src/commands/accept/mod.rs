@@ -5,7 +5,7 @@ pub mod flags;
 use std::io::IsTerminal;
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, Error, Result, bail};
+use anyhow::{Context, Result, bail};
 use common_etcd::WriteError;
 use common_runtime::clock::now_ms;
 use common_runtime::retry;
@@ -22,14 +22,14 @@ use etcd_sync_planner::accept::{
 use etcd_sync_planner::saved::{FORMAT, FileHeader, Location, SavedBy, file_name};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use self::flags::AcceptArgs;
 use crate::executor::save_to::SaveTo;
 use crate::executor::saved_file::SavedFileWriter;
-use crate::flags::output::{BackupDestination, TableOutput};
-use crate::output::{Confirmation, Outcome, or_refused, print, print_json, refuse, refused};
+use crate::flags::output::BackupDestination;
+use crate::output::{Ending, OnRefusal, Outcome, Report, refuse, show};
 
 /// Maximum attempts to write the approval. A write is retried after a transient error, or if the synchronizer has
 /// stored the same request again.
@@ -42,11 +42,27 @@ const RESUME_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Approves the pending request. Exits with code 1 if refused or not confirmed.
-pub async fn run(config: Config, options: AcceptArgs) -> Result<Outcome> {
+pub async fn run(config: Config, options: AcceptArgs) -> Result<Ending> {
     let command = Command { pair: Pair::new(&config)?, config: &config, options: &options };
-    let (mut plan, mut given) = (None, AcceptResult::default());
-    let outcome = command.approve(&mut plan, &mut given).await;
-    command.end(plan.as_ref(), &given, outcome)
+    let mut report = AcceptReport::default();
+    let approved = command.approve(&mut report).await.on_refusal("nothing was approved");
+    Ok(Ending::new(report, approved.map(|()| Outcome::Success)))
+}
+
+#[derive(Default)]
+struct AcceptReport {
+    plan: Option<Plan>,
+    result: AcceptResult,
+}
+
+impl Report for AcceptReport {
+    fn text(&self) -> String {
+        if self.result.next.is_some() { format!("\n{}", self.result.text()) } else { String::new() }
+    }
+
+    fn json(&self) -> Value {
+        json!({ "plan": self.plan.as_ref().map(Plan::json), "refused": null, "error": null, "result": self.result.json() })
+    }
 }
 
 struct Command<'a> {
@@ -65,22 +81,19 @@ struct PendingRequest {
 }
 
 impl Command<'_> {
-    async fn approve(&self, shown: &mut Option<Plan>, given: &mut AcceptResult) -> Result<()> {
-        if self.options.backup == Some(BackupDestination::Stdout) && self.options.confirm.output == TableOutput::Json {
-            return refuse(Refusal::TwoOnStdout);
-        }
+    async fn approve(&self, report: &mut AcceptReport) -> Result<()> {
         let saves_to_stdout = self.options.backup == Some(BackupDestination::Stdout) && !self.options.confirm.dry_run;
         if saves_to_stdout && std::io::stdout().is_terminal() {
             return refuse(Refusal::Terminal);
         }
         let Some(pending) = self.read_request().await? else {
-            self.show("No approval is pending for this link.\n");
+            show("No approval is pending for this link.\n");
             return Ok(());
         };
         let encryption = self.config.encryption()?;
         let scan = self.prepare_scan(&pending, &encryption).await?;
         let limit = self.options.limit;
-        let plan = shown.insert(Plan::new(&self.config.link, pending.request.clone(), now_ms()));
+        let plan = report.plan.insert(Plan::new(&self.config.link, pending.request.clone(), now_ms()));
         plan.is_first_sync = pending.record.checkpoint()?.is_none_or(|checkpoint| checkpoint.phase == Phase::FirstSync);
         let earlier = pending.record.approval().ok().flatten();
         let valid = earlier.as_ref().filter(|approval| approval.approves(&pending.request, plan.now_ms));
@@ -93,22 +106,20 @@ impl Command<'_> {
             })
             .await?;
         }
-        self.show(&plan.text(limit));
+        show(&plan.text(limit));
         if self.options.confirm.dry_run {
             return Ok(());
         }
         let expected = plan.confirmation();
         let prompt = format!("Type {expected} to approve this, anything else to leave replication paused: ");
-        if let Confirmation::No(why) = self.options.confirm.ask(&prompt, &expected)? {
-            return refuse(why);
-        }
+        self.options.confirm.ask(&prompt, &expected)?.or_refuse()?;
         if let Some(scan) = scan.as_ref().filter(|_| plan.count() > 0) {
-            self.save(scan, plan, given).await?;
+            self.save(scan, plan, &mut report.result).await?;
         }
         plan.now_ms = now_ms();
         let approval = plan.approval(pending.mark, earlier.as_ref(), &self.options.by);
         self.store_approval(&pending, &approval).await?;
-        given.next = Some(self.wait_until_used(&approval, &pending.request).await);
+        report.result.next = Some(self.wait_until_used(&approval, &pending.request).await);
         Ok(())
     }
 
@@ -226,43 +237,6 @@ impl Command<'_> {
                 return AfterApproval::Waits;
             }
             sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    /// Prints text, to stderr if stdout carries the saved values.
-    fn show(&self, text: &str) {
-        match (self.options.confirm.output, &self.options.backup) {
-            (TableOutput::Json, _) => {}
-            (TableOutput::Table, Some(BackupDestination::Stdout)) => eprint!("{text}"),
-            (TableOutput::Table, _) => print(text),
-        }
-    }
-
-    fn end(&self, plan: Option<&Plan>, given: &AcceptResult, outcome: Result<()>) -> Result<Outcome> {
-        let report = |refused: Option<&str>, error: Option<&Error>| {
-            if self.options.confirm.output == TableOutput::Json {
-                let error = error.map(|error| format!("{error:#}"));
-                let (plan, result) = (plan.map(Plan::json), given.json());
-                print_json(&json!({ "plan": plan, "refused": refused, "error": error, "result": result }));
-            }
-        };
-        match outcome {
-            Ok(()) => {
-                report(None, None);
-                if given.next.is_some() {
-                    self.show(&format!("\n{}", given.text()));
-                }
-                Ok(Outcome::Success)
-            }
-            Err(error) => {
-                if !crate::output::is_refusal(&error) {
-                    report(None, Some(&error));
-                }
-                or_refused(error, |refusal| {
-                    report(Some(&refusal.to_string()), None);
-                    refused(&format!("nothing was approved: {refusal}"))
-                })
-            }
         }
     }
 }

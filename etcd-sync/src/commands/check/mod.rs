@@ -5,53 +5,70 @@ pub mod flags;
 use std::time::Duration;
 
 use anyhow::Result;
-use etcd_sync_compare::check::{Replication, SourceRole, WithSourceRole};
+use etcd_sync_compare::check::{Replication, Report as Comparison, SourceRole, WithSourceRole};
 use etcd_sync_compat::output::CheckFields;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_facts::comparison::compare;
 use etcd_sync_facts::situation::Observer;
-use etcd_sync_planner::situation::{Report, WithSituation};
+use etcd_sync_planner::situation::{Report as Advice, WithSituation};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::role::{former_primary, role};
+use serde_json::Value;
 
-use self::flags::{CheckArgs, CheckOutput};
-use crate::output::{Outcome, print};
+use self::flags::CheckArgs;
+use crate::output::{Ending, Outcome, Report, palette};
 
 /// Time limit for reading the role of the source.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Compares both clusters and prints the report.
-pub async fn run(config: Config, check: CheckArgs) -> Result<Outcome> {
+/// Compares both clusters. Exits with code 1 if they differ.
+pub async fn run(config: Config, check: CheckArgs) -> Result<Ending> {
     let pair = Pair::new(&config)?;
     let encryption = config.encryption()?;
     let error_context = "cannot compare the clusters";
     let report = compare(&pair, &config.scope, &encryption, check.deep, check.timeout, error_context).await?;
     let advice = if report.replication() == Replication::Running { None } else { advice(&config).await? };
     let source = source_role(&pair).await;
-    let limit = check.limit;
-    match check.output {
-        CheckOutput::Text => {
-            let advice = advice.as_ref().map(Report::comments).unwrap_or_default();
-            print(
-                &(report.text_with_source(limit, "--limit 0 shows all", source.as_ref(), crate::output::palette())
-                    + &advice),
-            );
-        }
-        CheckOutput::Json => {
-            let mut document = Vec::new();
-            let more = WithSourceRole { source_role: source.as_ref(), more: CheckFields::new(&report) };
-            let more = WithSituation { situation: advice.as_ref(), more };
-            report.write_json(&mut document, &config.scope, usize::MAX, None, |_| None, more)?;
-            document.push(b'\n');
-            print(&String::from_utf8_lossy(&document));
-        }
+    let outcome = Outcome::success_if(report.consistent());
+    let report =
+        CheckReport { comparison: report, advice, source, scope: Scope::clone(&config.scope), limit: check.limit };
+    Ok(Ending::new(report, Ok(outcome)))
+}
+
+struct CheckReport {
+    comparison: Comparison,
+    advice: Option<Advice>,
+    source: Option<SourceRole>,
+    scope: Scope,
+    /// The number of keys per list in the text.
+    limit: usize,
+}
+
+impl Report for CheckReport {
+    fn text(&self) -> String {
+        let text = self.comparison.text_with_source(self.limit, "--limit 0 shows all", self.source.as_ref(), palette());
+        text + &self.advice.as_ref().map(Advice::comments).unwrap_or_default()
     }
-    Ok(if report.consistent() { Outcome::Success } else { Outcome::Differences })
+
+    fn json(&self) -> Value {
+        serde_json::from_str(&self.encoded_json()).expect("the report is valid JSON")
+    }
+
+    /// Encodes the report directly, because its lists can be long.
+    fn encoded_json(&self) -> String {
+        let mut document = Vec::new();
+        let more = WithSourceRole { source_role: self.source.as_ref(), more: CheckFields::new(&self.comparison) };
+        let more = WithSituation { situation: self.advice.as_ref(), more };
+        let written = self.comparison.write_json(&mut document, &self.scope, usize::MAX, None, |_| None, more);
+        written.expect("writing to memory cannot fail");
+        String::from_utf8_lossy(&document).into_owned()
+    }
 }
 
 /// The advice for the pair, unless it is replicating.
-async fn advice(config: &Config) -> Result<Option<Report>> {
+async fn advice(config: &Config) -> Result<Option<Advice>> {
     let report = Observer::for_command(config)?.report().await;
     Ok((!report.situation.is_replicating()).then_some(report))
 }

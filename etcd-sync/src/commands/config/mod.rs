@@ -24,8 +24,7 @@ use serde_json::Value;
 
 use self::flags::InstalledArgs;
 use crate::executor::private_file::replace;
-use crate::flags::output::TableOutput;
-use crate::output::{Outcome, print, print_json, refuse};
+use crate::output::{self, Ending, Outcome, refuse};
 
 /// The name of the console's Deployment and ConfigMap.
 const CONSOLE: &str = "etcd-sync-console";
@@ -34,7 +33,7 @@ const CONSOLE: &str = "etcd-sync-console";
 const SYNCHRONIZER: &str = "etcd-sync";
 
 /// Copies the installation's configuration to this host. Exits with code 1 if the installation is absent or incomplete.
-pub async fn run(config: Config, options: InstalledArgs) -> Result<Outcome> {
+pub async fn run(config: Config, options: InstalledArgs) -> Result<Ending> {
     let mut servers = config.api_servers;
     if servers.standby.is_none() && servers.standby_kubeconfig.is_none() {
         servers.standby_kubeconfig = Some(options.kubeconfig);
@@ -44,11 +43,17 @@ pub async fn run(config: Config, options: InstalledArgs) -> Result<Outcome> {
     let folder = absolute(&options.folder).context("--folder")?;
     let (settings, omitted) = pod.settings(&cluster, &folder).await?;
     let report = pod.write(&folder, &settings, omitted)?;
-    match options.output {
-        TableOutput::Table => print(&report.text()),
-        TableOutput::Json => print_json(&report.json()),
+    Ok(Ending::new(report, Ok(Outcome::Success)))
+}
+
+impl output::Report for Report {
+    fn text(&self) -> String {
+        Report::text(self)
     }
-    Ok(Outcome::Success)
+
+    fn json(&self) -> Value {
+        Report::json(self)
+    }
 }
 
 /// The pod template of a Deployment, and its mounted files.

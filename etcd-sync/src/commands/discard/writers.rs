@@ -11,8 +11,7 @@ use super::flags::DiscardConfig;
 use crate::commands::rejoin::context::Rejoin;
 use crate::executor::procedure::idle::{IDLE_TIME, IdleResult, await_idle};
 use crate::executor::shell;
-use crate::flags::output::TableOutput;
-use crate::output::{Confirmation, print};
+use crate::output::{Confirmation, instruct};
 
 /// Shows how to stop the writers and asks whether that is done, unless a command stops them.
 pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result<Confirmation> {
@@ -28,10 +27,7 @@ pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result
         text += &(wrap(&stop, "", "") + &command_text(STOP_API_SERVER, "  "));
     }
     text += &format!("The discard continues after {} s without a write.\n", IDLE_TIME.as_secs());
-    match options.shared.confirm.output {
-        TableOutput::Table => print(&text),
-        TableOutput::Json => eprint!("{text}"),
-    }
+    instruct(&text);
     options.shared.confirm.ask("Type stopped when you have done that: ", "stopped")
 }
 

@@ -10,24 +10,23 @@ use common_text::style::Tone;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_planner::dns::{Answer as DnsAnswer, Propagation, list};
+use etcd_sync_planner::dns::{Answer as DnsAnswer, Propagation, Records, list};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::role::role;
 use serde_json::{Value, json};
 use tracing::info;
 
 use self::flags::{DnsAction, DnsCommandConfig};
-use crate::executor::dns::{Dns, PropagationTimeout, Switched};
-use crate::flags::output::TableOutput;
-use crate::output::{Confirmation, Outcome, confirm_by_typing, palette, print, print_json, refused};
+use crate::executor::dns::{Dns, Switched};
+use crate::output::{Ending, OnRefusal, Outcome, Report, confirm, palette, show};
 
 /// The time limit for reading the standby's role.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub async fn run(config: Config, command: DnsCommandConfig) -> Result<Outcome> {
+pub async fn run(config: Config, command: DnsCommandConfig) -> Result<Ending> {
     let dns = Dns::new(&command.dns)?.context("--domain is missing")?;
-    if is_standby(&config).await && command.output == TableOutput::Table {
-        print(&wrap(
+    if is_standby(&config).await {
+        show(&wrap(
             &format!(
                 "{}: this cluster is a STANDBY. If {} is its address, users would work on a copy.",
                 palette().paint(Tone::Warning, "WARNING"),
@@ -38,8 +37,55 @@ pub async fn run(config: Config, command: DnsCommandConfig) -> Result<Outcome> {
         ));
     }
     match command.action {
-        DnsAction::Verify => verify(&dns, command.output).await,
-        DnsAction::Switch { dry_run, yes } => switch(&dns, command.output, dry_run, yes).await,
+        DnsAction::Verify => {
+            let answers = wait(&dns).await;
+            let outcome = outcome(&dns, &answers);
+            Ok(Ending::new(VerifyReport { dns, answers }, Ok(outcome)))
+        }
+        DnsAction::Switch { dry_run, yes } => {
+            let mut report = SwitchReport { dns, before: None, switched: None, answers: None };
+            let result = switch(&mut report, dry_run, yes).await;
+            Ok(Ending::new(report, result))
+        }
+    }
+}
+
+struct VerifyReport {
+    dns: Dns,
+    answers: Vec<DnsAnswer>,
+}
+
+impl Report for VerifyReport {
+    fn text(&self) -> String {
+        self.dns.report(&self.answers).text(palette())
+    }
+
+    fn json(&self) -> Value {
+        self.dns.report(&self.answers).json()
+    }
+}
+
+struct SwitchReport {
+    dns: Dns,
+    before: Option<Records>,
+    switched: Option<Switched>,
+    /// The answers of the name servers after the switch.
+    answers: Option<Vec<DnsAnswer>>,
+}
+
+impl Report for SwitchReport {
+    fn text(&self) -> String {
+        self.answers.as_ref().map(|answers| self.dns.report(answers).text(palette())).unwrap_or_default()
+    }
+
+    fn json(&self) -> Value {
+        json!({
+            "change": self.dns.describe(self.before.as_ref()).json(),
+            "refused": null,
+            "error": null,
+            "switched": self.switched.as_ref().map(Switched::json),
+            "verified": self.answers.as_ref().map(|answers| self.dns.report(answers).json()),
+        })
     }
 }
 
@@ -50,82 +96,31 @@ async fn is_standby(config: &Config) -> bool {
     matches!(tokio::time::timeout(ROLE_TIMEOUT, role(&standby)).await, Ok(Ok(Role::Standby)))
 }
 
-async fn verify(dns: &Dns, output: TableOutput) -> Result<Outcome> {
-    let (answers, stale) = wait(dns).await;
-    let report = dns.report(&answers);
-    match output {
-        TableOutput::Table => print(&report.text(palette())),
-        TableOutput::Json => print_json(&report.json()),
-    }
-    Ok(outcome(report.propagation(), stale))
-}
-
-async fn switch(dns: &Dns, output: TableOutput, dry_run: bool, yes: bool) -> Result<Outcome> {
-    let table = output == TableOutput::Table;
-    let now = match dns.current_records().await {
-        Ok(now) => now,
-        Err(error) => {
-            // Show the change anyway, so that it can be applied by hand.
-            let change = dns.describe(None);
-            match table {
-                true => print(&format!("{}\n", change.text())),
-                false => print_json(&json!({ "change": change.json(), "error": error.to_string() })),
-            }
-            return Err(error.into());
-        }
-    };
-    let change = dns.describe(now.as_ref());
-    if table {
-        print(&format!("{}\n", change.text()));
-    }
-    let emit_json =
-        |refused: Option<&str>, error: Option<&anyhow::Error>, switched: Option<&Switched>, verified: Option<Value>| {
-            if !table {
-                print_json(&json!({
-                    "change": change.json(),
-                    "refused": refused,
-                    "error": error.map(|error| format!("{error:#}")),
-                    "switched": switched.map(Switched::json),
-                    "verified": verified,
-                }));
-            }
-        };
+async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<Outcome> {
+    let dns = &report.dns;
+    let before = dns.current_records().await;
+    // Show the change even if the records cannot be read, so that it can be applied by hand.
+    show(&format!("{}\n", dns.describe(before.as_ref().ok().and_then(Option::as_ref)).text()));
+    report.before = before?;
     if dry_run {
-        emit_json(None, None, None, None);
         return Ok(Outcome::Success);
     }
-    let reached = now.as_ref().is_some_and(|now| now.addresses == dns.target().addresses);
+    let reached = report.before.as_ref().is_some_and(|before| before.addresses == dns.target().addresses);
     if !reached && !dns.is_manual() {
         let name = &dns.target().name;
         let prompt = format!("Type the name ({name}) to change it, anything else to cancel: ");
-        if let Confirmation::No(reason) = confirm_by_typing(&prompt, name, yes, output)? {
-            emit_json(Some(&reason.to_string()), None, None, None);
-            return Ok(refused(&format!("nothing was changed: {reason}")));
-        }
+        confirm(&prompt, name, yes)?.or_refuse().on_refusal("nothing was changed")?;
     }
-    let switched = match dns.switch().await {
-        Ok(switched) => switched,
-        Err(error) => {
-            let error = anyhow::Error::from(error);
-            emit_json(None, Some(&error), None, None);
-            return Err(error);
-        }
-    };
-    // The manual instructions were already printed.
-    if table && !matches!(switched, Switched::Manual(_)) {
-        print(&format!("{}\n", wrap(switched.text(dns.target()).trim_end(), "", "")));
+    let switched = report.switched.insert(dns.switch().await?);
+    // The manual instructions were already shown.
+    if !matches!(switched, Switched::Manual(_)) {
+        show(&format!("{}\n", wrap(switched.text(dns.target()).trim_end(), "", "")));
     }
-    let (answers, stale) = wait(dns).await;
-    let report = dns.report(&answers);
-    if table {
-        print(&report.text(palette()));
-    }
-    emit_json(None, None, Some(&switched), Some(report.json()));
-    Ok(outcome(report.propagation(), stale))
+    Ok(outcome(dns, report.answers.insert(wait(dns).await)))
 }
 
 /// Waits until all servers return the target, and logs each change of their answers.
-async fn wait(dns: &Dns) -> (Vec<DnsAnswer>, Option<PropagationTimeout>) {
+async fn wait(dns: &Dns) -> Vec<DnsAnswer> {
     let last = Mutex::new(None);
     let progress = |answers: &[DnsAnswer]| {
         let propagation = dns.target().propagation(answers);
@@ -137,17 +132,14 @@ async fn wait(dns: &Dns) -> (Vec<DnsAnswer>, Option<PropagationTimeout>) {
         *last = Some(statuses);
     };
     match dns.verify(&progress).await {
-        Ok(answers) => (answers, None),
-        Err(mut stale) => (std::mem::take(&mut stale.answers), Some(stale)),
+        Ok(answers) => answers,
+        Err(stale) => {
+            eprintln!("etcd-sync: {stale}");
+            stale.answers
+        }
     }
 }
 
-fn outcome(propagation: Propagation, stale: Option<PropagationTimeout>) -> Outcome {
-    if let Some(stale) = stale {
-        return refused(&stale.to_string());
-    }
-    match propagation {
-        Propagation::Complete => Outcome::Success,
-        Propagation::SomeUnreachable | Propagation::Incomplete => Outcome::Differences,
-    }
+fn outcome(dns: &Dns, answers: &[DnsAnswer]) -> Outcome {
+    Outcome::success_if(dns.target().propagation(answers) == Propagation::Complete)
 }

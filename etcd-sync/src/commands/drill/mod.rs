@@ -24,11 +24,10 @@ use self::kinds::kinds;
 use self::restart::restart;
 use crate::executor::procedure::preflight::run_preflight;
 use crate::executor::procedure::{Context as SwitchContext, steps};
-use crate::flags::output::TableOutput;
-use crate::output::{Outcome, palette, print, print_json};
+use crate::output::{Ending, Outcome, Report, palette};
 
-/// Runs each part, then prints and writes the report. The exit code is 1 if a trial failed.
-pub async fn run(config: Config, options: DrillConfig) -> Result<Outcome> {
+/// Runs each part, then writes the report. The exit code is 1 if a trial failed.
+pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
     let procedure = &options.procedure;
     let context = SwitchContext::new(&config, procedure).await?;
     let at_ms = now_ms();
@@ -50,18 +49,28 @@ pub async fn run(config: Config, options: DrillConfig) -> Result<Outcome> {
     };
     let (plan, failover_plan) = (steps(Command::Switchover), steps(Command::Failover));
     let drill = Drill { link: config.link.clone(), by: procedure.by.clone(), at_ms, parts, plan, failover_plan };
-    // Print first, so that the report is not lost if a file cannot be written.
-    match procedure.confirm.output {
-        TableOutput::Table => print(&drill.text(palette())),
-        TableOutput::Json => print_json(&drill.json()),
+    let result = write_files(&drill, &options).map(|()| Outcome::success_if(drill.ready()));
+    Ok(Ending::new(drill, result))
+}
+
+impl Report for Drill {
+    fn text(&self) -> String {
+        Drill::text(self, palette())
     }
+
+    fn json(&self) -> serde_json::Value {
+        Drill::json(self)
+    }
+}
+
+fn write_files(drill: &Drill, options: &DrillConfig) -> Result<()> {
     if let Some(file) = &options.markdown {
         write(file, &drill.markdown())?;
     }
     if let Some(file) = &options.json {
         write(file, &format!("{:#}\n", drill.json()))?;
     }
-    Ok(if drill.ready() { Outcome::Success } else { Outcome::Differences })
+    Ok(())
 }
 
 fn write(file: &Path, text: &str) -> Result<()> {

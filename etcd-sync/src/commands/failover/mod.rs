@@ -1,6 +1,7 @@
 //! `etcd-sync failover`: promotes the standby when the primary is down.
 
 pub mod flags;
+mod report;
 mod rewind;
 
 use std::collections::HashSet;
@@ -22,7 +23,6 @@ use etcd_sync_planner::procedure::{
 };
 use etcd_sync_preflight::{Purpose, Readiness};
 use etcd_sync_undo_log::Moment;
-use serde_json::json;
 
 use self::flags::{FailoverConfig, FailoverFlags};
 use crate::executor::procedure::account::{add_preflight, add_repairs, link_state};
@@ -31,17 +31,14 @@ use crate::executor::procedure::liveness::{probe_primary, probe_primary_for};
 use crate::executor::procedure::partition::probe_workloads;
 use crate::executor::procedure::preflight::run_preflight;
 use crate::executor::procedure::steps::{self, SwitchKind, SwitchSteps};
-use crate::executor::procedure::{Context, Executor, PreparedRun, confirm_and_execute, prepare_switch};
-use crate::flags::output::TableOutput;
-use crate::output::{
-    Confirmation, Outcome, Refused, confirm_by_typing, or_refused, palette, print, print_json, refuse, refused_as,
-};
+use crate::executor::procedure::{Context, Executor, confirm_and_execute, prepare_switch};
+use crate::output::{Confirmation, Ending, confirm, palette, refuse, show};
 
 /// The maximum number of damaged keys that are listed.
 const DAMAGED_SHOWN: usize = 20;
 
 /// Runs the checks, shows the loss and the plan, and executes the steps. Exits with 1 if refused or if a step fails.
-pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: FailoverConfig) -> Result<Outcome> {
+pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: FailoverConfig) -> Result<Ending> {
     let context = Context::for_failover(&config, &procedure).await?;
     let executor = context.executor(Command::Failover);
     // A run of another command is refused below.
@@ -50,12 +47,9 @@ pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: Fa
     if rewind.to.is_some() || resumed.is_some() {
         return rewind::run(Guards { context: &context, flags: &flags, executor: &executor }, &rewind, resumed).await;
     }
-    executor.show(&format!("FAILOVER of link {}: the standby replaces a primary that is down.\n", config.link));
+    show(&format!("FAILOVER of link {}: the standby replaces a primary that is down.\n", config.link));
     let planned = steps::plan(&context, Command::Failover, None);
-    let mut prepared = match prepare_switch(&context, &executor, planned).await {
-        Ok(prepared) => prepared,
-        Err(error) => return or_refused(error, |refusal| refused_as(procedure.confirm.output, &refusal.to_string())),
-    };
+    let mut prepared = prepare_switch(&context, &executor, planned).await?;
     let is_promoted = steps::is_promoted(&context, &prepared.run).await?;
     let Context { pair, scope, encryption, .. } = &context;
     let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
@@ -65,34 +59,12 @@ pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: Fa
             let guards = Guards { context: &context, flags: &flags, executor: &executor };
             match guards.run(&mut prepared.run, &mut scanner, None).await {
                 Ok(preflight) => Some(preflight.findings),
-                Err(error) => return or_refused(error, |refusal| show_refusal(&executor, &prepared, refusal)),
+                Err(error) => return Ok(report::stopped(prepared, error)),
             }
         }
     };
     let kind = SwitchKind::Failover { scanner: Box::new(scanner) };
     confirm_and_execute(&context, &executor, prepared, &mut SwitchSteps { context: &context, findings, kind }).await
-}
-
-/// Prints a refusal, with the missing keys if they caused it.
-fn show_refusal(executor: &Executor<'_>, prepared: &PreparedRun, refusal: &Refused) -> Outcome {
-    let missing = match refusal.as_ref() {
-        Some(Refusal::Missed { missing, why }) => Some((missing, why)),
-        _ => None,
-    };
-    match executor.output {
-        TableOutput::Json => print_json(&json!({
-            "refused": refusal.to_string(),
-            "missing": missing.map(|(missing, _)| missing),
-            "loss": prepared.run.loss,
-            "account": prepared.run.loss.is_some().then(|| prepared.run.account().json()),
-        })),
-        TableOutput::Table => match missing {
-            // The prompt has already listed the missing keys.
-            None | Some((_, MissingKeysRefusal::Declined(_))) => {}
-            Some((missing, _)) => print(&format!("{}\n", missing.text(palette()))),
-        },
-    }
-    prepared.refused(&refusal.to_string())
 }
 
 /// The checks and confirmations that precede a failover.
@@ -140,7 +112,7 @@ impl Guards<'_> {
             account.add(Cause::LivePrimary);
         }
         if let Err(refusal) = decide::check_phase(checkpoint.phase, flags.accept_unchecked) {
-            executor.show(&format!("{}\n", account.text()));
+            show(&format!("{}\n", account.text()));
             run.set_account(account);
             return refuse(refusal);
         }
@@ -150,7 +122,7 @@ impl Guards<'_> {
         if decide::accepts_mismatched(&preflight.facts.compared, flags.accept_mismatched) {
             accepted.push(Check::Values.name().to_owned());
         }
-        executor.show(&format!("{}\n", readiness_text(Command::Failover, &preflight.findings, &accepted, palette())));
+        show(&format!("{}\n", readiness_text(Command::Failover, &preflight.findings, &accepted, palette())));
         // Scan the history last, because etcd blocks the standby's writes while it loads the history.
         let mut state = link_state(&context.pair, executor.link, &mut account).await;
         let mut found = self.scan_history(scanner).await;
@@ -159,14 +131,14 @@ impl Guards<'_> {
         account.add_history(&found.damaged, found.is_complete);
         add_preflight(&mut account, &state, &preflight);
         account.remove_differences(settled);
-        executor.show(&account.brief());
+        show(&account.brief());
         run.set_account(account);
         if let Some(workloads) = workloads {
-            executor.show(&wrap(&workloads.text(palette()), "", ""));
+            show(&wrap(&workloads.text(palette()), "", ""));
         }
-        executor.show("\n");
+        show("\n");
         if !found.damaged.is_empty() {
-            executor.show(&format!(
+            show(&format!(
                 "{}Run `etcd-sync repair` to recover them from the standby's own history.\n\n",
                 text(&found.damaged, DAMAGED_SHOWN)
             ));
@@ -180,7 +152,7 @@ impl Guards<'_> {
     /// Refuses or prompts if the primary may be up. Returns the standby's final position and the reachability of the
     /// workload clusters.
     async fn confirm_primary_down(&self, run: &mut Run) -> Result<(FinalPosition, WorkloadReachability)> {
-        let Guards { context, flags, executor } = self;
+        let Guards { context, flags, .. } = self;
         let Context { config, pair, .. } = context;
         let (words, procedure) = (flags.despite_live_primary.as_deref(), context.procedure);
         let probed = probe_primary(config, pair).await;
@@ -190,10 +162,7 @@ impl Guards<'_> {
             if serving_evidence.is_some() {
                 return Ok(Liveness::Unreachable);
             }
-            executor.show(&format!(
-                "Checking for {} that the primary is down.\n",
-                humantime::format_duration(flags.silent_for)
-            ));
+            show(&format!("Checking for {} that the primary is down.\n", humantime::format_duration(flags.silent_for)));
             anyhow::Ok(probe_primary_for(config, pair, flags.silent_for).await)
         };
         let workloads = async { Ok(probe_workloads(&procedure.restart.workload_kubeconfigs).await) };
@@ -205,7 +174,7 @@ impl Guards<'_> {
         (run.accepted.live_primary, run.accepted.serves_nothing) = (alive.serves(), !alive.serves());
         if confirmation == decide::Confirmation::Needed {
             if procedure.confirm.dry_run {
-                executor.show(&wrap(
+                show(&wrap(
                     &format!("POSSIBLY UP: {alive}. A real run asks you to confirm that it serves no users."),
                     "",
                     "",
@@ -215,9 +184,7 @@ impl Guards<'_> {
                 "{}If it serves no users, type \"{SERVES_NOTHING}\". Press Enter to stop: ",
                 wrap(&format!("WARNING: {alive}."), "", "")
             );
-            if let Confirmation::No(why) =
-                confirm_by_typing(&prompt, SERVES_NOTHING, procedure.confirm.dry_run, procedure.confirm.output)?
-            {
+            if let Confirmation::No(why) = confirm(&prompt, SERVES_NOTHING, procedure.confirm.dry_run)? {
                 return refuse(Refusal::PerhapsAliveDeclined { alive, why: why.to_string() });
             }
         }
@@ -237,11 +204,11 @@ impl Guards<'_> {
         if procedure.confirm.dry_run {
             let warning = palette().paint(Tone::Warning, "WARNING");
             let notice = format!("{warning}: {unknown}. A real run needs your approval or --accept-unchecked.");
-            self.executor.show(&format!("{}\n", wrap(&notice, "", "")));
+            show(&format!("{}\n", wrap(&notice, "", "")));
         }
         let prompt = wrap(&format!("WARNING: {unknown}."), "", "")
             + "Type unchecked to continue anyway, or press Enter to cancel: ";
-        match confirm_by_typing(&prompt, "unchecked", procedure.confirm.dry_run, procedure.confirm.output)? {
+        match confirm(&prompt, "unchecked", procedure.confirm.dry_run)? {
             Confirmation::Yes => run.accepted.unchecked = true,
             Confirmation::No(why) => return refuse(Refusal::UncheckedDeclined { unknown, why: why.to_string() }),
         }
@@ -285,9 +252,9 @@ impl Guards<'_> {
         if confirmation.or_else(refuse)? == decide::Confirmation::NotNeeded {
             return Ok(());
         }
-        self.executor.show(&format!("{}\n", missing.text(palette())));
+        show(&format!("{}\n", missing.text(palette())));
         let prompt = format!("Type the number of missing keys ({missed}) to continue WITHOUT them, or Enter to stop: ");
-        match confirm_by_typing(&prompt, &missed.to_string(), false, procedure.confirm.output)? {
+        match confirm(&prompt, &missed.to_string(), false)? {
             Confirmation::Yes => Ok(()),
             Confirmation::No(why) => refuse(Refusal::Missed {
                 missing: Box::new(missing),
@@ -301,7 +268,7 @@ impl Guards<'_> {
         // A failed scan must not block a failover.
         scanner.scan().await.unwrap_or_else(|error| {
             let notice = format!("NOT KNOWN: other clients may have changed this standby ({error:#}).");
-            self.executor.show(&format!("{}\n", wrap(&notice, "", "")));
+            show(&format!("{}\n", wrap(&notice, "", "")));
             DamageScan { damaged: vec![], is_complete: false }
         })
     }

@@ -10,23 +10,20 @@ use etcd_sync_store::link::undo_log::LoadedLog;
 use tokio::time::timeout;
 
 use super::flags::RewindFlags;
-use super::{Guards, Rewound, show_refusal};
+use super::{Guards, Rewound, report};
 use crate::executor::procedure::steps::{self, Planned, RewindSteps, SwitchKind, SwitchSteps};
 use crate::executor::procedure::{Context, PRIMARY_TIMEOUT, PreparedRun, confirm_and_execute, facts, prepare_switch};
 use crate::executor::undo_log;
-use crate::output::{Outcome, or_refused, refuse, refused_as};
+use crate::output::{Ending, refuse, show};
 
 /// Starts a rewind, or continues the one with the target `resumed`.
-pub(super) async fn run(guards: Guards<'_>, flags: &RewindFlags, resumed: Option<RewindTarget>) -> Result<Outcome> {
+pub(super) async fn run(guards: Guards<'_>, flags: &RewindFlags, resumed: Option<RewindTarget>) -> Result<Ending> {
     let Guards { context, executor, .. } = guards;
-    executor.show(&format!("FAILOVER of link {} to an earlier moment.\n", executor.link));
-    let (mut prepared, steps, log) = match prepare(&guards, flags, resumed).await {
-        Ok(prepared) => prepared,
-        Err(error) => return or_refused(error, |refusal| refused_as(executor.output, &refusal.to_string())),
-    };
+    show(&format!("FAILOVER of link {} to an earlier moment.\n", executor.link));
+    let (mut prepared, steps, log) = prepare(&guards, flags, resumed).await?;
     let findings = match check(&guards, &steps, log, &mut prepared.run).await {
         Ok(findings) => findings,
-        Err(error) => return or_refused(error, |refusal| show_refusal(executor, &prepared, refusal)),
+        Err(error) => return Ok(report::stopped(prepared, error)),
     };
     let kind = SwitchKind::Rewind(Box::new(steps));
     confirm_and_execute(context, executor, prepared, &mut SwitchSteps { context, findings, kind }).await
@@ -74,7 +71,7 @@ async fn check(
     log: Option<LoadedLog>,
     run: &mut Run,
 ) -> Result<Option<Vec<Finding>>> {
-    let Guards { context, executor, .. } = *guards;
+    let Guards { context, .. } = *guards;
     if steps::is_promoted(context, run).await? {
         return Ok(None);
     }
@@ -104,7 +101,7 @@ async fn check(
     let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
     let rewound = Rewound { target, stops_primary, settled_keys: &Plan::settled_keys(&earlier, &plan) };
     let findings = guards.run(run, &mut scanner, Some(rewound)).await?.findings;
-    executor.show(&format!("{}\n", plan.text(target)));
+    show(&format!("{}\n", plan.text(target)));
     let removed = Vec::from_iter(plan.removed(scope, &encryption.keyring));
     steps.check_room(context, &removed).await?;
     let mut account = run.account();

@@ -20,11 +20,10 @@ use crate::executor::procedure::PRIMARY_TIMEOUT;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::lock::RunLock;
 use crate::executor::procedure::steps::{EarlierMark, Released, clear_demoted, demoted_by, release_rewind};
-use crate::flags::output::TableOutput;
-use crate::output::{Outcome, palette, print, print_json, refuse};
+use crate::output::{Ending, Outcome, Report, palette, refuse};
 
 /// Shows all runs, or one. Exits with code 1 if a run is unfinished or not found.
-pub async fn run(config: Config, options: JournalArgs) -> Result<Outcome> {
+pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
     if options.abandon {
         return abandon(&config, &options).await;
     }
@@ -38,44 +37,53 @@ pub async fn run(config: Config, options: JournalArgs) -> Result<Outcome> {
         runs.sort_by(|one, other| one.id.cmp(&other.id));
         runs.dedup_by(|one, other| one.id == other.id);
     }
-    let open = runs.iter().any(|run| run.state == State::Open);
-    let outcome = if open { Outcome::Differences } else { Outcome::Success };
-    match (&options.run, options.output) {
-        (Some(id), output) => match (runs.iter().find(|run| run.id == *id), output) {
-            (None, _) => refuse(Refusal::NoSuchRun { link: config.link, run: id.clone() }),
-            (Some(run), output) => {
-                match output {
-                    TableOutput::Table => print(&run.text(palette())),
-                    TableOutput::Json => print_json(&output::run(run)),
-                }
-                Ok(if run.state == State::Open { Outcome::Differences } else { Outcome::Success })
-            }
-        },
-        (None, TableOutput::Json) => {
-            print_json(&json!({ "runs": runs.iter().map(output::run).collect::<Vec<Value>>() }));
-            Ok(outcome)
+    let Some(id) = options.run else {
+        let outcome = Outcome::success_if(runs.iter().all(|run| run.state != State::Open));
+        return Ok(Ending::new(JournalReport::All { link: config.link, runs }, Ok(outcome)));
+    };
+    let Some(run) = runs.into_iter().find(|run| run.id == id) else {
+        return refuse(Refusal::NoSuchRun { link: config.link, run: id });
+    };
+    let outcome = Outcome::success_if(run.state != State::Open);
+    Ok(Ending::new(JournalReport::One(run), Ok(outcome)))
+}
+
+enum JournalReport {
+    All { link: String, runs: Vec<Run> },
+    One(Run),
+    Abandoned { run: Option<Run>, message: String },
+}
+
+impl Report for JournalReport {
+    fn text(&self) -> String {
+        match self {
+            JournalReport::All { link, runs } => table(runs, link),
+            JournalReport::One(run) => run.text(palette()),
+            JournalReport::Abandoned { message, .. } => message.clone(),
         }
-        (None, TableOutput::Table) => {
-            print(&table(&runs, &config.link));
-            Ok(outcome)
+    }
+
+    fn json(&self) -> Value {
+        match self {
+            JournalReport::All { runs, .. } => json!({ "runs": runs.iter().map(output::run).collect::<Vec<Value>>() }),
+            JournalReport::One(run) => output::run(run),
+            JournalReport::Abandoned { run, message } => {
+                json!({ "run": run.as_ref().map(output::run), "said": message })
+            }
         }
     }
 }
 
 /// Abandons the unfinished run, and clears the demotion mark of an abandoned run.
-async fn abandon(config: &Config, options: &JournalArgs) -> Result<Outcome> {
-    let (pair, output) = (Pair::new(config)?, options.output);
+async fn abandon(config: &Config, options: &JournalArgs) -> Result<Ending> {
+    let pair = Pair::new(config)?;
     // Fail early on a wrong endpoint, because taking the lock would retry for minutes.
     pair.standby.identity().await?;
     let run_lock = RunLock::acquire(&pair.standby, &pair.keys, &options.by).await?;
     let abandoned = run_lock.while_locked(abandon_open_run(&pair, options)).await;
     run_lock.release().await;
     let (run, message) = abandoned?;
-    match output {
-        TableOutput::Table => print(&message),
-        TableOutput::Json => print_json(&json!({ "run": run.as_ref().map(output::run), "said": message })),
-    }
-    Ok(Outcome::Success)
+    Ok(Ending::new(JournalReport::Abandoned { run, message }, Ok(Outcome::Success)))
 }
 
 #[derive(Debug, thiserror::Error)]

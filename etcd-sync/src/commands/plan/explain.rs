@@ -9,13 +9,12 @@ use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_planner::plan::explain::Explanation;
 use etcd_sync_store::link::pair::Pair;
 
-use crate::flags::output::TableOutput;
-use crate::output::{Outcome, print, print_json};
+use crate::output::{Ending, Outcome, Report};
 
 /// The page size for CRDs, which are large.
 const CRDS_PAGE: i64 = 20;
 
-pub async fn run(config: &Config, keys: &[String], output: TableOutput) -> Result<Outcome> {
+pub async fn run(config: &Config, keys: &[String]) -> Result<Ending> {
     let (primary, encryption) = (Pair::new(config)?.primary, config.encryption()?);
     let kinds = kinds(config, &primary, &encryption).await.context("the primary cannot be read")?;
     let mut explanations = Vec::new();
@@ -25,11 +24,17 @@ pub async fn run(config: &Config, keys: &[String], output: TableOutput) -> Resul
         let header = found.as_ref().and_then(|kv| content::header(&encryption.keyring, kv));
         explanations.push(Explanation::new(&config.scope, &kinds, key.as_bytes(), found.as_ref(), header.as_ref()));
     }
-    match output {
-        TableOutput::Json => print_json(&serde_json::json!(explanations)),
-        TableOutput::Table => print(&explanations.iter().map(Explanation::text).collect::<String>()),
+    Ok(Ending::new(explanations, Ok(Outcome::Success)))
+}
+
+impl Report for Vec<Explanation> {
+    fn text(&self) -> String {
+        self.iter().map(Explanation::text).collect()
     }
-    Ok(Outcome::Success)
+
+    fn json(&self) -> serde_json::Value {
+        serde_json::json!(self)
+    }
 }
 
 /// Reads the kinds that the primary's CRDs define, to resolve owner references.

@@ -3,15 +3,20 @@
 mod explain;
 pub mod flags;
 
+use std::sync::Arc;
+
 use anyhow::{Context, Result, bail};
 use common_text::style::Palette;
+use etcd_sync_compare::conflicts::Report as Conflicts;
+use etcd_sync_compare::plan::Plan;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::cluster_id_text;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Walk;
 use etcd_sync_facts::plan::{Planning, walk_options};
 use etcd_sync_facts::{overwrites, start};
-use etcd_sync_planner::preflight::Level;
+use etcd_sync_planner::preflight::{Finding, Level};
 use etcd_sync_planner::{plan, status};
 use etcd_sync_preflight::{Clients, CopyReport, apply_reviews, before_copy};
 use etcd_sync_session::{DeletionGuard, Overwrites, Refusal, decide_start};
@@ -20,13 +25,12 @@ use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 
 use self::flags::PlanArgs;
-use crate::flags::output::TableOutput;
-use crate::output::{Outcome, palette, print, print_json};
+use crate::output::{Ending, Outcome, Report, palette, show};
 
-/// Reads both clusters and prints the plan. Exits with code 1 if the preflight fails or replication would pause.
-pub async fn run(config: Config, options: PlanArgs) -> Result<Outcome> {
+/// Reads both clusters and reports the plan. Exits with code 1 if the preflight fails or replication would pause.
+pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     if !options.explain.is_empty() {
-        return explain::run(&config, &options.explain, options.output).await;
+        return explain::run(&config, &options.explain).await;
     }
     let pair = Pair::new(&config)?;
     let encryption = config.encryption()?;
@@ -58,11 +62,12 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Outcome> {
     let too_many = overwrites.check(guard, start.history.saved).err();
     let first_sync = plan::FirstSync { overwrites, needs_approval: too_many.is_some() };
     let refusal = refusal.or(too_many);
-    let palette = if options.output == TableOutput::Table { palette() } else { Palette::PLAIN };
-    let paused = refusal.map(|refusal| status::paused(&refusal, &role, promotion.as_ref(), palette));
-    if let (Some(paused), TableOutput::Table) = (&paused, options.output) {
-        print(&format!("{paused}\n"));
+    let pause_text =
+        |palette| refusal.as_ref().map(|refusal| status::paused(refusal, &role, promotion.as_ref(), palette));
+    if let Some(paused) = pause_text(palette()) {
+        show(&format!("{paused}\n"));
     }
+    let paused = pause_text(Palette::PLAIN);
     let clients = Clients::new(&config, &pair, &encryption, checkpoint.is_none());
     let CopyReport { mut findings, served, .. } =
         before_copy(clients, false).await.context("the preflight is incomplete")?;
@@ -73,23 +78,34 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Outcome> {
     let mut walk = Walk::new(planning.scope.ranges(), walk_options());
     // The preflight has already unwrapped the KMS data keys of its samples.
     pair.walk(&mut walk, None, |chunk, _| planning.add_chunk(chunk)).await.context("the plan is incomplete")?;
-    let (mut plan, scope) = (planning.plan, &planning.scope);
-    let conflicts = plan.take_conflicts(scope, served.as_ref());
+    let Planning { mut plan, scope, .. } = planning;
+    let conflicts = plan.take_conflicts(&scope, served.as_ref());
     let phase = checkpoint.as_ref().map(|checkpoint| checkpoint.phase.name());
-    match options.output {
-        TableOutput::Json => print_json(&etcd_sync_compat::output::plan(plan::json(
-            &plan,
-            scope,
-            &conflicts,
-            &first_sync,
-            paused.as_deref(),
-            phase,
-            &findings,
-        ))),
-        TableOutput::Table => {
-            print(&plan::text(&plan, scope, &conflicts, &first_sync, paused.is_some(), phase, &findings));
-        }
-    }
     let failed = paused.is_some() || findings.iter().any(|finding| finding.level == Level::Fail);
-    Ok(if failed { Outcome::Differences } else { Outcome::Success })
+    let report = PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings };
+    Ok(Ending::new(report, Ok(Outcome::success_if(!failed))))
+}
+
+struct PlanReport {
+    plan: Plan,
+    scope: Arc<Scope>,
+    conflicts: Conflicts,
+    first_sync: plan::FirstSync,
+    /// The reason for which replication would pause.
+    paused: Option<String>,
+    phase: Option<&'static str>,
+    findings: Vec<Finding>,
+}
+
+impl Report for PlanReport {
+    fn text(&self) -> String {
+        let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings } = self;
+        plan::text(plan, scope, conflicts, first_sync, paused.is_some(), *phase, findings)
+    }
+
+    fn json(&self) -> serde_json::Value {
+        let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings } = self;
+        let document = plan::json(plan, scope, conflicts, first_sync, paused.as_deref(), *phase, findings);
+        etcd_sync_compat::output::plan(document)
+    }
 }

@@ -6,16 +6,16 @@ use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_facts::situation::Observer;
 use etcd_sync_planner::preflight::{Level, text, worst};
-use etcd_sync_planner::situation::{Report, advise};
-use etcd_sync_preflight::{NameServers, SwitchOptions, before_switch};
+use etcd_sync_planner::situation::{Report as Advice, advise};
+use etcd_sync_preflight::{NameServers, Readiness, SwitchOptions, before_switch};
+use serde_json::{Value, json};
 
 use self::flags::PreflightConfig;
 use crate::executor::dns::Dns;
-use crate::flags::output::TableOutput;
-use crate::output::{Outcome, or_refused, palette, print, print_json, refuse, refused_as};
+use crate::output::{Ending, Outcome, Report, palette, refuse};
 
-/// Prints the findings. The exit code is 1 for warnings and 2 for failures.
-pub async fn run(config: Config, options: PreflightConfig) -> Result<Outcome> {
+/// Reports the findings. The exit code is 1 for warnings and 2 for failures.
+pub async fn run(config: Config, options: PreflightConfig) -> Result<Ending> {
     let dns = Dns::new(&options.dns)?;
     let encryption = config.encryption()?;
     let context = SwitchOptions {
@@ -27,28 +27,38 @@ pub async fn run(config: Config, options: PreflightConfig) -> Result<Outcome> {
         is_emergency: false,
     };
     let (advice, readiness) =
-        match tokio::try_join!(advice_unless_promoted(&config), before_switch(&context, options.purpose)) {
-            Ok(both) => both,
-            Err(error) => return or_refused(error, |refusal| refused_as(options.output, &refusal.to_string())),
-        };
-    match options.output {
-        TableOutput::Table if advice.situation.is_replicating() => print(&text(&readiness.findings, palette())),
-        TableOutput::Table => print(&format!("{}\n{}", text(&readiness.findings, palette()), advice.text())),
-        TableOutput::Json => {
-            let mut document = readiness.json();
-            document["situation"] = serde_json::to_value(&advice)?;
-            print_json(&document);
-        }
-    }
-    Ok(match worst(&readiness.findings) {
+        tokio::try_join!(advice_unless_promoted(&config), before_switch(&context, options.purpose))?;
+    let outcome = match worst(&readiness.findings) {
         Level::Pass => Outcome::Success,
         Level::Warn => Outcome::Differences,
         Level::Fail => Outcome::Failed,
-    })
+    };
+    Ok(Ending::new(PreflightReport { readiness, advice }, Ok(outcome)))
+}
+
+struct PreflightReport {
+    readiness: Readiness,
+    advice: Advice,
+}
+
+impl Report for PreflightReport {
+    fn text(&self) -> String {
+        let findings = text(&self.readiness.findings, palette());
+        match self.advice.situation.is_replicating() {
+            true => findings,
+            false => format!("{findings}\n{}", self.advice.text()),
+        }
+    }
+
+    fn json(&self) -> Value {
+        let mut document = self.readiness.json();
+        document["situation"] = json!(self.advice);
+        document
+    }
 }
 
 /// Observes the pair. Refuses if the configured standby is the primary, because there is no switch to check then.
-async fn advice_unless_promoted(config: &Config) -> Result<Report> {
+async fn advice_unless_promoted(config: &Config) -> Result<Advice> {
     let mut observer = Observer::for_command(config)?;
     let state = observer.state().await;
     let advice = observer.render(&advise(&state));

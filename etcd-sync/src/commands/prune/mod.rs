@@ -5,12 +5,12 @@ pub mod flags;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, Error, Result};
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_etcd::WriteError;
 use common_kms::Encryption;
 use common_runtime::retry;
-use etcd_sync_compare::check::{Difference, Finding, Report, SurplusReason};
+use etcd_sync_compare::check::{Difference, Finding, Report as Comparison, SurplusReason};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, from_printable, printable};
 use etcd_sync_core::link::fence::is_standby;
@@ -31,8 +31,7 @@ use self::flags::PruneArgs;
 use crate::executor::primary::on_primary;
 use crate::executor::save_to::SaveTo;
 use crate::executor::saved_file::SavedFileWriter;
-use crate::flags::output::TableOutput;
-use crate::output::{Confirmation, Outcome, or_refused, print, print_json, refuse, refused};
+use crate::output::{Ending, OnRefusal, Outcome, Report, refuse, show};
 
 /// The maximum number of concurrent deletions.
 const DELETES_AT_ONCE: usize = 128;
@@ -42,7 +41,7 @@ const TRIES: usize = 5;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Saves and deletes the selected keys. Exits with code 1 if refused, or if any remain.
-pub async fn run(config: Config, options: PruneArgs) -> Result<Outcome> {
+pub async fn run(config: Config, options: PruneArgs) -> Result<Ending> {
     let mut pair = Pair::new(&config)?;
     pair.keys = keys_for_writes(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let encryption = config.encryption()?;
@@ -63,36 +62,47 @@ pub async fn run(config: Config, options: PruneArgs) -> Result<Outcome> {
         now_s: i64::try_from(unix_time().as_secs()).unwrap_or(i64::MAX),
     };
     let plan = Plan::new(candidates, &options.selection(), &config.scope, at);
-    if options.confirm.output == TableOutput::Table {
-        print(&plan.text(options.limit));
+    show(&plan.text(options.limit));
+    let mut report = PruneReport { plan, done: None, saved_in: None };
+    let result = prune(&pair, &config, &options, &mut report).await;
+    Ok(Ending::new(report, result))
+}
+
+struct PruneReport {
+    plan: Plan,
+    /// `None` unless the plan was confirmed.
+    done: Option<Done>,
+    saved_in: Option<Location>,
+}
+
+impl Report for PruneReport {
+    fn text(&self) -> String {
+        self.done.as_ref().map(|done| done.text(self.saved_in.as_ref())).unwrap_or_default()
     }
-    let emit_json = |refused: Option<&str>, error: Option<&Error>, done: Option<Value>| {
-        if options.confirm.output == TableOutput::Json {
-            let error = error.map(|error| format!("{error:#}"));
-            print_json(&json!({ "plan": plan.json(), "refused": refused, "error": error, "result": done }));
-        }
-    };
-    if let Err(error) = confirm_deletion(&options, plan.count()) {
-        return or_refused(error, |refusal| {
-            emit_json(Some(&refusal.to_string()), None, None);
-            refused(&format!("nothing was deleted: {refusal}"))
-        });
+
+    fn json(&self) -> Value {
+        let result = self.done.as_ref().map(|done| done.json(self.saved_in.as_ref()));
+        json!({ "plan": self.plan.json(), "refused": null, "error": null, "result": result })
     }
+}
+
+/// Confirms the plan, saves its keys, and deletes them.
+async fn prune(pair: &Pair, config: &Config, options: &PruneArgs, report: &mut PruneReport) -> Result<Outcome> {
+    let plan = &report.plan;
+    confirm_deletion(options, plan.count()).on_refusal("nothing was deleted")?;
     if options.confirm.dry_run || plan.count() == 0 {
-        emit_json(None, None, None);
         return Ok(Outcome::Success);
     }
-    let mut done = Done::default();
-    let (file, outcome) = match execute(&pair, &config, &options, &plan, &mut done).await {
-        Ok(file) => (file, Ok(())),
-        Err((file, error)) => (file, Err(error)),
-    };
-    emit_json(None, outcome.as_ref().err(), Some(done.json(file.as_ref())));
-    if options.confirm.output == TableOutput::Table {
-        print(&done.text(file.as_ref()));
+    let done = report.done.insert(Done::default());
+    let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+    let place = SaveTo::new(options.backup.clone(), options.in_pod, || file_name(SavedBy::Prune, &config.link, &now));
+    let location = place.location(&place.path);
+    let saved = save(pair, &config.link, &place, now, plan, done).await?;
+    if !saved.is_empty() {
+        let location = report.saved_in.insert(location);
+        delete_all(pair, config, saved, location, done).await?;
     }
-    outcome?;
-    Ok(if done.is_complete() { Outcome::Success } else { Outcome::Differences })
+    Ok(Outcome::success_if(done.is_complete()))
 }
 
 /// Refuses unless the standby can be pruned. `paused` is the reason for a pause that the comparison observed.
@@ -108,10 +118,7 @@ fn confirm_deletion(options: &PruneArgs, count: u64) -> Result<()> {
     if options.confirm.dry_run || count == 0 {
         return Ok(());
     }
-    match options.confirm.ask_count(count, "delete them")? {
-        Confirmation::Yes => Ok(()),
-        Confirmation::No(reason) => refuse(reason),
-    }
+    options.confirm.ask_count(count, "delete them")?.or_refuse()
 }
 
 /// Reads the surplus keys, and keeps only the headers of their values.
@@ -119,7 +126,7 @@ async fn read_candidates(
     pair: &Pair,
     encryption: &Encryption,
     scope: &Scope,
-    report: &Report,
+    report: &Comparison,
 ) -> Result<Vec<Candidate>> {
     let key_and_reason = |finding: &Finding| {
         let reason = match finding.difference {
@@ -144,21 +151,14 @@ async fn read_candidates(
     Ok(candidates)
 }
 
-/// Saves the keys, then deletes them. Returns where they were saved, even with an error.
-async fn execute(
+/// Deletes the keys that are saved in `location`, until the first error.
+async fn delete_all(
     pair: &Pair,
     config: &Config,
-    options: &PruneArgs,
-    plan: &Plan,
+    saved: Vec<(Bytes, Revision)>,
+    location: &Location,
     done: &mut Done,
-) -> Result<Option<Location>, (Option<Location>, Error)> {
-    let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-    let place = SaveTo::new(options.backup.clone(), options.in_pod, || file_name(SavedBy::Prune, &config.link, &now));
-    let location = place.location(&place.path);
-    let saved = save(pair, &config.link, &place, now, plan, done).await.map_err(|error| (None, error))?;
-    if saved.is_empty() {
-        return Ok(None);
-    }
+) -> Result<()> {
     let failed = AtomicBool::new(false);
     let delete = |(key, mod_revision): (Bytes, Revision)| {
         let failed = &failed;
@@ -185,14 +185,14 @@ async fn execute(
             None => {}
         }
     }
-    let Some(error) = first_error else { return Ok(Some(location)) };
+    let Some(error) = first_error else { return Ok(()) };
     let message = format!(
         "prune stopped after deleting {}. Every key that may have been deleted is saved in {}. Run \
          `etcd-sync prune` again to continue",
         common_text::count(done.count(PruneResult::Deleted), "key"),
         location.describe()
     );
-    Err((Some(location), error.context(message)))
+    Err(error.context(message))
 }
 
 /// Saves the keys that are unchanged since the plan, and returns them with their revisions.

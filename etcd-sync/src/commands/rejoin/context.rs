@@ -53,7 +53,6 @@ impl<'a> Rejoin<'a> {
             by: &self.options.by,
             started_ms: self.started_ms,
             journal_folder: self.options.journal_folder.as_deref(),
-            output: self.options.confirm.output,
         }
     }
 

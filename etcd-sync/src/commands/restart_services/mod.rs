@@ -6,19 +6,18 @@ use anyhow::{Context, Result, bail};
 use etcd_sync_cluster::restart::{self, Search};
 use etcd_sync_config::Config;
 use etcd_sync_planner::restart::{RestartPlan, RestartReport};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::flags::RestartServicesConfig;
-use crate::flags::output::TableOutput;
 use crate::flags::restart::RestartConfig;
-use crate::output::{Confirmation, Outcome, print, print_json, refused};
+use crate::output::{Ending, OnRefusal, Outcome, Report, show};
 
 const NO_API_SERVER: &str = "no API server is configured for the standby: pass --standby-kubeconfig FILE, or \
     --standby-api-server and --standby-api-token-file, or run this command in a pod on the standby";
 
 /// Restarts the pods. Exits with code 1 if refused, or if pods are not ready in time. An unreachable cluster is an
 /// error, but the others are still restarted.
-pub async fn run(config: Config, options: RestartServicesConfig) -> Result<Outcome> {
+pub async fn run(config: Config, options: RestartServicesConfig) -> Result<Ending> {
     let RestartConfig { labels, workload_labels, workload_kubeconfigs, timeout, namespace, .. } = &options.restart;
     let mut search = Search::new(namespace.as_deref());
     if !labels.is_empty() {
@@ -27,29 +26,34 @@ pub async fn run(config: Config, options: RestartServicesConfig) -> Result<Outco
     search.add_workloads(workload_kubeconfigs, workload_labels).await;
     let plan = search.plan().await;
     let count = plan.count();
-    if options.confirm.output == TableOutput::Table {
-        print(&plan.text());
-    }
-    let emit_json = |refused: Option<&str>, result: Option<&RestartReport>| {
-        if options.confirm.output == TableOutput::Json {
-            print_json(&json!({ "plan": plan, "refused": refused, "result": result }));
+    show(&plan.text());
+    let mut report = ServicesReport { plan, result: None };
+    if !options.confirm.dry_run && count > 0 {
+        let prompt = format!("Type the number of pods ({count}) to restart them, anything else to cancel: ");
+        let confirmed = options.confirm.ask(&prompt, &count.to_string())?.or_refuse();
+        if let Err(refusal) = confirmed.on_refusal("nothing was restarted") {
+            return Ok(Ending::new(report, Err(refusal)));
         }
-    };
-    if options.confirm.dry_run || count == 0 {
-        emit_json(None, None);
-        return outcome(&plan, None);
+        report.result =
+            Some(restart::execute(&search.clusters(), &report.plan, *timeout, &|step| tracing::info!("{step}")).await?);
     }
-    let prompt = format!("Type the number of pods ({count}) to restart them, anything else to cancel: ");
-    if let Confirmation::No(reason) = options.confirm.ask(&prompt, &count.to_string())? {
-        emit_json(Some(&reason.to_string()), None);
-        return Ok(refused(&format!("nothing was restarted: {reason}")));
+    let result = outcome(&report.plan, report.result.as_ref());
+    Ok(Ending::new(report, result))
+}
+
+struct ServicesReport {
+    plan: RestartPlan,
+    result: Option<RestartReport>,
+}
+
+impl Report for ServicesReport {
+    fn text(&self) -> String {
+        self.result.as_ref().map(|result| format!("\n{}", result.text())).unwrap_or_default()
     }
-    let report = restart::execute(&search.clusters(), &plan, *timeout, &|step| tracing::info!("{step}")).await?;
-    emit_json(None, Some(&report));
-    if options.confirm.output == TableOutput::Table {
-        print(&format!("\n{}", report.text()));
+
+    fn json(&self) -> Value {
+        json!({ "plan": self.plan, "refused": null, "result": self.result })
     }
-    outcome(&plan, Some(&report))
 }
 
 fn outcome(plan: &RestartPlan, report: Option<&RestartReport>) -> Result<Outcome> {
@@ -62,5 +66,5 @@ fn outcome(plan: &RestartPlan, report: Option<&RestartReport>) -> Result<Outcome
         );
     }
     let is_complete = !plan.needs_manual_restart() && report.is_none_or(RestartReport::is_complete);
-    Ok(if is_complete { Outcome::Success } else { Outcome::Differences })
+    Ok(Outcome::success_if(is_complete))
 }

@@ -1,6 +1,7 @@
 //! `etcd-sync restore`: restores keys that were saved in a file or in etcd.
 
 pub mod flags;
+mod report;
 mod reverted;
 mod saved_values;
 
@@ -34,14 +35,13 @@ use etcd_sync_store::link::record::{Record, saved_values};
 use etcd_sync_store::link::reverted::saved_data_keys;
 use etcd_sync_store::link::role::{keys_for_writes, role};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
-use serde_json::json;
 
 use self::flags::{RestoreConfig, RestoreSource};
+use self::report::{DiscardReport, RestoreReport};
 use self::saved_values::SavedValues;
 use crate::executor::primary::PrimaryLookup;
 use crate::executor::saved_file::SavedFile;
-use crate::flags::output::TableOutput;
-use crate::output::{Confirmation, Outcome, print, print_json, refuse, refused};
+use crate::output::{Ending, OnRefusal, Outcome, refuse, show};
 
 /// Key-only reads in flight.
 const READS_AT_ONCE: usize = 128;
@@ -54,8 +54,10 @@ const ROUNDS_MAX: u32 = 5;
 const TRIES: usize = 5;
 const PAUSE: Duration = Duration::from_millis(500);
 
+const NOT_RESTORED: &str = "nothing was restored";
+
 /// Restores the saved keys. Exits with code 1 if refused, or if a key was not restored.
-pub async fn run(config: Config, options: RestoreConfig) -> Result<Outcome> {
+pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
     let mut pair = Pair::new(&config)?;
     let encryption = config.encryption()?;
     let unreadable = "this cluster's role cannot be read";
@@ -85,72 +87,47 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Outcome> {
             let checkpoint = check_standby(&pair, &config, head.as_ref(), options.accept_other_cluster).await?;
             // A dry run must be able to list reverted edits while the primary is down.
             let may_be_silent = options.without_primary || options.confirm.dry_run && !markers.is_empty();
-            match PrimaryLookup::find(&pair.primary, &config.scope, &checkpoint.primary, may_be_silent).await {
-                Ok(primary) => primary,
-                Err(reason) => return Ok(refused(&format!("nothing was restored: {reason}"))),
-            }
+            let found = PrimaryLookup::find(&pair.primary, &config.scope, &checkpoint.primary, may_be_silent).await;
+            found.or_else(|reason| refuse(reason.to_string())).on_refusal(NOT_RESTORED)?
         }
     };
     let work =
         Restorer { pair: &pair, is_primary, primary: &primary, scope: &config.scope, values, items: &items, markers };
     let mut states = work.states().await?;
     let plan = Report::new(items.iter().zip(states.iter().copied()));
-    if options.confirm.output == TableOutput::Table {
-        print(&source.title(items.len()));
-        print(&plan.text(options.limit));
-    }
-    let emit_json = |refused: Option<&str>, error: Option<&anyhow::Error>, done: Option<&Report>, cleared: u64| {
-        if options.confirm.output == TableOutput::Json {
-            let error = error.map(|error| format!("{error:#}"));
-            let (undecryptable, plan, result) = (plan.undecryptable(), plan.json(), done.map(Report::json));
-            print_json(&json!({
-                "file": head, "plan": plan, "closed": undecryptable, "refused": refused, "error": error, "result": result,
-                "cleared": cleared,
-            }));
-        }
-    };
-    let outcome_of = |is_good: bool| if is_good { Outcome::Success } else { Outcome::Differences };
+    show(&source.title(items.len()));
+    show(&plan.text(options.limit));
     let count = plan.count(State::Absent) + plan.count(State::Reverted);
+    let mut report = RestoreReport { file: head.clone(), plan, result: None, cleared: 0, limit: options.limit };
     if options.confirm.dry_run || count == 0 {
-        let has_nothing_to_restore = count + plan.count(State::AwaitsPromotion) == 0;
-        if source.head.is_none()
-            && !items.is_empty()
-            && has_nothing_to_restore
-            && options.confirm.output == TableOutput::Table
-        {
-            print("Nothing to restore. To delete the saved values, run `etcd-sync restore --saved --discard`.\n");
+        let has_nothing_to_restore = count + report.plan.count(State::AwaitsPromotion) == 0;
+        if source.head.is_none() && !items.is_empty() && has_nothing_to_restore {
+            show("Nothing to restore. To delete the saved values, run `etcd-sync restore --saved --discard`.\n");
         }
-        emit_json(None, None, None, 0);
-        return Ok(outcome_of(plan.is_good()));
+        let outcome = Outcome::success_if(report.plan.is_good());
+        return Ok(Ending::new(report, Ok(outcome)));
     }
-    if let Confirmation::No(reason) = options.confirm.ask_count(count, "restore them")? {
-        emit_json(Some(&reason.to_string()), None, None, 0);
-        return Ok(refused(&format!("nothing was restored: {reason}")));
+    if let Err(refusal) = options.confirm.ask_count(count, "restore them")?.or_refuse().on_refusal(NOT_RESTORED) {
+        return Ok(Ending::new(report, Err(refusal)));
     }
     let mut outcome = work.restore(&mut states).await;
     let done = Report::new(items.iter().zip(states.iter().copied()));
-    let mut cleared = 0;
     if outcome.is_ok() {
         // Keep the saved values of keys that were not restored.
         let is_restored = |&i: &usize| matches!(states[i], State::Restored | State::Same);
         match values.clear(&place, (0..states.len()).filter(is_restored)).await {
-            Ok(count) => cleared = count,
+            Ok(count) => report.cleared = count,
             Err(error) => outcome = Err(error),
-        }
-    }
-    emit_json(None, outcome.as_ref().err(), Some(&done), cleared);
-    if options.confirm.output == TableOutput::Table {
-        print(&format!("Done:\n{}", done.text(options.limit)));
-        if cleared > 0 {
-            print(&format!("{cleared:>9}  removed from the saved values\n"));
         }
     }
     if config.log.detail {
         let after = items.iter().zip(&states);
         after.for_each(|(item, state)| tracing::info!(key = %printable(&item.key), ?state, "restored"));
     }
-    outcome.context("the restore did not finish; run the command again to restore the remaining keys")?;
-    Ok(outcome_of(done.is_good()))
+    let result = outcome.context("the restore did not finish; run the command again to restore the remaining keys");
+    let result = result.map(|()| Outcome::success_if(done.is_good()));
+    report.result = Some(done);
+    Ok(Ending::new(report, result))
 }
 
 /// Whether the pair's standby has saved values other than those of its installation. `false` if it does not answer.
@@ -206,36 +183,19 @@ async fn read(
 }
 
 /// Deletes everything that is saved on the standby.
-async fn discard(pair: &Pair, values: &SavedValues, items: &[Item], options: &RestoreConfig) -> Result<Outcome> {
-    let (is_table, limit) = (options.confirm.output == TableOutput::Table, options.limit);
-    if is_table {
-        print(&format!("{}:\n", common_text::count(items.len() as u64, "saved value")));
-        items.iter().take(limit).for_each(|item| print(&format!("  {}\n", printable(&item.key))));
-        if items.len() > limit {
-            print(&format!("  … and {} more (--limit 0 shows all)\n", items.len() - limit));
-        }
-    }
-    let emit_json = |refused: Option<&str>, discarded: u64| {
-        if !is_table {
-            let keys: Vec<String> = items.iter().map(|item| printable(&item.key)).collect();
-            print_json(&json!({ "saved": keys, "refused": refused, "discarded": discarded }));
-        }
-    };
+async fn discard(pair: &Pair, values: &SavedValues, items: &[Item], options: &RestoreConfig) -> Result<Ending> {
+    let mut report = DiscardReport { saved: items.iter().map(|item| printable(&item.key)).collect(), discarded: None };
+    show(&report.plan_text(options.limit));
     if options.confirm.dry_run || items.is_empty() {
-        emit_json(None, 0);
-        return Ok(Outcome::Success);
+        return Ok(Ending::new(report, Ok(Outcome::Success)));
     }
-    let action = "delete the saved values permanently";
-    if let Confirmation::No(reason) = options.confirm.ask_count(items.len() as u64, action)? {
-        emit_json(Some(&reason.to_string()), 0);
-        return Ok(refused(&format!("nothing was deleted: {reason}")));
+    let confirmed = options.confirm.ask_count(items.len() as u64, "delete the saved values permanently")?.or_refuse();
+    if let Err(refusal) = confirmed.on_refusal("nothing was deleted") {
+        return Ok(Ending::new(report, Err(refusal)));
     }
     let discarded = values.clear(pair, 0..items.len()).await?;
-    emit_json(None, discarded);
-    if is_table {
-        print(&format!("Deleted: {}\n", common_text::count(discarded, "saved value")));
-    }
-    Ok(if discarded == items.len() as u64 { Outcome::Success } else { Outcome::Differences })
+    report.discarded = Some(discarded);
+    Ok(Ending::new(report, Ok(Outcome::success_if(discarded == items.len() as u64))))
 }
 
 /// Extracts the metadata of a saved key, and decrypts the value if possible.

@@ -10,18 +10,17 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::links::links;
-use etcd_sync_planner::revisions::{Layout, Member, Refusal, Revisions, announce_restore_txn, steps};
+use etcd_sync_planner::revisions::{Layout, Member, Refusal, Revisions, Step, announce_restore_txn, steps};
 use etcd_sync_preflight::is_plain_pair;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 
 use self::flags::{EtcdLayout, RevisionsArgs};
 use super::rejoin::config_predates_switch;
-use crate::flags::output::TableOutput;
-use crate::output::{Outcome, print, print_json, refuse};
+use crate::output::{Ending, Outcome, Report, refuse};
 
 /// Reports both clusters' revisions. Exits with code 1 if the standby's is too low.
-pub async fn run(config: Config, options: RevisionsArgs) -> Result<Outcome> {
+pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     // After a rejoin, the operator still uses the configuration from before the switch.
     let config = if !config.follow_roles && config_predates_switch(&config).await { config.reversed() } else { config };
     let pair = Pair::new(&config)?;
@@ -55,11 +54,25 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Outcome> {
         )
         .or_else(refuse)?;
     }
-    match options.output {
-        TableOutput::Json => print_json(&revisions.json(&to_do, marked)),
-        TableOutput::Table => print(&revisions.text(&to_do, marked)),
+    let outcome = Outcome::success_if(revisions.watches_can_resume() || options.prepare);
+    Ok(Ending::new(RevisionsReport { revisions, steps: to_do, is_announced: marked }, Ok(outcome)))
+}
+
+struct RevisionsReport {
+    revisions: Revisions,
+    /// The steps that raise the standby's revision.
+    steps: Vec<Step>,
+    is_announced: bool,
+}
+
+impl Report for RevisionsReport {
+    fn text(&self) -> String {
+        self.revisions.text(&self.steps, self.is_announced)
     }
-    Ok(if revisions.watches_can_resume() || options.prepare { Outcome::Success } else { Outcome::Differences })
+
+    fn json(&self) -> serde_json::Value {
+        self.revisions.json(&self.steps, self.is_announced)
+    }
 }
 
 /// Announces the restore to every link, because each one detects a restored standby separately.

@@ -27,10 +27,7 @@ use super::flags::{RestoreArgs, SectionAction};
 use super::write::Writer;
 use crate::executor::save_to::SaveTo;
 use crate::executor::undo_log;
-use crate::flags::output::TableOutput;
-use crate::output::{
-    Confirmation, Outcome, Unconfirmed, confirm_by_typing, is_refusal, or_refused, print, print_json, refuse, refused,
-};
+use crate::output::{Confirmation, Ending, OnRefusal, Outcome, Report, Unconfirmed, confirm, is_refusal, refuse, show};
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
@@ -50,15 +47,32 @@ enum Refusal {
     Undecided { section: Section, objects: u64 },
 }
 
-/// The fields of the JSON output, as far as the command has come.
 #[derive(Default)]
-struct Report {
+struct RestoreReport {
     moment: Option<Moment>,
     notes: Vec<String>,
     paused_kinds: Vec<String>,
+    /// The plan before any section was declined. It is encoded, because the restore changes it.
     plan: Option<Value>,
     saved_in: Option<Location>,
-    result: Option<Value>,
+    /// The plan, with the result for each object.
+    result: Option<Plan>,
+    /// The number of keys per outcome in the text.
+    limit: usize,
+}
+
+impl Report for RestoreReport {
+    fn text(&self) -> String {
+        self.result.as_ref().map(|result| format!("\nResult:\n{}", result.text(self.limit))).unwrap_or_default()
+    }
+
+    fn json(&self) -> Value {
+        let RestoreReport { moment, notes, paused_kinds, plan, saved_in, result, .. } = self;
+        json!({
+            "moment": moment, "notes": notes, "pausedKinds": paused_kinds, "plan": plan, "refused": null,
+            "error": null, "savedIn": saved_in, "result": result.as_ref().map(Plan::json),
+        })
+    }
 }
 
 struct Planned {
@@ -69,27 +83,16 @@ struct Planned {
 }
 
 /// Exits with code 1 if refused, or if a selected object was not restored.
-pub(super) async fn run(config: &Config, options: &RestoreArgs) -> Result<Outcome> {
-    let mut report = Report::default();
-    let ended = restore(config, options, &mut report).await;
-    if options.confirm.output == TableOutput::Json {
-        let message = |refusal| {
-            ended.as_ref().err().filter(|error| is_refusal(error) == refusal).map(|error| format!("{error:#}"))
-        };
-        let Report { moment, notes, paused_kinds, plan, saved_in, result } = report;
-        print_json(&json!({
-            "moment": moment, "notes": notes, "pausedKinds": paused_kinds, "plan": plan, "refused": message(true),
-            "error": message(false), "savedIn": saved_in, "result": result,
-        }));
-    }
-    ended.or_else(|error| or_refused(error, |refusal| refused(&format!("nothing was restored: {refusal}"))))
+pub(super) async fn run(config: &Config, options: &RestoreArgs) -> Result<Ending> {
+    let mut report = RestoreReport { limit: options.limit, ..RestoreReport::default() };
+    let result = restore(config, options, &mut report).await.on_refusal("nothing was restored");
+    Ok(Ending::new(report, result))
 }
 
-async fn restore(config: &Config, options: &RestoreArgs, report: &mut Report) -> Result<Outcome> {
+async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreReport) -> Result<Outcome> {
     let (pair, encryption) = (Pair::new(config)?, config.encryption()?);
     let clusters = Clusters { pair: &pair, scope: &config.scope, encryption: &encryption };
     let (scope, keyring) = (clusters.scope, &*encryption.keyring);
-    let show = |text: &str| (options.confirm.output == TableOutput::Table).then(|| print(text));
     let role = pair.primary.get(&pair.keys.role).await.context("the primary cannot be read")?.0;
     let Planned { moment, mut plan, notes } = make_plan(config, &clusters, options, role.as_ref()).await?;
     let primary = clusters.primary_facts(&plan).await.context("the primary cannot be read")?;
@@ -115,9 +118,7 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut Report) ->
     if planned == 0 {
         show("Nothing to restore.\n");
     } else if !options.confirm.dry_run {
-        if let Confirmation::No(reason) = options.confirm.ask_count(planned, "write them to the primary")? {
-            return refuse(reason);
-        }
+        options.confirm.ask_count(planned, "write them to the primary")?.or_refuse()?;
         // The primary may have changed while the prompts waited.
         let now = clusters.primary_facts(&plan).await.context("the primary cannot be read")?;
         // The samples of a declined resource can still prove an encryption key.
@@ -138,11 +139,11 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut Report) ->
         }
         let role = (pair.keys.role.clone(), role.map_or(0, |kv| kv.mod_revision));
         let written = Writer { primary: &pair.primary, scope, keyring, role }.write(&mut plan).await;
-        report.result = Some(plan.json());
-        show(&format!("\nResult:\n{}", plan.text(options.limit)));
-        written?;
+        let outcome = Outcome::success_if(plan.is_complete());
+        report.result = Some(plan);
+        return written.map(|()| outcome);
     }
-    Ok(if plan.is_complete() { Outcome::Success } else { Outcome::Differences })
+    Ok(Outcome::success_if(plan.is_complete()))
 }
 
 /// Finds the moment and the selected objects that differ from it. `role` is the primary's role key.
@@ -249,7 +250,7 @@ fn confirm_sections(
         let word = section.flag();
         let prompt = wrap(&format!("The plan has {}: {}.", count(objects, "object"), section.text()), "", "")
             + &format!("Type {word} to restore them, or press Enter to skip them: ");
-        match confirm_by_typing(&prompt, word, false, options.confirm.output)? {
+        match confirm(&prompt, word, false)? {
             Confirmation::Yes => {}
             Confirmation::No(Unconfirmed::OtherAnswer { .. }) => {
                 plan.decline(section, clusters.scope, &clusters.encryption.keyring, primary)

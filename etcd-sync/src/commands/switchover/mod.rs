@@ -19,56 +19,38 @@ use crate::executor::procedure::incremental::IncrementalComparison;
 use crate::executor::procedure::preflight::run_preflight;
 use crate::executor::procedure::steps::{self, SwitchKind, SwitchSteps};
 use crate::executor::procedure::{Context, confirm_and_execute, facts, prepare_switch};
-use crate::flags::output::TableOutput;
 use crate::flags::procedure::SwitchoverFlags;
-use crate::output::{Outcome, or_refused, palette, print_json, refuse, refused_as};
+use crate::output::{Ending, OnRefusal, Report, palette, refuse, show};
 
 /// Runs the checks, shows the plan, and executes the steps. Exits with 1 if refused or if a step fails.
-pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Outcome> {
-    let (config, notice) = match direction::choose(config, &mut options).await {
-        Ok(chosen) => chosen,
-        Err(error) => {
-            return or_refused(error, |refusal| refused_as(options.procedure.confirm.output, &refusal.to_string()));
-        }
-    };
+pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending> {
+    let (config, notice) = direction::choose(config, &mut options).await?;
     let SwitchoverConfig { procedure, flags, .. } = &options;
     let context = Context::new(&config, procedure).await?;
     let executor = context.executor(Command::Switchover);
-    executor.show(&format!("SWITCHOVER of link {}: the standby becomes the primary.\n", config.link));
+    show(&format!("SWITCHOVER of link {}: the standby becomes the primary.\n", config.link));
     if let Some(notice) = notice {
-        executor.show(&format!("{}\n", common_text::wrap(&notice, "", "")));
+        show(&format!("{}\n", common_text::wrap(&notice, "", "")));
     }
     let planned = steps::plan(&context, Command::Switchover, Some(flags));
-    let mut prepared = match prepare_switch(&context, &executor, planned).await {
-        Ok(prepared) => prepared,
-        Err(error) => return or_refused(error, |refusal| refused_as(procedure.confirm.output, &refusal.to_string())),
-    };
+    let mut prepared = prepare_switch(&context, &executor, planned).await?;
     let is_promoted = steps::is_promoted(&context, &prepared.run).await?;
     let (mut findings, mut streaming, mut incremental) = (None, BTreeSet::new(), IncrementalComparison::default());
     if !is_promoted {
-        if let Err(error) = facts::check_api_server(&context).await.and(facts::check_role(&context).await) {
-            return or_refused(error, |refusal| refused_as(procedure.confirm.output, &refusal.to_string()));
-        }
+        facts::check_api_server(&context).await?;
+        facts::check_role(&context).await?;
         let preflight = run_preflight(&context, Purpose::Switchover).await?;
-        executor.show(&format!(
-            "{}\n",
-            readiness_text(Command::Switchover, &preflight.findings, &procedure.accept, palette())
-        ));
-        if let Err(error) = accept(&context, flags, &preflight, &mut prepared.run) {
-            return or_refused(error, |refusal| {
-                let refusal = refusal.to_string();
-                if executor.output == TableOutput::Json {
-                    print_json(&serde_json::json!({ "refused": refusal, "preflight": preflight.json() }));
-                }
-                prepared.refused(&refusal)
-            });
+        show(&format!("{}\n", readiness_text(Command::Switchover, &preflight.findings, &procedure.accept, palette())));
+        let effect = prepared.refusal_effect();
+        if let Err(refusal) = accept(&context, flags, &preflight, &mut prepared.run).on_refusal(effect) {
+            return Ok(Ending::new(NotReady(preflight), Err(refusal)));
         }
         let mut account = Account::default();
         let state = link_state(&context.pair, &config.link, &mut account).await;
         add_preflight(&mut account, &state, &preflight);
         let brief = account.brief();
         if !brief.is_empty() {
-            executor.show(&format!("{brief}\n"));
+            show(&format!("{brief}\n"));
         }
         prepared.run.set_account(account);
         findings = Some(preflight.findings);
@@ -79,6 +61,19 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Outcom
     }
     let kind = SwitchKind::Switchover { flags, streaming, incremental: Box::new(incremental) };
     confirm_and_execute(&context, &executor, prepared, &mut SwitchSteps { context: &context, findings, kind }).await
+}
+
+/// The report of a switchover that the preflight has stopped.
+struct NotReady(Readiness);
+
+impl Report for NotReady {
+    fn text(&self) -> String {
+        String::new()
+    }
+
+    fn json(&self) -> serde_json::Value {
+        serde_json::json!({ "preflight": self.0.json() })
+    }
 }
 
 /// Refuses the run if the preflight failed, and records the accepted risks.

@@ -17,14 +17,13 @@ use etcd_sync_store::link::record::{Record, saved_keys, waiting_keys};
 use etcd_sync_store::link::role::migrate;
 
 use self::flags::UnlinkArgs;
-use crate::flags::output::TableOutput;
-use crate::output::{Confirmation, Outcome, print, print_json, refuse};
+use crate::output::{Ending, Outcome, Report, refuse, show};
 
 /// Entries read at once.
 const ENTRIES_AT_ONCE: i64 = 120;
 
 /// Shows the record, and removes it after a confirmation. Exits with code 1 if refused or not confirmed.
-pub async fn run(config: Config, options: UnlinkArgs) -> Result<Outcome> {
+pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
     let (standby, link) = (config.standby.etcd()?, options.name);
     let keys = StateKeys::new(&link);
     let range = KeyRange::prefix(&keys.root);
@@ -58,20 +57,13 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Outcome> {
         now_ms: now_ms(),
         link,
     };
-    let show = |removed| match options.confirm.output {
-        TableOutput::Json => print_json(&plan.json(removed)),
-        TableOutput::Table if removed => print("Removed.\n"),
-        TableOutput::Table => print(&plan.text()),
-    };
-    if options.confirm.output == TableOutput::Table || options.confirm.dry_run {
-        show(false);
-    }
+    show(&plan.text());
     if options.confirm.dry_run {
-        return Ok(Outcome::Success);
+        return Ok(Ending::new(UnlinkReport { plan, is_removed: false }, Ok(Outcome::Success)));
     }
     let prompt = format!("Type {} to remove this record, anything else to cancel: ", plan.link);
-    if let Confirmation::No(reason) = options.confirm.ask(&prompt, &plan.link)? {
-        return refuse(reason);
+    if let Err(refusal) = options.confirm.ask(&prompt, &plan.link)?.or_refuse() {
+        return Ok(Ending::new(UnlinkReport { plan, is_removed: false }, Err(refusal)));
     }
     migrate(&standby).await?;
     let txn = remove(&keys, scope.as_ref(), record.checkpoint.as_ref(), plan.ends_role());
@@ -81,8 +73,22 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Outcome> {
         return refuse(Refusal::Changed { link: plan.link });
     }
     clear(&standby, range, &marker).await.context("part of the record was not removed; run the command again")?;
-    show(true);
-    Ok(Outcome::Success)
+    Ok(Ending::new(UnlinkReport { plan, is_removed: true }, Ok(Outcome::Success)))
+}
+
+struct UnlinkReport {
+    plan: Plan,
+    is_removed: bool,
+}
+
+impl Report for UnlinkReport {
+    fn text(&self) -> String {
+        if self.is_removed { "Removed.\n" } else { "" }.to_owned()
+    }
+
+    fn json(&self) -> serde_json::Value {
+        self.plan.json(self.is_removed)
+    }
 }
 
 /// Deletes all keys in `range` except `kept`, in batches.

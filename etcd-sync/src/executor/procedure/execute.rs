@@ -4,18 +4,17 @@ use std::path::Path;
 
 use anyhow::{Error, Result};
 use common_runtime::traces::SPANS;
-use common_text::{causes, wrap};
+use common_text::causes;
 use etcd_sync_planner::procedure::{Command, Outcome, PlannedStep, Refusal, Run, State, Step};
 use etcd_sync_store::link::pair::Pair;
-use serde_json::json;
 use tracing::{Instrument, info_span, warn};
 
 use super::Context;
 use super::journal::{Journal, new_id};
 use super::lock::RunLock;
-use crate::flags::output::TableOutput;
+use super::report::{JournalCopy, SwitchReport};
 use crate::output;
-use crate::output::{Confirmation, or_refused, palette, print, print_json, refuse, refused};
+use crate::output::{Ending, OnRefusal, palette, refuse, show};
 
 /// The steps of one command.
 pub trait Steps {
@@ -46,7 +45,6 @@ pub struct Executor<'a> {
     pub started_ms: u64,
     /// The directory for a copy of the journal.
     pub journal_folder: Option<&'a Path>,
-    pub output: TableOutput,
 }
 
 /// A run that is about to start or resume.
@@ -65,12 +63,8 @@ pub struct AttemptResult {
 }
 
 impl PreparedRun {
-    /// Prints a refusal that says whether an earlier attempt may have changed something.
-    pub fn refused(&self, reason: &str) -> output::Outcome {
-        refused(&format!("{}: {reason}", self.refusal_prefix()))
-    }
-
-    fn refusal_prefix(&self) -> &'static str {
+    /// The effect of a refusal, which depends on whether an earlier attempt may have changed something.
+    pub fn refusal_effect(&self) -> &'static str {
         if self.journal.is_none() { "nothing was changed" } else { "nothing more was changed" }
     }
 }
@@ -139,7 +133,7 @@ impl Executor<'_> {
             }
             None => Journal::begin(&self.pair.standby, &self.pair.keys, self.journal_folder, run).await?,
         };
-        self.show("\n");
+        show("\n");
         for step in self.command.steps() {
             if !journal.run().outcome(*step).is_some_and(Outcome::is_finished)
                 && let Some(outcome) = steps.recover_outcome(*step, &mut journal).await?
@@ -180,30 +174,14 @@ impl Executor<'_> {
 
     async fn finish_step(&self, journal: &mut Journal, outcome: Outcome) -> Result<()> {
         let record = journal.finish_step(outcome).await?;
-        self.show(&journal.run().step_text(&record, palette()));
+        show(&journal.run().step_text(&record, palette()));
         Ok(())
     }
 
-    /// Prints the result, the path of the journal's copy and the manual tasks.
-    pub fn show_end(&self, run: &Run) {
-        self.show(&format!("\n{}", run.end_text()));
-        self.show_journal(run);
-        self.show(&run.manual_tasks_text(palette()));
-    }
-
-    /// Prints the path of the run's copy, if there is one.
-    pub fn show_journal(&self, run: &Run) {
-        let copy = self.journal_folder.map(|folder| super::journal::copy_path(folder, run));
-        if let Some(path) = copy.filter(|path| path.exists()) {
-            self.show(&wrap(&path.display().to_string(), "Journal         ", "                "));
-        }
-    }
-
-    /// Prints text, unless the output is JSON.
-    pub fn show(&self, text: &str) {
-        if self.output == TableOutput::Table {
-            print(text);
-        }
+    /// Finds the copy of a run's journal.
+    pub fn journal_copy(&self, run: &Run) -> JournalCopy {
+        let path = self.journal_folder.map(|folder| super::journal::copy_path(folder, run));
+        JournalCopy(path.filter(|path| path.exists()))
     }
 }
 
@@ -219,7 +197,7 @@ pub async fn prepare_switch(
     }
     let mut prepared = executor.prepare(open, plan)?;
     if prepared.journal.is_some() {
-        executor.show(&format!("{}\n", prepared.run.history_text(palette())));
+        show(&format!("{}\n", prepared.run.history_text(palette())));
     }
     prepared.run.without_platform = !context.has_platform;
     Ok(prepared)
@@ -231,37 +209,24 @@ pub async fn confirm_and_execute(
     executor: &Executor<'_>,
     prepared: PreparedRun,
     steps: &mut impl Steps,
-) -> Result<output::Outcome> {
-    let procedure = context.procedure;
-    let json = procedure.confirm.output == TableOutput::Json;
-    let run = &prepared.run;
-    executor.show(&run.plan_text());
-    if procedure.confirm.dry_run {
-        if json {
-            print_json(&etcd_sync_compat::output::run(run));
-        }
-        return Ok(output::Outcome::Success);
+) -> Result<Ending> {
+    let confirm = context.procedure.confirm;
+    show(&prepared.run.plan_text());
+    if confirm.dry_run {
+        return Ok(Ending::new(SwitchReport::DryRun(prepared.run), Ok(output::Outcome::Success)));
     }
-    let word = run.command.name();
+    let word = prepared.run.command.name();
+    let effect = prepared.refusal_effect();
     let prompt = format!("\nType {word} to continue, or press Enter to cancel: ");
-    if let Confirmation::No(reason) = procedure.confirm.ask(&prompt, word)? {
-        if json {
-            print_json(&json!({ "refused": reason.to_string(), "plan": run.plan }));
-        }
-        return Ok(prepared.refused(&reason.to_string()));
+    if let Err(refusal) = confirm.ask(&prompt, word)?.or_refuse().on_refusal(effect) {
+        return Ok(Ending::new(SwitchReport::Unconfirmed(prepared.run), Err(refusal)));
     }
-    let prefix = prepared.refusal_prefix();
-    let AttemptResult { run, .. } = match executor.execute(prepared, steps).await {
-        Ok(attempted) => attempted,
-        Err(error) => return or_refused(error, |refusal| refused(&format!("{prefix}: {refusal}"))),
-    };
-    executor.show_end(&run);
-    if json {
-        print_json(&etcd_sync_compat::output::run(&run));
-    }
-    Ok(match run.state {
+    let AttemptResult { run, .. } = executor.execute(prepared, steps).await.on_refusal(effect)?;
+    let outcome = match run.state {
         State::Completed if run.has_urgent_tasks() => output::Outcome::ActionRequired,
         State::Completed => output::Outcome::Success,
         State::Open | State::Abandoned | State::Undone => output::Outcome::Differences,
-    })
+    };
+    let copy = executor.journal_copy(&run);
+    Ok(Ending::new(SwitchReport::Attempted { run, copy }, Ok(outcome)))
 }

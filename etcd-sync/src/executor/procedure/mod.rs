@@ -11,6 +11,7 @@ pub mod lock;
 pub mod partition;
 mod platform;
 pub mod preflight;
+mod report;
 pub mod steps;
 
 use std::time::Duration;
@@ -31,6 +32,7 @@ use crate::executor::dns::Dns;
 use crate::flags::procedure::ProcedureConfig;
 
 pub use execute::{AttemptResult, Executor, PreparedRun, Steps, confirm_and_execute, prepare_switch};
+pub use report::JournalCopy;
 
 /// The time limit of a request to a primary that may be down.
 pub const PRIMARY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -111,7 +113,6 @@ impl<'a> Context<'a> {
             by: &self.procedure.by,
             started_ms: self.started_ms,
             journal_folder: self.procedure.journal_folder.as_deref(),
-            output: self.procedure.confirm.output,
         }
     }
 

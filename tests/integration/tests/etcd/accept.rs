@@ -235,8 +235,11 @@ async fn saved_values_can_be_piped_to_stdout() -> Result<()> {
         args.extend(link.flags(more));
         etcd_sync_harness::daemon::run_command_with(&args, &in_pod, WAIT_TIMEOUT).await
     };
-    let refused = run(&["--yes", "--backup", "-", "-o", "json"]).await?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains("omit one of them"), "{refused:?}");
+    // Stdout is reserved for the values, so the JSON document goes to stderr.
+    let refused = run(&["--backup", "-", "-o", "json"]).await?;
+    let document: serde_json::Value = serde_json::from_str(&refused.stderr).with_context(|| format!("{refused:?}"))?;
+    ensure!(refused.code == Some(1) && refused.stdout.is_empty(), "{refused:?}");
+    ensure!(document["refused"].is_string() && document["plan"].is_object(), "{document:#}");
     ensure!(stored_approval(link).await?.is_none());
 
     let output = run(&["--yes", "--backup", "-"]).await?;

@@ -29,6 +29,7 @@ mod harness;
 mod host_safety;
 mod input;
 mod isolation;
+mod json_output;
 mod kill;
 mod leadership;
 mod links;

@@ -18,8 +18,7 @@ use crate::executor::dns::{Dns, Switched};
 use crate::executor::procedure::Context;
 use crate::executor::procedure::journal::Journal;
 use crate::flags::dns::DnsChange;
-use crate::flags::output::TableOutput;
-use crate::output::print;
+use crate::output::instruct;
 
 /// The pause between two lookups inside the cluster.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -75,10 +74,7 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
         }
         Switched::CommandSucceeded { command } => format!("{} succeeded", redacted_command(&command)),
         Switched::Manual(text) => {
-            match context.procedure.confirm.output {
-                TableOutput::Table => print(&text),
-                TableOutput::Json => eprint!("{text}"),
-            }
+            instruct(&text);
             "make the change shown above; the next step waits for it".to_owned()
         }
     }))

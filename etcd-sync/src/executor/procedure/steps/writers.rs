@@ -11,9 +11,8 @@ use crate::executor::procedure::Context;
 use crate::executor::procedure::idle::{IDLE_TIME, IdleResult, await_idle};
 use crate::executor::procedure::journal::Journal;
 use crate::executor::shell;
-use crate::flags::output::TableOutput;
 use crate::flags::procedure::WriterFlags;
-use crate::output::{Confirmation, confirm_by_typing, print};
+use crate::output::{Confirmation, instruct};
 
 /// Plans the step. Without `flags`, the plan shows the defaults.
 pub fn plan(flags: Option<&WriterFlags>) -> Action {
@@ -41,18 +40,9 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
                 true => indented("Now stop every application that writes synchronized keys to the primary."),
                 false => indented(text) + &command_text(STOP_API_SERVER, "       ") + &indented(rest),
             };
-            match context.procedure.confirm.output {
-                TableOutput::Table => print(&text),
-                TableOutput::Json => eprint!("{text}"),
-            }
-            if !context.procedure.confirm.yes
-                && let Confirmation::No(reason) = confirm_by_typing(
-                    "Type stopped when you have done that: ",
-                    "stopped",
-                    false,
-                    context.procedure.confirm.output,
-                )?
-            {
+            instruct(&text);
+            let prompt = "Type stopped when you have done that: ";
+            if let Confirmation::No(reason) = context.procedure.confirm.ask(prompt, "stopped")? {
                 return Ok(Outcome::Failed(reason.to_string()));
             }
         }

@@ -1,7 +1,5 @@
 //! `etcd-sync status`: reads the record in the standby, so it needs no running synchronizer.
 
-pub mod flags;
-
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -12,22 +10,22 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_facts::links::{Link, demoted_source, others};
 use etcd_sync_facts::situation::Observer;
+use etcd_sync_planner::situation::Report as Advice;
 use etcd_sync_planner::status::{Candidate, Head, Status};
 use etcd_sync_planner::verdict::CheckRecord;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, damaged_keys, saved_keys, waiting_keys};
 use etcd_sync_store::link::reverted::reverted_edits;
 use etcd_sync_store::link::undo_log;
+use serde_json::{Value, json};
 
-use self::flags::StatusArgs;
-use crate::flags::output::TableOutput;
-use crate::output::{Outcome, palette, print, print_json};
+use crate::output::{Ending, Outcome, Report, palette};
 
 /// The timeout for reading the primary, so that an outage does not delay the report.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Prints the link's status. Exits with code 1 unless it is replicating.
-pub async fn run(config: Config, options: StatusArgs) -> Result<Outcome> {
+/// Reports the link's status. Exits with code 1 unless it is replicating.
+pub async fn run(config: Config) -> Result<Ending> {
     let pair = Pair::new(&config)?;
     let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let checkpoint = record.checkpoint()?;
@@ -77,15 +75,25 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Outcome> {
         standby_revision: record.revision,
         now_ms: now_ms(),
     };
-    match options.output {
-        TableOutput::Json => {
-            let mut document = etcd_sync_compat::output::status(status.json());
-            document["situation"] = serde_json::to_value(&advice)?;
-            print_json(&document);
-        }
-        TableOutput::Table => print(&format!("{}\n{}", status.table(palette()), advice.text())),
+    let outcome = Outcome::success_if(status.is_replicating());
+    Ok(Ending::new(StatusReport { status, advice }, Ok(outcome)))
+}
+
+struct StatusReport {
+    status: Status,
+    advice: Advice,
+}
+
+impl Report for StatusReport {
+    fn text(&self) -> String {
+        format!("{}\n{}", self.status.table(palette()), self.advice.text())
     }
-    Ok(if status.is_replicating() { Outcome::Success } else { Outcome::Differences })
+
+    fn json(&self) -> Value {
+        let mut document = etcd_sync_compat::output::status(self.status.json());
+        document["situation"] = json!(self.advice);
+        document
+    }
 }
 
 fn candidate(found: etcd_sync_store::link::record::Candidate) -> Candidate {

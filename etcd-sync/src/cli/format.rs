@@ -1,0 +1,105 @@
+//! Finds the output format that a command line requests.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Command, CommandFactory, ValueEnum, value_parser};
+use common_runtime::config::{Environment, parse_settings};
+use common_runtime::input::{CONFIG_BYTES_MAX, read_bytes};
+use etcd_sync_config::SOURCES;
+
+use super::args::Cli;
+use super::invocation::CommandConfig;
+use crate::commands::check::flags::CheckOutput;
+use crate::commands::rewind::flags::RewindArgs;
+use crate::flags::output::{BackupDestination, TableOutput};
+use crate::output::Reporter;
+
+const OUTPUT: &str = "output";
+
+impl CommandConfig {
+    pub fn reporter(&self) -> Reporter {
+        let streams_data =
+            matches!(self, CommandConfig::Accept(accept) if accept.backup == Some(BackupDestination::Stdout));
+        Reporter { format: self.format(), streams_data }
+    }
+
+    fn format(&self) -> TableOutput {
+        use CommandConfig as C;
+        match self {
+            C::Run(_) | C::Bootstrap(_) | C::Sign(_) | C::BeforeUninstall | C::Console | C::Completion(_) => {
+                TableOutput::Table
+            }
+            C::Accept(accept) => accept.confirm.output,
+            C::Activate(activate) => activate.output,
+            C::Check(check) => match check.output {
+                CheckOutput::Text => TableOutput::Table,
+                CheckOutput::Json => TableOutput::Json,
+            },
+            C::Config(config) => config.output,
+            C::Discard(discard) => discard.shared.confirm.output,
+            C::Dns(dns) => dns.output,
+            C::Drill(drill) => drill.procedure.confirm.output,
+            C::Failover(failover) => failover.procedure.confirm.output,
+            C::Journal(journal) => journal.output,
+            C::Plan(plan) => plan.output,
+            C::Preflight(preflight) => preflight.output,
+            C::Prune(prune) => prune.confirm.output,
+            C::Rejoin(rejoin) => rejoin.confirm.output,
+            C::Repair(repair) => repair.output,
+            C::RestartServices(restart) => restart.confirm.output,
+            C::Restore(restore) => restore.confirm.output,
+            C::Revisions(revisions) => revisions.output,
+            C::Rewind(RewindArgs::List(list)) => list.output,
+            C::Rewind(RewindArgs::Restore(restore)) => restore.confirm.output,
+            C::Status(status) => status.output,
+            C::Switchover(switchover) => switchover.procedure.confirm.output,
+            C::Undo(undo) => undo.confirm.output,
+            C::Unlink(unlink) => unlink.confirm.output,
+        }
+    }
+}
+
+/// The reporter for a command whose configuration is invalid. Only the settings that select the output are read.
+pub fn reporter_without_config(args: impl IntoIterator<Item = OsString>, environment: &Environment) -> Reporter {
+    let command = accept_any_values(SOURCES.document(Cli::command())).ignore_errors(true);
+    let Ok(matches) = command.try_get_matches_from(args) else { return Reporter::default() };
+    let mut matches = &matches;
+    let mut name = "";
+    while let Some(subcommand) = matches.subcommand() {
+        (name, matches) = subcommand;
+    }
+    if matches.try_get_raw(OUTPUT).is_ok_and(|values| values.is_some()) {
+        let setting = |flag| flag_or_variable(matches, environment, flag);
+        let format = setting(OUTPUT).or_else(|| format_in_file(Path::new(&setting("config")?)));
+        let format = format.and_then(|format| TableOutput::from_str(format.to_str()?, false).ok());
+        let streams_data = name == "accept" && setting("backup").is_some_and(|backup| backup == "-");
+        return Reporter { format: format.unwrap_or_default(), streams_data };
+    }
+    Reporter::default()
+}
+
+fn accept_any_values(command: Command) -> Command {
+    let command = command.mut_args(|arg| match arg.get_action().takes_values() {
+        true => arg.value_parser(value_parser!(OsString)),
+        false => arg,
+    });
+    command.mut_subcommands(accept_any_values)
+}
+
+fn flag_or_variable(matches: &ArgMatches, environment: &Environment, flag: &str) -> Option<OsString> {
+    match matches.value_source(flag) {
+        Some(ValueSource::CommandLine) => matches.get_one::<OsString>(flag).cloned(),
+        _ => environment.get(&SOURCES.variable(flag)).filter(|value| !value.is_empty()).cloned(),
+    }
+}
+
+fn format_in_file(file: &Path) -> Option<OsString> {
+    // A pipe cannot be read a second time.
+    if !file.is_file() {
+        return None;
+    }
+    let text = String::from_utf8(read_bytes(file, CONFIG_BYTES_MAX).ok()?).ok()?;
+    parse_settings(&text).ok()?.remove(OUTPUT)?.pop().map(OsString::from)
+}

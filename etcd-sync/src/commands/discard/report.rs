@@ -1,0 +1,57 @@
+//! The report of `discard`.
+
+use common_text::wrap;
+use etcd_sync_planner::discard::{Plan, status_text};
+use etcd_sync_planner::procedure::{ManualTask, Run};
+use etcd_sync_planner::rejoin::Outcome as Done;
+use serde_json::{Value, json};
+
+use crate::executor::procedure::JournalCopy;
+use crate::output::{Report, palette};
+
+#[derive(Default)]
+pub(super) struct DiscardReport {
+    pub plan: Option<Plan>,
+    pub run: Option<Run>,
+    /// The reason why there is nothing to do.
+    pub skipped: Option<String>,
+    pub attempt: Option<Attempt>,
+    pub manual_tasks: Vec<ManualTask>,
+}
+
+/// The result of executing the steps.
+pub(super) struct Attempt {
+    /// The name of the discarded cluster.
+    pub cluster: String,
+    pub done: Done,
+    pub error: Option<String>,
+    pub journal_copy: JournalCopy,
+}
+
+impl Report for DiscardReport {
+    fn text(&self) -> String {
+        if let Some(reason) = &self.skipped {
+            let next = match self.run.as_ref().is_some_and(Run::has_warnings) {
+                true => "The last discard ended with a warning. Read it with `etcd-sync journal`.",
+                false => "Check replication with `etcd-sync status`.",
+            };
+            return wrap(&format!("Nothing to do: {reason}."), "", "") + &wrap(next, "Next: ", "      ");
+        }
+        let Some(Attempt { cluster, done, error, journal_copy }) = &self.attempt else { return String::new() };
+        let status = status_text(done, cluster, self.run.as_ref(), error.is_some());
+        let tasks = ManualTask::text(&self.manual_tasks, palette());
+        format!("\n{}{}\n{status}{tasks}", done.text(palette()), journal_copy.text())
+    }
+
+    fn json(&self) -> Value {
+        json!({
+            "plan": self.plan.as_ref().map(Plan::json),
+            "run": self.run,
+            "skipped": self.skipped,
+            "refused": null,
+            "error": self.attempt.as_ref().map(|attempt| &attempt.error),
+            "result": self.attempt.as_ref().map(|attempt| attempt.done.json()),
+            "leftToYou": self.manual_tasks,
+        })
+    }
+}

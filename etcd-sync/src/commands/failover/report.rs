@@ -1,0 +1,42 @@
+//! The report of a failover that a check has stopped.
+
+use anyhow::Error;
+use etcd_sync_planner::procedure::{MissingKeys, MissingKeysRefusal, Refusal, Run};
+use serde_json::{Value, json};
+
+use crate::executor::procedure::PreparedRun;
+use crate::output::{Ending, OnRefusal, Refused, Report, palette};
+
+struct Stopped {
+    run: Run,
+    /// The missing keys, if they caused the refusal.
+    missing: Option<MissingKeys>,
+    /// A prompt has already listed the missing keys.
+    was_asked: bool,
+}
+
+/// Ends a failover with the refusal or the error of a check.
+pub(super) fn stopped(prepared: PreparedRun, error: Error) -> Ending {
+    let (missing, was_asked) = match error.downcast_ref::<Refused>().and_then(Refused::as_ref) {
+        Some(Refusal::Missed { missing, why }) => {
+            (Some(MissingKeys::clone(missing)), matches!(why, MissingKeysRefusal::Declined(_)))
+        }
+        _ => (None, false),
+    };
+    let result = Err(error).on_refusal(prepared.refusal_effect());
+    Ending::new(Stopped { run: prepared.run, missing, was_asked }, result)
+}
+
+impl Report for Stopped {
+    fn text(&self) -> String {
+        match &self.missing {
+            Some(missing) if !self.was_asked => format!("{}\n", missing.text(palette())),
+            _ => String::new(),
+        }
+    }
+
+    fn json(&self) -> Value {
+        let Stopped { run, missing, .. } = self;
+        json!({ "missing": missing, "loss": run.loss, "account": run.loss.is_some().then(|| run.account().json()) })
+    }
+}

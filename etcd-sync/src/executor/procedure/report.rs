@@ -1,0 +1,45 @@
+//! The report of a switchover or a failover.
+
+use std::path::PathBuf;
+
+use common_text::wrap;
+use etcd_sync_planner::procedure::Run;
+use serde_json::{Value, json};
+
+use crate::output::{Report, palette};
+
+/// The path of the copy of a run's journal, if there is one.
+#[derive(Default)]
+pub struct JournalCopy(pub(super) Option<PathBuf>);
+
+impl JournalCopy {
+    pub fn text(&self) -> String {
+        let Some(path) = &self.0 else { return String::new() };
+        wrap(&path.display().to_string(), "Journal         ", "                ")
+    }
+}
+
+/// A switch that has passed its checks.
+pub(super) enum SwitchReport {
+    DryRun(Run),
+    Unconfirmed(Run),
+    Attempted { run: Run, copy: JournalCopy },
+}
+
+impl Report for SwitchReport {
+    fn text(&self) -> String {
+        match self {
+            SwitchReport::DryRun(_) | SwitchReport::Unconfirmed(_) => String::new(),
+            SwitchReport::Attempted { run, copy } => {
+                format!("\n{}{}{}", run.end_text(), copy.text(), run.manual_tasks_text(palette()))
+            }
+        }
+    }
+
+    fn json(&self) -> Value {
+        match self {
+            SwitchReport::Unconfirmed(run) => json!({ "plan": run.plan }),
+            SwitchReport::DryRun(run) | SwitchReport::Attempted { run, .. } => etcd_sync_compat::output::run(run),
+        }
+    }
+}

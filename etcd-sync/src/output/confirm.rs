@@ -1,0 +1,83 @@
+//! Confirmation prompts.
+
+use std::io::{IsTerminal, Write};
+
+use anyhow::{Context, Result};
+
+use super::{Reporter, refuse};
+use crate::flags::confirm::ConfirmArgs;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Confirmation {
+    Yes,
+    No(Unconfirmed),
+}
+
+impl Confirmation {
+    /// Refuses unless the operator has confirmed.
+    pub fn or_refuse(self) -> Result<()> {
+        match self {
+            Confirmation::Yes => Ok(()),
+            Confirmation::No(reason) => refuse(reason),
+        }
+    }
+}
+
+/// Why there was no confirmation.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unconfirmed {
+    /// A prompt would be mixed into the JSON output.
+    #[error("JSON output cannot ask for confirmation. Read the plan, then pass --yes")]
+    JsonOutput,
+    #[error("there is no terminal to ask on. Read the plan, then pass --yes")]
+    NoTerminal,
+    #[error("the answer was not {expected}")]
+    OtherAnswer { expected: String },
+}
+
+impl ConfirmArgs {
+    /// Asks the operator to type `expected`, unless `--yes` is set.
+    pub fn ask(self, prompt: &str, expected: &str) -> Result<Confirmation> {
+        confirm(prompt, expected, self.yes)
+    }
+
+    /// Asks the operator to confirm an action on `count` keys, such as `delete them`.
+    pub fn ask_count(self, count: u64, action: &str) -> Result<Confirmation> {
+        if count == 0 {
+            return self.ask(&format!("Type yes to {action}, or press Enter to cancel: "), "yes");
+        }
+        let prompt = format!("Type the number of keys ({count}) to {action}, or press Enter to cancel: ");
+        self.ask(&prompt, &count.to_string())
+    }
+}
+
+/// Asks the operator to type `expected`, unless `yes` is true.
+pub fn confirm(prompt: &str, expected: &str, yes: bool) -> Result<Confirmation> {
+    if yes {
+        return Ok(Confirmation::Yes);
+    }
+    if Reporter::installed().is_json() {
+        return Ok(Confirmation::No(Unconfirmed::JsonOutput));
+    }
+    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+        return Ok(Confirmation::No(Unconfirmed::NoTerminal));
+    }
+    // Do not prompt if printing the plan failed.
+    common_runtime::stdout::check()?;
+    let ask = |prompt: &str| -> Result<String> {
+        let mut stderr = std::io::stderr();
+        write!(stderr, "{prompt}").and_then(|()| stderr.flush()).context("cannot show the prompt")?;
+        let mut answer = String::new();
+        std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
+        Ok(answer.trim().to_owned())
+    };
+    let mut answer = ask(prompt)?;
+    // Allow one typing mistake, because preparing the plan again can take a long time.
+    if answer != expected && !["", "n", "no", "q"].contains(&&*answer) {
+        answer = ask(&format!("That does not match. Type {expected} to continue, or press Enter to cancel: "))?;
+    }
+    Ok(match answer == expected {
+        true => Confirmation::Yes,
+        false => Confirmation::No(Unconfirmed::OtherAnswer { expected: expected.to_owned() }),
+    })
+}

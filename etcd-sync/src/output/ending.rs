@@ -1,0 +1,95 @@
+//! The result of a command.
+
+use std::process::ExitCode;
+
+use anyhow::{Error, Result};
+use common_runtime::EXIT_FAILURE;
+use etcd_sync_planner::situation::Obstacle;
+use serde_json::Value;
+
+use super::Refused;
+
+/// How a command ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Success,
+    /// The command found differences, or did not finish its work.
+    Differences,
+    /// The command refused. Commands return a [`Refused`] error, from which the reporter derives this.
+    Refused(Obstacle),
+    /// A check failed.
+    Failed,
+    /// The command finished, but the operator must act at once.
+    ActionRequired,
+}
+
+impl Outcome {
+    /// [`Self::Success`] if the condition holds, and otherwise [`Self::Differences`].
+    pub fn success_if(condition: bool) -> Outcome {
+        if condition { Outcome::Success } else { Outcome::Differences }
+    }
+}
+
+impl From<Outcome> for ExitCode {
+    fn from(outcome: Outcome) -> ExitCode {
+        match outcome {
+            Outcome::Success => ExitCode::SUCCESS,
+            Outcome::Differences | Outcome::Refused(_) => ExitCode::from(1),
+            Outcome::Failed => ExitCode::from(EXIT_FAILURE),
+            Outcome::ActionRequired => ExitCode::from(3),
+        }
+    }
+}
+
+/// The facts that a command has found or changed, as far as it has come.
+pub trait Report {
+    /// The closing text. It omits what the command has already passed to [`super::show`].
+    fn text(&self) -> String;
+
+    /// The whole report. After a refusal or an error, the reporter sets its field `refused` or `error`.
+    fn json(&self) -> Value;
+
+    /// The encoding of [`Self::json`].
+    fn encoded_json(&self) -> String {
+        format!("{:#}", self.json())
+    }
+}
+
+/// A command's report, and its outcome, refusal or error.
+pub struct Ending {
+    /// `None` if the command has nothing to report besides its result.
+    pub(super) report: Option<Box<dyn Report>>,
+    pub(super) result: Result<Outcome>,
+}
+
+impl Ending {
+    pub fn new(report: impl Report + 'static, result: Result<Outcome>) -> Ending {
+        Ending { report: Some(Box::new(report)), result }
+    }
+
+    /// The reason for a refusal, or `None` if the command did not refuse.
+    pub fn obstacle(&self) -> Option<Obstacle> {
+        match &self.result {
+            Ok(Outcome::Refused(obstacle)) => Some(*obstacle),
+            Ok(_) => None,
+            Err(error) => error.downcast_ref().map(Refused::obstacle),
+        }
+    }
+
+    /// Whether the command ended with an error other than a refusal.
+    pub fn is_error(&self) -> bool {
+        self.result.is_err() && self.obstacle().is_none()
+    }
+}
+
+impl From<Outcome> for Ending {
+    fn from(outcome: Outcome) -> Ending {
+        Ending { report: None, result: Ok(outcome) }
+    }
+}
+
+impl From<Error> for Ending {
+    fn from(error: Error) -> Ending {
+        Ending { report: None, result: Err(error) }
+    }
+}

@@ -1,0 +1,64 @@
+//! Refusals: errors of a command that could continue, but must not.
+
+use std::error::Error as StdError;
+
+use anyhow::{Error, Result};
+use etcd_sync_planner::situation::Obstacle;
+use etcd_sync_planner::{discard, rejoin, undo};
+
+use super::Unconfirmed;
+
+/// An error for a command that refuses to continue. It exits with code 1; other errors exit with 2.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct Refused {
+    reason: Box<dyn StdError + Send + Sync>,
+    /// The state in which the refusal leaves the clusters, such as `nothing was deleted`.
+    effect: Option<&'static str>,
+}
+
+impl Refused {
+    /// Downcasts to the command's own refusal type.
+    pub fn as_ref<T: StdError + 'static>(&self) -> Option<&T> {
+        self.reason.downcast_ref()
+    }
+
+    pub(super) fn obstacle(&self) -> Obstacle {
+        (self.as_ref().map(discard::Refusal::obstacle))
+            .or(self.as_ref().map(rejoin::Refusal::obstacle))
+            .or(self.as_ref().map(undo::Refusal::obstacle))
+            .or(self.as_ref::<Unconfirmed>().map(|_| Obstacle::Unconfirmed))
+            .unwrap_or(Obstacle::Unspecified)
+    }
+
+    /// The effect, followed by the reason.
+    pub(super) fn text(&self) -> String {
+        match self.effect {
+            Some(effect) => format!("{effect}: {}", self.reason),
+            None => self.reason.to_string(),
+        }
+    }
+}
+
+/// Wraps a refusal as an error: `decision.or_else(refuse)?`.
+pub fn refuse<T>(reason: impl Into<Box<dyn StdError + Send + Sync>>) -> Result<T> {
+    Err(Error::new(Refused { reason: reason.into(), effect: None }))
+}
+
+pub fn is_refusal(error: &Error) -> bool {
+    error.is::<Refused>()
+}
+
+pub trait OnRefusal {
+    /// States the effect of a refusal, such as `nothing was deleted`. Other results are not changed.
+    fn on_refusal(self, effect: &'static str) -> Self;
+}
+
+impl<T> OnRefusal for Result<T> {
+    fn on_refusal(mut self, effect: &'static str) -> Self {
+        if let Some(refused) = self.as_mut().err().and_then(Error::downcast_mut::<Refused>) {
+            refused.effect.get_or_insert(effect);
+        }
+        self
+    }
+}
