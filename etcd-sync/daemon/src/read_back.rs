@@ -60,10 +60,7 @@ impl Reader {
         while self.health.snapshot().phase != Some(Phase::Streaming) || self.health.snapshot().paused.is_some() {
             sleep(POLL_INTERVAL).await;
         }
-        let mut previous: Option<ReadBack> = match self.standby.get(&self.fence.keys.read_back).await {
-            Ok((Some(kv), _)) => serde_json::from_slice(&kv.value).ok(),
-            _ => None,
-        };
+        let mut previous = self.stored_result().await;
         // Plain etcd data has no API server to check.
         if previous.is_none() && self.synchronized_resources().await.is_ok_and(|written| written.is_empty()) {
             return;
@@ -87,6 +84,18 @@ impl Reader {
                 sleep(RETRY_INTERVAL).await;
             }
             previous = Some(found);
+        }
+    }
+
+    /// Reads the stored result, and retries until the standby answers. Without it, an inconclusive check would erase
+    /// the resources that an earlier one found unreadable.
+    async fn stored_result(&self) -> Option<ReadBack> {
+        loop {
+            match self.standby.get(&self.fence.keys.read_back).await {
+                Ok((stored, _)) => return serde_json::from_slice(&stored?.value).ok(),
+                Err(error) => tracing::debug!(%error, "cannot read the result of the last read-back check"),
+            }
+            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -146,7 +146,7 @@ impl Daemon {
         };
         let (no_role, first) = (start.role.is_none(), start.checkpoint.is_none());
         let is_log_stored = undo_head.map_err(Outcome::Failed)?.0.is_some();
-        self.session.undo_log = self.has_undo_log(&start, is_log_stored).await;
+        self.session.undo_log = self.has_undo_log(&start, is_log_stored).await.map_err(Outcome::Failed)?;
         self.session.range_stream = primary.has_range_stream();
         let session = Session::begin(self.session.clone(), Arc::clone(&self.scope), start)
             .map_err(|refusal| Outcome::Ended(Ended::Refused(refusal)))?;

@@ -16,8 +16,9 @@ pub async fn standby_served_versions(servers: &ApiServers) -> Option<Served> {
     tokio::time::timeout(TIMEOUT, ask).await.ok()?
 }
 
-/// Whether the server responds, even with an error status.
-pub async fn is_responding(server: &ApiServer) -> bool {
-    let Ok(client) = client(server) else { return false };
-    matches!(tokio::time::timeout(TIMEOUT, client.apiserver_version()).await, Ok(Ok(_) | Err(kube::Error::Api(_))))
+/// Whether the server responds, even with an error status. `None` if it cannot be asked, because its files are unusable.
+pub async fn is_responding(server: &ApiServer) -> Option<bool> {
+    let client = client(server).ok()?;
+    let response = tokio::time::timeout(TIMEOUT, client.apiserver_version()).await;
+    Some(matches!(response, Ok(Ok(_) | Err(kube::Error::Api(_)))))
 }

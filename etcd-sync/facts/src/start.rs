@@ -196,26 +196,29 @@ async fn has_keys_in_scope(etcd: &Etcd, scope: &Scope) -> Result<bool, Error> {
 async fn estimate_changes(primary: &Etcd, scope: &Scope, head: Revision, known: CatchUp) -> CatchUp {
     let from = head - PROBE_REVISIONS + 1;
     let count = async {
-        let Ok(mut watch) = primary.watch(scope.covering_range(), from).await else { return 0 };
+        let mut watch = primary.watch(scope.covering_range(), from).await?;
         let mut changes: BTreeMap<Revision, u64> = BTreeMap::new();
         loop {
-            match watch.next().await {
-                Ok(WatchMessage::Events { events, .. }) => {
+            match watch.next().await? {
+                WatchMessage::Events { events, .. } => {
                     let revisions = events.iter().map(Event::revision).filter(|&revision| revision <= head);
                     revisions.for_each(|revision| *changes.entry(revision).or_default() += 1);
                     if events.last().is_some_and(|event| event.revision() >= head) {
                         break;
                     }
                 }
-                Ok(WatchMessage::Progress { revision }) if revision < head => {}
-                Ok(WatchMessage::Progress { .. }) | Err(_) => break,
+                WatchMessage::Progress { revision } if revision < head => {}
+                WatchMessage::Progress { .. } => break,
             }
         }
         // Ignore the largest revision, because an expiring lease deletes an untypical number of keys.
-        changes.values().sum::<u64>() - changes.values().max().copied().unwrap_or(0)
+        anyhow::Ok(changes.values().sum::<u64>() - changes.values().max().copied().unwrap_or(0))
     };
-    // On a timeout, keep the old estimate. The stream measures the backlog as it goes.
-    timeout(PROBE_TIMEOUT, count).await.map_or(known, |changes| known.with_sample(PROBE_REVISIONS - 1, changes))
+    match timeout(PROBE_TIMEOUT, count).await {
+        Ok(Ok(changes)) => known.with_sample(PROBE_REVISIONS - 1, changes),
+        // Without a complete sample, keep the old estimate. The stream measures the backlog as it goes.
+        Ok(Err(_)) | Err(_) => known,
+    }
 }
 
 /// How many keys a cluster has below the synchronized prefixes.

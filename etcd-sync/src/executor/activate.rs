@@ -214,11 +214,14 @@ impl Activation<'_> {
             let mut rest = &moved[..];
             while !rest.is_empty() {
                 let (some, outcome) = self.etcd.txn_batch(&mut rest, |some| activation_txn(self.keys, some)).await;
-                if is_committed(outcome)? {
+                let is_unknown = matches!(outcome, Err(WriteError::Unknown(_)));
+                let is_confirmed = is_committed(outcome)?;
+                let left = if is_confirmed { Vec::new() } else { self.still_waiting(some).await? };
+                // If the reply was lost, the entries show whether the transaction was applied.
+                if is_confirmed || is_unknown && left.is_empty() {
                     some.iter().for_each(|(kv, decision)| done.count(kv, *decision));
-                } else {
-                    waiting.extend(self.still_waiting(some).await?);
                 }
+                waiting.extend(left);
             }
             if waiting.is_empty() {
                 return Ok(());

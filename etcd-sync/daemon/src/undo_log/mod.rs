@@ -17,6 +17,7 @@ use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_session::Start;
 use etcd_sync_undo_log::{Head, LogKeys};
 use tokio::task::JoinSet;
+use tracing::warn;
 
 pub use self::feed::Feed;
 use self::writer::Writer;
@@ -40,18 +41,25 @@ impl Daemon {
     }
 
     /// Whether the link has an undo log, or gets one now. Without `--rewind-window`, only a new link gets one.
-    pub(crate) async fn has_undo_log(&self, start: &Start, is_stored: bool) -> bool {
+    pub(crate) async fn has_undo_log(&self, start: &Start, is_stored: bool) -> Result<bool, Error> {
         if let Some(window) = self.run.rewind.window {
-            return !window.is_zero();
+            return Ok(!window.is_zero());
         }
         match start.checkpoint.as_deref().map(Checkpoint::decode) {
-            _ if is_stored => true,
-            None => true,
+            _ if is_stored => Ok(true),
+            None => Ok(true),
             // After a rejoin, the link keeps the setting that it had in the other direction.
             Some(Ok(checkpoint)) if checkpoint.phase != Phase::Streaming && start.diverged.on_this_link => {
-                matches!(self.primary.get(&LogKeys::new(&self.keys).head).await, Ok((Some(_), _)))
+                match self.primary.get(&LogKeys::new(&self.keys).head).await {
+                    // A user that may not read this key must still be able to replicate.
+                    Err(error @ Error::PermissionDenied { .. }) => {
+                        warn!(%error, "cannot tell whether this link had an undo log; set --rewind-window to keep one");
+                        Ok(false)
+                    }
+                    head => Ok(head?.0.is_some()),
+                }
             }
-            Some(_) => false,
+            Some(_) => Ok(false),
         }
     }
 

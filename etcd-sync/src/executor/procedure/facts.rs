@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use axum::http::Request;
 use bytes::Bytes;
-use common_etcd::Error;
+use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
@@ -19,6 +19,7 @@ use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use etcd_sync_store::link::role::migrate;
 use serde_json::Value;
+use tokio::time::timeout;
 
 use super::Context;
 use crate::output::refuse;
@@ -56,21 +57,25 @@ pub async fn check_role(context: &Context<'_>) -> Result<()> {
 }
 
 /// Refuses a switchover whose "standby" API server belongs to the primary, as in a pod of the primary. The switchover
-/// would stop that server. A failed lookup does not refuse.
+/// would stop that server. An API server that does not answer is left to the preflight.
 pub async fn check_api_server(context: &Context<'_>) -> Result<()> {
     let (Ok(cluster), Some(prefix)) = (&context.standby, context.scope.kubernetes_prefixes().next()) else {
         return Ok(());
     };
     let request = Request::get("/api/v1/namespaces?fieldSelector=metadata.name%3Dkube-system").body(Vec::new())?;
-    let is_primary = async {
-        let listed = cluster.client().request::<Value>(request).await.ok()?;
-        let found = context.pair.primary.get(&Bytes::from(format!("{prefix}namespaces/kube-system"))).await.ok()?;
-        let header = content::header(&context.encryption.keyring, &found.0?)?;
-        Some(listed["items"][0]["metadata"]["uid"] == *header.uid)
+    let Ok(Ok(listed)) = timeout(API_TIMEOUT, cluster.client().request::<Value>(request)).await else { return Ok(()) };
+    let key = Bytes::from(format!("{prefix}namespaces/kube-system"));
+    let is_served_from = async |etcd: &Etcd| {
+        let (namespace, _) = timeout(API_TIMEOUT, etcd.get(&key)).await??;
+        let header = namespace.and_then(|namespace| content::header(&context.encryption.keyring, &namespace));
+        anyhow::Ok(header.is_some_and(|header| listed["items"][0]["metadata"]["uid"] == *header.uid))
     };
-    match tokio::time::timeout(API_TIMEOUT, is_primary).await {
-        Ok(Some(true)) => refuse(Refusal::UsesPrimaryApiServer),
-        _ => Ok(()),
+    match is_served_from(&context.pair.primary).await {
+        Ok(true) => refuse(Refusal::UsesPrimaryApiServer),
+        Ok(false) => Ok(()),
+        // The preflight reports a primary that is down.
+        Err(_) if is_served_from(&context.pair.standby).await? => Ok(()),
+        Err(error) => Err(error.context("cannot check whether the standby's API server belongs to the primary")),
     }
 }
 

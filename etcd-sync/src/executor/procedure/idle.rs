@@ -143,11 +143,10 @@ async fn has_api_server_lease(etcd: &Etcd, prefixes: &[&str]) -> Result<bool> {
     Ok(false)
 }
 
-/// Whether the API server sends any response. `None` if its address is unknown, or if it does not respond through a
-/// proxy.
+/// Whether the API server sends any response. `None` if it cannot be asked, or if it does not respond through a proxy.
 async fn is_reachable(api: Option<&ApiServer>) -> Option<bool> {
     let api = api?;
-    Some(apiserver::is_responding(api).await).filter(|answers| *answers || api.proxy.is_none())
+    apiserver::is_responding(api).await.filter(|answers| *answers || api.proxy.is_none())
 }
 
 #[cfg(test)]

@@ -87,11 +87,13 @@ impl Pair {
         let deadline = Instant::now() + max_wait;
         loop {
             let record = Record::read(&self.standby, &self.keys).await?;
-            // Ignore an error of this check, because the reads below report an unreachable cluster.
-            if Role::of_key(record.role.as_ref()) != Role::Standby
-                && is_replicating_in_reverse(self).await.unwrap_or(false)
-            {
-                return Err(CheckError::Reversed);
+            if Role::of_key(record.role.as_ref()) != Role::Standby {
+                match is_replicating_in_reverse(self).await {
+                    Ok(true) => return Err(CheckError::Reversed),
+                    Err(error) if error.is_transient() && record.checkpoint.is_some() => return Err(error.into()),
+                    // Without a checkpoint, nothing is compared. The primary's user need not be able to read a record.
+                    Ok(false) | Err(_) => {}
+                }
             }
             let Some(checkpoint) = record.checkpoint()? else {
                 return Err(match record.condition {

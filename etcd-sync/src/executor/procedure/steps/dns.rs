@@ -66,7 +66,14 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
     {
         journal.note(json!({ "was": now.addresses })).await?;
     }
-    Ok(Outcome::Done(match dns.switch().await? {
+    let switched = dns.switch().await?;
+    // The read above may have failed.
+    if let Switched::Updated { before, .. } = &switched
+        && journal.run().previous_addresses().is_none()
+    {
+        journal.note(json!({ "was": before.addresses })).await?;
+    }
+    Ok(Outcome::Done(match switched {
         Switched::AlreadyAtTarget => format!("already set: {target}"),
         Switched::Updated { before, after } => {
             let list = etcd_sync_planner::dns::list;
