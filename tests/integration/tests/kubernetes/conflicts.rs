@@ -241,8 +241,10 @@ async fn create_crd_conflicts(primary: &Api) -> Result<()> {
     versions.as_array_mut().context("no versions")?.truncate(1);
     primary.patch(&crd_path, &json!({"spec": {"versions": versions}})).await?;
     primary.create(&object("acme.example/v1", "Widget", Some("apps"), "new")).await?;
-    // Verify the effect that the plan predicts.
-    let list = || async { Ok(primary.request("GET", served, None).await?.status >= 400) };
+    // Verify the effect that the plan predicts. With a limit, the API server reads etcd while its watch cache cannot
+    // start. Without one, it answers 429, and the client retries until its timeout.
+    let page = format!("{served}?limit=500");
+    let list = || async { Ok(primary.request("GET", &page, None).await?.status >= 400) };
     await_true("one object in a version that is gone breaks the list", WAIT_TIMEOUT, list).await?;
     Ok(())
 }

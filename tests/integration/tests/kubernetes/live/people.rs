@@ -12,8 +12,10 @@ use serde_json::json;
 
 use super::{REPAIR_TIMEOUT, STABLE_PERIOD, deleted, deployment, object, pair, run_concurrently, template};
 
-/// Time until a repeatedly edited object counts as contested.
-const TIME_UNTIL_CONTESTED: Duration = Duration::from_secs(60);
+/// Time limit until a repeatedly edited object counts as contested.
+const CONTESTED_TIMEOUT: Duration = Duration::from_secs(60);
+/// The text of `/readyz` for one contested object.
+const CONTESTED: &str = "keep changing on the standby: labels: 1";
 /// Period in which a contested object causes no writes, apart from the periodic retry.
 const QUIET_PERIOD: Duration = Duration::from_secs(30);
 
@@ -108,13 +110,17 @@ async fn check_repeated_edits(pair: &KubePair, daemon: &Daemon) -> Result<()> {
         anyhow::Ok(())
     };
     let observer = async {
-        tokio::time::sleep(TIME_UNTIL_CONTESTED).await;
+        await_until("the object is contested", CONTESTED_TIMEOUT, || async {
+            let (_, ready) = daemon.http("/readyz").await?;
+            Ok((!ready.contains(CONTESTED)).then_some(ready))
+        })
+        .await?;
         let start_revision = pair.link.standby.revision().await?;
         tokio::time::sleep(QUIET_PERIOD).await;
         let repairs = pair.synchronized(start_revision + 1).await?.iter().filter(|event| *event.key() == key).count();
         ensure!(repairs <= 1, "it was repaired {repairs} times in {QUIET_PERIOD:?}");
         let (_, ready) = daemon.http("/readyz").await?;
-        ensure!(ready.contains("keep changing on the standby: labels: 1"), "/readyz says nothing of it: {ready}");
+        ensure!(ready.contains(CONTESTED), "/readyz says nothing of it: {ready}");
         let status = pair.link.run("status", &[]).await?;
         ensure!(status.contains_text("by relabeler"), "status does not name who keeps changing it: {status:?}");
         Ok(())
