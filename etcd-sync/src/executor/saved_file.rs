@@ -71,10 +71,15 @@ impl SavedFileWriter {
         self.write(&line)
     }
 
-    /// Flushes the saved values to disk.
+    /// Passes the saved values to the kernel, so that they survive the end of this process.
+    pub fn flush(&mut self) -> Result<()> {
+        self.file.flush().with_context(|| self.write_error_context())
+    }
+
+    /// Writes the saved values to disk.
     pub fn sync(&mut self) -> Result<()> {
-        let synced = self.file.flush().and_then(|()| self.file.get_ref().sync_data());
-        synced.with_context(|| self.write_error_context())
+        self.flush()?;
+        self.file.get_ref().sync_data().with_context(|| self.write_error_context())
     }
 
     /// Writes the trailer, and syncs the file and its directory.
@@ -85,7 +90,7 @@ impl SavedFileWriter {
     fn end(&mut self) -> Result<()> {
         let line = self.encoder.clone().end();
         self.write(&line)?;
-        self.file.flush().with_context(|| self.write_error_context())?;
+        self.flush()?;
         if let Some(path) = &self.path {
             self.file.get_ref().sync_all().with_context(|| self.write_error_context())?;
             let folder = match path.parent() {

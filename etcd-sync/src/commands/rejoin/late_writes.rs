@@ -2,6 +2,7 @@
 //! the copy overwrites at once.
 
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 
 use anyhow::{Context, Result, bail};
 use common_etcd::{Etcd, WatchError, WatchMessage};
@@ -14,7 +15,7 @@ use etcd_sync_planner::rejoin::DisplayNames;
 use etcd_sync_planner::saved::{FORMAT, FileHeader};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{Duration, timeout};
+use tokio::time::{Duration, interval, timeout};
 use tracing::warn;
 
 use super::context::Rejoin;
@@ -24,6 +25,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The time limit for the watch to deliver its last events.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The pause between two syncs of the file. With a sync for each revision, the watch would fall behind a busy cluster.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The maximum number of `.later` files with the same base name.
 const FILES_MAX: u32 = 99;
@@ -155,8 +159,17 @@ impl RecorderTask {
             Ok(watch) => watch,
             Err(error) => return Ok(Some(error)),
         };
+        let mut sync_timer = interval(SYNC_INTERVAL);
         while self.processed_revision < *until.borrow() {
-            match watch.next().await {
+            let mut next = pin!(watch.next());
+            let message = loop {
+                tokio::select! {
+                    message = &mut next => break message,
+                    _ = sync_timer.tick() => self.file.as_mut().map_or(Ok(()), SavedFileWriter::sync)?,
+                }
+                sync_timer.reset();
+            };
+            match message {
                 Ok(WatchMessage::Events { events, complete, .. }) => {
                     for event in events {
                         if self.revision_events.first().is_some_and(|first| first.revision() != event.revision()) {
@@ -194,7 +207,7 @@ impl RecorderTask {
             }
         }
         if let Some(file) = &mut self.file {
-            file.sync()?;
+            file.flush()?;
         }
         Ok(())
     }
