@@ -28,6 +28,8 @@ const CONFIRMATIONS: &[&str] = &[
     "accept-unchecked",
     "already-switched",
     "cluster",
+    "loser",
+    "reclaim",
     // Either cluster can be the discarded one, so a stored command could stop the wrong writers.
     "stop-discarded-command",
     "switch-back",

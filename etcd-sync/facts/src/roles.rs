@@ -1,4 +1,4 @@
-//! Reads the roles of both clusters for `--follow-roles`, once or continuously.
+//! Reads the roles of both clusters once or continuously, to decide the direction of a link.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_planner::direction::{ClusterRecord, OpenRun, Roles, decide};
+use etcd_sync_planner::direction::{ClusterRecord, OpenRun, Purpose, Roles, decide, without_follow_roles};
 use etcd_sync_planner::procedure::Command;
 use etcd_sync_store::link::record::Record;
 use tokio::sync::watch;
@@ -34,6 +34,8 @@ pub const LATER_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Observation {
     /// The direction and stage of the link.
     pub roles: Roles,
+    /// `None` if the cluster could not be read.
+    clusters: Sides<Option<ClusterRecord>>,
     endpoints: Sides<String>,
     errors: Sides<Option<String>>,
 }
@@ -42,6 +44,11 @@ impl Observation {
     /// Two lines that name the clusters and their roles.
     pub fn text(&self) -> String {
         self.roles.text(&self.endpoints)
+    }
+
+    /// The role of a cluster. `None` if it could not be read.
+    pub fn role(&self, side: Side) -> Option<&Role> {
+        self.clusters.get(side).as_ref().map(|cluster| &cluster.role)
     }
 
     /// The reason why a synchronizer waits, with the errors of the clusters that do not answer.
@@ -65,6 +72,41 @@ impl Observation {
 /// An endpoint or a file cannot be used. A cluster that does not answer is no error.
 pub async fn observe(config: &Config, limit: Duration) -> Result<Observation, Error> {
     Ok(PairReader::new(config)?.read(limit).await)
+}
+
+/// Why the direction of a command is not known.
+#[derive(Debug, thiserror::Error)]
+pub enum DirectionError {
+    /// An endpoint or a file cannot be used.
+    #[error(transparent)]
+    Config(#[from] Error),
+    #[error(
+        "nothing was changed, because this command needs both clusters, and one cannot be read. Run it again when \
+         they answer. {0}"
+    )]
+    Unreadable(String),
+}
+
+/// Returns the direction in which a command must use `config`. Under `--follow-roles`, `config` already has it.
+pub async fn command_direction(config: &Config, purpose: Purpose) -> Result<Direction, DirectionError> {
+    if config.follow_roles {
+        return Ok(Direction::Configured);
+    }
+    let observed = observe(config, FIRST_TIMEOUT).await?;
+    if let Some(direction) = without_follow_roles(&observed.clusters, purpose) {
+        return Ok(direction);
+    }
+    let observed = observe(config, LATER_TIMEOUT).await?;
+    without_follow_roles(&observed.clusters, purpose)
+        .ok_or_else(|| DirectionError::Unreadable(observed.errors().unwrap_or_default()))
+}
+
+/// Swaps the clusters of `config` if the [direction of the command](command_direction) is the reverse.
+pub async fn directed(config: Config, purpose: Purpose) -> Result<Config, DirectionError> {
+    Ok(match command_direction(&config, purpose).await? {
+        Direction::Configured => config,
+        Direction::Reversed => config.reversed(),
+    })
 }
 
 /// The settings of a long-running program, for the direction that the link had at its start.
@@ -135,7 +177,8 @@ impl PairReader {
             Sides { primary: primary.options.endpoints.join(","), standby: standby.options.endpoints.join(",") };
         let (primary, standby) = tokio::join!(primary.read(&self.keys, limit), standby.read(&self.keys, limit));
         let errors = Sides { primary: primary.as_ref().err().cloned(), standby: standby.as_ref().err().cloned() };
-        Observation { roles: decide(&Sides { primary: primary.ok(), standby: standby.ok() }), endpoints, errors }
+        let clusters = Sides { primary: primary.ok(), standby: standby.ok() };
+        Observation { roles: decide(&clusters), clusters, endpoints, errors }
     }
 }
 
@@ -202,8 +245,10 @@ async fn read_record(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterRecord, Err
         None => None,
     };
     let (role, checkpoint) = (Role::of_key(record.role.as_ref()), record.checkpoint().ok().flatten());
+    let has_rejoined = role == Role::Standby && etcd.get(&keys.rejoin).await?.0.is_some();
     Ok(ClusterRecord {
         open_run,
+        has_rejoined,
         ..ClusterRecord::new(identity.cluster_id, role, checkpoint.as_ref(), record.promotion.as_ref())
     })
 }

@@ -7,24 +7,53 @@ use bytes::Bytes;
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::link::saved::{Origin, Reason};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_planner::reverted::SavedValue;
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::saved_values;
 use etcd_sync_store::link::reverted::{saved_data_keys, saved_entries};
+use etcd_sync_store::link::saved::saved_by_runs;
 use futures_util::TryStreamExt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SaveOutcome {
     Done,
-    /// The values exceed the limits, or one would overwrite an earlier saved value.
+    /// The values exceed the limits, or one of the synchronizer would overwrite an earlier saved value.
     TooMany,
     /// The cluster's role has changed.
     RoleChanged,
 }
 
-/// Saves values for `etcd-sync restore --saved`. The writes are conditional on `role`.
+/// Saves the values of one run of a command, for `etcd-sync restore --saved`. The writes are conditional on `role`.
+pub async fn save_for_run(
+    pair: &Pair,
+    role: &Compare,
+    run: &str,
+    values: &[(&KeyValue, Reason)],
+) -> Result<SaveOutcome> {
+    // A client can write a key several times during a run. Take the newest value.
+    let mut newest: BTreeMap<&[u8], _> = values.iter().map(|value| (&value.0.key[..], *value)).collect();
+    if exceeds_limits(values.iter().map(|(kv, _)| *kv)) {
+        return Ok(SaveOutcome::TooMany);
+    }
+    // An interrupted attempt may have saved the same values.
+    let earlier = saved_by_runs(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
+    let mut last: HashMap<&[u8], &KeyValue> = HashMap::new();
+    for kv in earlier.iter().map(|saved| &saved.kv) {
+        let known = last.entry(&kv.key).or_insert(kv);
+        *known = std::cmp::max_by_key(*known, kv, |kv| kv.mod_revision);
+    }
+    newest.retain(|key, (kv, _)| last.get(key).is_none_or(|saved| saved.value != kv.value));
+    let put = |(kv, reason): (&KeyValue, Reason)| {
+        let key = pair.keys.saved_run_entry(&Origin { run: run.to_owned(), reason }, &kv.key);
+        Op::Put { key, value: kv.value.clone(), lease: 0 }
+    };
+    write(&pair.standby, role, &newest.into_values().map(put).collect::<Vec<_>>()).await
+}
+
+/// Saves values for the synchronizer, which keeps one for each key. The writes are conditional on `role`.
 pub async fn save_in_etcd(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> Result<SaveOutcome> {
     // Only one value per key can be saved. Take the newest, and never overwrite a different saved value.
     let newest: BTreeMap<&[u8], &KeyValue> = values.iter().map(|kv| (&kv.key[..], *kv)).collect();
@@ -36,19 +65,21 @@ pub async fn save_in_etcd(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> 
     if before.iter().any(|old| values.iter().any(|kv| kv.key == old.key && kv.value != old.value)) {
         return Ok(SaveOutcome::TooMany);
     }
-    let bytes: u64 = values.iter().map(|kv| kv.value.len() as u64).sum();
-    if values.len() as u64 > SAVED_KEYS_MAX || bytes > SAVED_BYTES_MAX {
+    if exceeds_limits(values.iter().copied()) {
         return Ok(SaveOutcome::TooMany);
     }
-    let mut rest = &values[..];
-    while !rest.is_empty() {
-        let put = |kv: &&KeyValue| Op::Put { key: pair.keys.saved_entry(&kv.key), value: kv.value.clone(), lease: 0 };
-        let txn = |batch: &[&KeyValue]| Txn {
-            compares: vec![role.clone()],
-            success: batch.iter().map(put).collect(),
-            failure: vec![],
-        };
-        let (_, outcome) = pair.standby.txn_batch(&mut rest, txn).await;
+    let put = |kv: &&KeyValue| Op::Put { key: pair.keys.saved_entry(&kv.key), value: kv.value.clone(), lease: 0 };
+    write(&pair.standby, role, &values.iter().map(put).collect::<Vec<_>>()).await
+}
+
+fn exceeds_limits<'a>(values: impl ExactSizeIterator<Item = &'a KeyValue>) -> bool {
+    values.len() as u64 > SAVED_KEYS_MAX || values.map(|kv| kv.value.len() as u64).sum::<u64>() > SAVED_BYTES_MAX
+}
+
+async fn write(etcd: &Etcd, role: &Compare, mut puts: &[Op]) -> Result<SaveOutcome> {
+    while !puts.is_empty() {
+        let txn = |batch: &[Op]| Txn { compares: vec![role.clone()], success: batch.to_vec(), failure: vec![] };
+        let (_, outcome) = etcd.txn_batch(&mut puts, txn).await;
         if !outcome.context("the values that would be lost cannot be saved")?.succeeded {
             return Ok(SaveOutcome::RoleChanged);
         }

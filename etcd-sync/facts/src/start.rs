@@ -11,6 +11,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Skew;
+use etcd_sync_core::link::reclaim::RECLAIM;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys, cluster_id_text};
@@ -236,7 +237,9 @@ pub async fn read_primary_promotion(primary: &Etcd, keys: &StateKeys) -> Result<
     let roles = stored_roles(primary, 0).await?;
     // An unreadable promotion counts as unrecorded.
     let Some(promotion) = roles.promotion().and_then(|kv| Promotion::decode(&kv.value).ok()) else {
-        return Ok(Diverged { unrecorded: Role::of_key(roles.role()) == Role::Primary, ..Diverged::default() });
+        // A reclaim makes a cluster the primary without a promotion.
+        let unrecorded = Role::of_key(roles.role()) == Role::Primary && primary.get(RECLAIM).await?.0.is_none();
+        return Ok(Diverged { unrecorded, ..Diverged::default() });
     };
     // Prefer the primary in this link's checkpoint, because links can have different primaries.
     let found = primary.get(&keys.checkpoint).await?.0;

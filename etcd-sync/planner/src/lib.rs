@@ -22,6 +22,7 @@ pub mod preflight;
 pub mod procedure;
 pub mod prune;
 pub mod read_back;
+pub mod reclaim;
 pub mod redact;
 pub mod rejoin;
 pub mod removable;

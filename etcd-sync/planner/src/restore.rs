@@ -3,6 +3,7 @@
 //! The standby's garbage collector caches deleted owners. As in a repair, root owners are therefore written in one
 //! transaction with their direct dependents, and each further generation follows after a delay.
 
+pub mod origins;
 pub mod packing;
 
 use std::collections::BTreeMap;
@@ -119,6 +120,8 @@ pub enum State {
     Same,
     /// Skipped, because the standby has a different value.
     Differs,
+    /// Skipped, because another saved value of the key takes precedence.
+    Older,
     /// Skipped, because the primary has the key and the synchronizer copies it.
     OnPrimary,
     /// Not in scope: refused.
@@ -145,6 +148,7 @@ impl State {
             State::Differs => {
                 "skipped: present with a different value; delete the key first to restore the saved value"
             }
+            State::Older => "skipped: an older value of a key that was saved again; it stays saved",
             State::OnPrimary => "skipped: the primary has the key, so the synchronizer copies it",
             State::OutOfScope => "refused: not in scope with the current flags (--prefix, --rule, ...)",
             State::Waits => {
@@ -246,11 +250,11 @@ pub fn restore_txn(keys: &StateKeys, into_primary: bool, kvs: &[KeyValue]) -> Tx
     }
 }
 
-/// Builds the transaction that deletes a saved value, if its entry is unchanged. `saved` has the original key.
-pub fn delete_saved_txn(keys: &StateKeys, saved: &KeyValue) -> Txn {
-    let entry = keys.saved_entry(&saved.key);
+/// Builds the transaction that deletes the `entry` of a saved value, if it is unchanged. `saved` has the original key.
+pub fn delete_saved_txn(keys: &StateKeys, entry: &Bytes, saved: &KeyValue) -> Txn {
     let unchanged = Compare::ModRevision { key: entry.clone(), revision: saved.mod_revision };
-    let success = [entry, keys.reverted_entry(&saved.key)].map(|key| Op::Delete { key }).into();
+    let marker = (*entry == keys.saved_entry(&saved.key)).then(|| keys.reverted_entry(&saved.key));
+    let success = std::iter::once(entry.clone()).chain(marker).map(|key| Op::Delete { key }).collect();
     Txn { compares: vec![unchanged], success, failure: vec![] }
 }
 

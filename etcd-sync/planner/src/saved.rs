@@ -10,6 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::link::saved::Reason;
 
 /// The version of the format that this program writes and reads.
 pub const FORMAT: u32 = 1;
@@ -30,6 +31,18 @@ pub enum SavedBy {
     Discard,
     /// The values that `failover --to` or `rewind restore` deletes or replaces.
     Rewind,
+}
+
+impl SavedBy {
+    /// The reason why this command usually saves a value.
+    pub fn reason(self) -> Reason {
+        match self {
+            SavedBy::Prune => Reason::Pruned,
+            SavedBy::Rejoin | SavedBy::Discard => Reason::NotReplicated,
+            SavedBy::Accept => Reason::Approved,
+            SavedBy::Rewind => Reason::Rewound,
+        }
+    }
 }
 
 /// The first line.
@@ -223,6 +236,12 @@ pub fn file_name(what: SavedBy, link: &str, at: &str) -> String {
         SavedBy::Rewind => "rewind",
     };
     format!("etcd-sync-{what}-{link}-{}.jsonl", at.replace([':', '-'], ""))
+}
+
+/// The name under which a run's values are stored in etcd, from the default name of its file.
+pub fn run_name(file: &str) -> String {
+    let name = file.rsplit('/').next().unwrap_or(file);
+    name.trim_start_matches("etcd-sync-").replace(".jsonl", "")
 }
 
 /// The place where a command saved values.

@@ -6,7 +6,10 @@ use etcd_sync_core::link::foreign::{DamageKind, classify_damage, manager};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::profiles::Profiles;
+use serde::Serialize;
+use serde_json::{Value, json};
 
+use crate::discard;
 use crate::situation::Obstacle;
 
 /// The field managers of Kubernetes' own controllers.
@@ -20,7 +23,8 @@ const CONTROLLERS: [&str; 6] = [
 ];
 
 /// The change of a key since the promotion.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum ChangeKind {
     /// The key is new, and stays as a local key.
     Created,
@@ -56,6 +60,15 @@ pub enum Refusal {
     /// The old primary is unavailable, so an undo could leave the pair without a primary.
     #[error("the old primary is not available ({0}). A promotion can be undone only while the old primary is up")]
     PrimaryUnavailable(String),
+    /// A switchover has demoted the old primary, and the promoted cluster is unavailable.
+    #[error(
+        "the promoted cluster is not available ({0}). If it is lost for good, `etcd-sync undo --reclaim` makes the old \
+         primary the primary again"
+    )]
+    NewPrimaryUnavailable(String),
+    /// The old primary has lost its data or its history.
+    #[error("{}", changed_text(.0))]
+    OldPrimaryChanged(discard::Refusal),
     #[error("the cluster at --primary-endpoints is not this cluster's old primary, or it is already a standby")]
     OtherPrimary,
     #[error(
@@ -89,9 +102,21 @@ impl Refusal {
         match self {
             Refusal::OtherLinks(_) | Refusal::Compacted | Refusal::TooMany(_) => Obstacle::NoUndo,
             Refusal::NotPromoted(_) | Refusal::PrimaryUnavailable(_) | Refusal::Superseded => Obstacle::Roles,
-            Refusal::OtherPrimary => Obstacle::OldPrimaryReplaced,
+            Refusal::NewPrimaryUnavailable(_) => Obstacle::Roles,
+            Refusal::OldPrimaryChanged(discard::Refusal::OtherHistory { .. }) => Obstacle::NoUndo,
+            Refusal::OtherPrimary | Refusal::OldPrimaryChanged(_) => Obstacle::OldPrimaryReplaced,
             Refusal::WrittenMeanwhile | Refusal::Changed => Obstacle::Unspecified,
         }
+    }
+}
+
+/// The text of a refusal of `discard`, without its advice to pass a flag that `undo` lacks.
+fn changed_text(refusal: &discard::Refusal) -> String {
+    match refusal {
+        discard::Refusal::OtherHistory { kept, evidence } => {
+            format!("the history of {kept} is not the one that was synchronized ({evidence})")
+        }
+        other => other.to_string(),
     }
 }
 
@@ -147,6 +172,12 @@ pub fn text(written: &[ChangedKey], limit: usize) -> String {
         );
     }
     text
+}
+
+/// The promoting run and all changed keys, without their values.
+pub fn plan_json(run: &str, written: &[ChangedKey]) -> Value {
+    let key = |one: &ChangedKey| json!({ "key": printable(&one.kv.key), "change": one.kind, "by": one.field_manager });
+    json!({ "run": run, "written": written.iter().map(key).collect::<Value>() })
 }
 
 #[cfg(test)]

@@ -10,8 +10,9 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
 use etcd_sync_facts::roles::{self, Observation};
 use etcd_sync_planner::direction::{Purpose, Roles, Stage};
+use etcd_sync_planner::undo;
 use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::saved_keys;
+use etcd_sync_store::link::saved::count_saved;
 use tokio::time::timeout;
 
 use super::invocation::{CommandConfig, Invocation};
@@ -69,6 +70,9 @@ async fn observe(config: &Config, command: &CommandConfig) -> Result<Observation
         observed = roles::observe(config, roles::LATER_TIMEOUT).await?;
     }
     match observed.errors() {
+        Some(errors) if matches!(command, CommandConfig::Undo(_)) && observed.roles.stranded.is_some() => {
+            refuse(undo::Refusal::NewPrimaryUnavailable(errors))
+        }
         Some(errors) if needs_both => refuse(Refusal::NeedsBoth(errors)),
         _ => Ok(observed),
     }
@@ -84,7 +88,7 @@ async fn direction(config: &Config, command: &CommandConfig, roles: &Roles, purp
     // Values that were saved before a promotion stay in the promoted cluster after the rejoin.
     let pair = Pair::new(config)?;
     let primary = if promoted == Direction::Configured { &pair.standby } else { &pair.primary };
-    Ok(if saved_keys(primary, &pair.keys).await?.is_empty() { direction } else { promoted })
+    Ok(if count_saved(primary, &pair.keys).await? == 0 { direction } else { promoted })
 }
 
 /// Adapts the command's own settings to the reversed direction. Returns a notice for each setting that is ignored
@@ -129,7 +133,11 @@ async fn reverse_settings(config: &Config, command: &mut CommandConfig) -> Resul
 async fn reverse_dns(config: &Config, dns: &mut DnsConfig, from: &mut Vec<IpAddr>) -> Result<Option<&'static str>> {
     let Some(target) = &mut dns.target else { return Ok(None) };
     let earlier = match from.is_empty() {
-        true => timeout(JOURNAL_TIMEOUT, addresses_before(&Pair::new(config)?)).await.ok().flatten(),
+        // The journal is in a cluster that may be down, which must not stop a failover.
+        true => match timeout(JOURNAL_TIMEOUT, addresses_before(&Pair::new(config)?)).await {
+            Ok(Ok(addresses)) => addresses,
+            Ok(Err(_)) | Err(_) => None,
+        },
         false => Some(from.iter().copied().collect()),
     };
     let Some(earlier) = earlier else {

@@ -31,7 +31,6 @@ use crate::commands::switchover::flags::SwitchoverConfig;
 use crate::commands::undo::flags::UndoConfig;
 use crate::commands::unlink::flags::UnlinkArgs;
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::dns::DnsConfig;
 use crate::flags::output::OutputArgs;
 
 /// A command with its validated settings.
@@ -77,6 +76,7 @@ impl CommandConfig {
             | C::BeforeUninstall
             | C::Config(_)
             | C::Sign(_)
+            | C::Undo(UndoConfig { reclaim: Some(_), .. })
             | C::Completion(_)
             | C::Console => {
                 return None;
@@ -153,9 +153,7 @@ impl Invocation {
             CommandArgs::Drill(args) => CommandConfig::Drill(DrillConfig::new(args, environment)?),
             CommandArgs::Journal(args) => CommandConfig::Journal(args.with_environment(environment)),
             CommandArgs::Repair(args) => CommandConfig::Repair(args),
-            CommandArgs::Undo(args) => {
-                CommandConfig::Undo(UndoConfig { confirm: args.confirm, dns: DnsConfig::new(args.dns)? })
-            }
+            CommandArgs::Undo(args) => CommandConfig::Undo(UndoConfig::new(args, environment)?),
             CommandArgs::Discard(args) => CommandConfig::Discard(DiscardConfig::new(args, environment)),
             CommandArgs::Unlink(args) => CommandConfig::Unlink(args),
             CommandArgs::Dns(args) => CommandConfig::Dns(DnsCommandConfig::new(args)?),

@@ -14,8 +14,9 @@ use etcd_sync_planner::situation::Report as Advice;
 use etcd_sync_planner::status::{Candidate, Head, Status};
 use etcd_sync_planner::verdict::CheckRecord;
 use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::{Record, damaged_keys, saved_keys, waiting_keys};
+use etcd_sync_store::link::record::{Record, damaged_keys, waiting_keys};
 use etcd_sync_store::link::reverted::reverted_edits;
+use etcd_sync_store::link::saved::count_saved;
 use etcd_sync_store::link::undo_log;
 use serde_json::{Value, json};
 
@@ -29,7 +30,7 @@ pub async fn run(config: Config) -> Result<Ending> {
     let pair = Pair::new(&config)?;
     let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let checkpoint = record.checkpoint()?;
-    let saved = saved_keys(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
+    let saved = count_saved(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let damage = damaged_keys(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let reverted = reverted_edits(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let others = others(&pair.standby, &pair.keys).await.context("the standby's other links cannot be read")?;
@@ -58,7 +59,7 @@ pub async fn run(config: Config) -> Result<Ending> {
         copied: record.copied.as_ref().and_then(|kv| serde_json::from_slice(&kv.value).ok()),
         approval_request: record.approval_request().ok().flatten(),
         approval: record.approval().ok().flatten(),
-        saved: saved.len() as u64,
+        saved,
         reverted,
         damage: damage.into_iter().map(|(key, damage)| (printable(&key), damage)).collect(),
         waiting: waiting.len() as u64,

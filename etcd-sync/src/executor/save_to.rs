@@ -9,9 +9,10 @@ use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::cluster_id_text;
-use etcd_sync_facts::saved::{SaveOutcome, save_in_etcd};
-use etcd_sync_planner::saved::{FORMAT, FileHeader, Location, SavedBy, file_name};
+use etcd_sync_facts::saved::{SaveOutcome, save_for_run};
+use etcd_sync_planner::saved::{FORMAT, FileHeader, Location, SavedBy, file_name, run_name};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 use etcd_sync_store::link::pair::Pair;
 
@@ -47,19 +48,32 @@ impl SaveTo {
         role: &Compare,
         no_room: impl StdError + Send + Sync + 'static,
     ) -> Result<Location> {
+        self.persist_with_reasons(file, pair, role, no_room, |_| None).await
+    }
+
+    /// Like [`SaveTo::persist`]. `reason` returns the reason for a key, if it is not the command's usual one.
+    pub async fn persist_with_reasons(
+        &self,
+        file: &Path,
+        pair: &Pair,
+        role: &Compare,
+        no_room: impl StdError + Send + Sync + 'static,
+        reason: impl Fn(&[u8]) -> Option<Reason>,
+    ) -> Result<Location> {
         if !self.in_pod {
             return Ok(self.location(file));
         }
         let (mut values, mut bytes) = (Vec::new(), 0);
-        SavedFile::open(file, async |kv, _| {
-            // Include the first value beyond a limit, so that `save_in_etcd` detects the overflow.
+        let (_, head) = SavedFile::open(file, async |kv, _| {
+            // Include the first value beyond a limit, so that `save_for_run` detects the overflow.
             if values.len() as u64 <= SAVED_KEYS_MAX && bytes <= SAVED_BYTES_MAX {
                 bytes += kv.value.len() as u64;
                 values.push(kv);
             }
         })
         .await?;
-        match save_in_etcd(pair, role, &values.iter().collect::<Vec<_>>()).await? {
+        let values: Vec<_> = values.iter().map(|kv| (kv, reason(&kv.key).unwrap_or(head.what.reason()))).collect();
+        match save_for_run(pair, role, &run_name(&file.to_string_lossy()), &values).await? {
             SaveOutcome::Done => {}
             SaveOutcome::TooMany => return refuse(no_room),
             SaveOutcome::RoleChanged => {
@@ -68,6 +82,11 @@ impl SaveTo {
         }
         std::fs::remove_file(file).with_context(|| format!("{} cannot be removed", file.display()))?;
         Ok(self.location(file))
+    }
+
+    /// Whether the values end in etcd.
+    pub fn is_in_etcd(&self) -> bool {
+        self.in_pod
     }
 
     /// Whether values of this number and size can be saved. Only etcd has a limit.

@@ -3,13 +3,11 @@
 //! A command never looks at the output format. It [`show`]s its plan and progress, and returns an [`Ending`], which the
 //! [`Reporter`] prints as text or as one JSON document.
 
-mod adapter;
 mod confirm;
 mod ending;
 mod refusal;
 mod reporter;
 
-pub use adapter::{confirm_by_typing, or_refused, print_json, refused};
 pub use confirm::{Confirmation, Unconfirmed, confirm};
 pub use ending::{Ending, Outcome, Report};
 pub use refusal::{OnRefusal, Refused, is_refusal, refuse};

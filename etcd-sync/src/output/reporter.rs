@@ -79,8 +79,7 @@ impl Reporter {
     }
 
     fn write_document(self, document: &str) {
-        let is_first = !HAS_PRINTED_DOCUMENT.swap(true, Ordering::Relaxed);
-        if is_first && !super::adapter::HAS_PRINTED_JSON.load(Ordering::Relaxed) {
+        if !HAS_PRINTED_DOCUMENT.swap(true, Ordering::Relaxed) {
             self.write(&format!("{document}\n"));
         }
     }

@@ -4,6 +4,7 @@
 //! (none) ──first sync──► standby ──promote──► primary ──demote──► demoted:<token> ──rejoin──► standby
 //! (none) ──────────────────demote (a primary that was never a standby)──────► demoted:<token>
 //! demoted:<token> ──run abandoned──► the previous role
+//! demoted:<token> ──undo --reclaim──► primary, while the promoted cluster is down
 //! primary ──undo──► standby, while the old primary serves
 //! ```
 

@@ -19,7 +19,7 @@ use etcd_sync_planner::situation::{
 use etcd_sync_planner::verdict::{CheckRecord, is_old};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::{former_primary, role};
+use etcd_sync_store::link::role::{ReclaimError, former_primary, reclaim, role};
 use tokio::time::timeout;
 
 use crate::links::others;
@@ -92,7 +92,7 @@ impl<'a> ClusterReading<'a> {
         peer: Option<&ClusterReading<'_>>,
         keys: &StateKeys,
         scope: &Scope,
-    ) -> Result<ClusterState, Error> {
+    ) -> Result<ClusterState, ReclaimError> {
         let role = self.role(peer, keys, scope).await?;
         let Some(record) = &self.record else { return Ok(ClusterState { role, ..ClusterState::default() }) };
         let source = |checkpoint: &Checkpoint| match peer {
@@ -110,6 +110,7 @@ impl<'a> ClusterReading<'a> {
             has_synchronizer: !record.candidates.is_empty(),
             is_stalled: self.is_stalled(record, peer),
             has_just_rejoined: self.has_just_rejoined(record, keys).await?,
+            is_overridden: self.is_overridden(record, peer).await?,
             last_check: self.last_check(record),
             ..ClusterState::default()
         })
@@ -120,12 +121,15 @@ impl<'a> ClusterReading<'a> {
         peer: Option<&ClusterReading<'_>>,
         keys: &StateKeys,
         scope: &Scope,
-    ) -> Result<ClusterRole, Error> {
+    ) -> Result<ClusterRole, ReclaimError> {
         Ok(match (&self.role, peer) {
             (Role::None, _) => ClusterRole::None,
             (Role::Standby, _) => ClusterRole::Standby,
             (Role::Other(_), _) => ClusterRole::Unknown,
-            (Role::Primary, _) => ClusterRole::Primary(self.promotion_state(peer, keys, scope).await?),
+            (Role::Primary, _) => match self.promotion_state(peer, keys, scope).await? {
+                None if self.record.is_some() && reclaim(self.etcd).await?.is_some() => ClusterRole::Reclaimed,
+                promoted => ClusterRole::Primary(promoted),
+            },
             (Role::Demoted { token }, Some(peer)) if peer.role == Role::Standby => {
                 let pair = Pair { primary: self.etcd.clone(), standby: peer.etcd.clone(), keys: keys.clone() };
                 match peer.read_journal_run(token, keys).await? {
@@ -151,9 +155,19 @@ impl<'a> ClusterReading<'a> {
         if peer.is_some_and(|peer| peer.role != Role::Standby) {
             let read = ReadRange::single(scope.covering_range().start, true, Promotion::promoted_at(stored));
             let (history, others) = tokio::join!(self.etcd.read(read), others(self.etcd, keys));
-            promoted.can_undo = history.is_ok() && others?.is_empty();
+            promoted.can_undo = match history {
+                Ok(_) => others?.is_empty(),
+                Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => false,
+                Err(error) => return Err(error),
+            };
         }
         Ok(Some(promoted))
+    }
+
+    async fn is_overridden(&self, record: &Record, peer: Option<&ClusterReading<'_>>) -> Result<bool, ReclaimError> {
+        let rival = peer.filter(|peer| self.role == Role::Primary && peer.role == Role::Primary);
+        let (Some(rival), Ok(Some(promotion))) = (rival, record.promotion()) else { return Ok(false) };
+        Ok(reclaim(rival.etcd).await?.is_some_and(|reclaim| reclaim.overrides(&promotion)))
     }
 
     async fn open_run(&self, record: &Record, keys: &StateKeys) -> Result<Option<OpenRun>, Error> {
@@ -231,6 +245,6 @@ fn pause(record: &Record) -> Option<Pause> {
     Some(if is_approved { Pause::Approved } else { Pause::Approval(request.topic) })
 }
 
-async fn within<T>(limit: Duration, read: impl Future<Output = Result<T, Error>>) -> Option<T> {
+async fn within<T, E>(limit: Duration, read: impl Future<Output = Result<T, E>>) -> Option<T> {
     timeout(limit, read).await.ok()?.ok()
 }

@@ -31,10 +31,9 @@ pub enum Refusal {
     Role(#[from] NotStandby),
     /// The command runs in a pod, and the values do not fit in the standby's etcd.
     #[error(
-        "the values cannot be saved in the standby's etcd: there are too many, or it still has values from an earlier \
-         command (`etcd-sync restore --saved`). A file in this pod would be lost with the pod. Use `--backup -` and \
-         redirect stdout to a file (`kubectl exec … -- etcd-sync accept --yes --backup - > saved.jsonl`), or use \
-         --backup FILE on a persistent volume"
+        "the values cannot be saved in the standby's etcd, because there are too many. A file in this pod would be \
+         lost with the pod. Use `--backup -` and redirect stdout to a file (`kubectl exec … -- etcd-sync accept \
+         --yes --backup - > saved.jsonl`), or use --backup FILE on a persistent volume"
     )]
     InPod,
     /// Stdout is a terminal, and the saved values may contain secrets.

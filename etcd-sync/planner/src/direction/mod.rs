@@ -1,16 +1,19 @@
-//! The direction of a link under `--follow-roles`, decided from the records of both clusters.
+//! The direction of a link, decided from the records of both clusters. No command decides it elsewhere.
 //!
 //! Sides are named as in the configuration, unless a comment says otherwise. A link keeps its direction through a
 //! promotion, and reverses when `rejoin` makes the old primary the standby.
 
+mod fixed;
 #[cfg(test)]
 mod tests;
 mod text;
 
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_core::link::side::{Direction, Sides};
-use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_core::link::side::{Direction, Side, Sides};
+use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
+
+pub use self::fixed::without_follow_roles;
 
 /// One cluster, and the link's record in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,17 +26,23 @@ pub struct ClusterRecord {
     pub promotion: Option<PromotedAt>,
     /// The unfinished run in the cluster's journal.
     pub open_run: Option<OpenRun>,
+    /// The cluster is a standby, and a `rejoin` or `discard` made it one.
+    pub has_rejoined: bool,
 }
 
 impl ClusterRecord {
-    /// Builds the record from the stored keys, without an open run.
+    /// Builds the record from the stored keys, without an open run or a rejoin.
     pub fn new(id: u64, role: Role, checkpoint: Option<&Checkpoint>, promotion: Option<&KeyValue>) -> ClusterRecord {
         let promotion = promotion.and_then(|stored| {
             let at_ms = Promotion::decode(&stored.value).ok()?.at_ms;
             Some(PromotedAt { revision: Promotion::promoted_at(stored), at_ms })
         });
-        let checkpoint = checkpoint.map(|last| CheckpointSource { id: last.primary.clone(), revision: last.revision });
-        ClusterRecord { id: cluster_id_text(id), role, checkpoint, promotion, open_run: None }
+        let checkpoint = checkpoint.map(|last| CheckpointSource {
+            id: last.primary.clone(),
+            revision: last.revision,
+            is_complete: last.phase == Phase::Streaming,
+        });
+        ClusterRecord { id: cluster_id_text(id), role, checkpoint, promotion, open_run: None, has_rejoined: false }
     }
 }
 
@@ -44,6 +53,8 @@ pub struct CheckpointSource {
     pub id: String,
     /// The last revision of that cluster that was applied.
     pub revision: Revision,
+    /// No first sync or resync is in progress.
+    pub is_complete: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,6 +105,8 @@ pub enum Purpose {
     NextStandby,
     /// The command is `rejoin`. `switched_back` means that users were moved to the standby by hand.
     Rejoin { switched_back: bool },
+    /// The command is `switchover`.
+    Switchover,
     /// The command acts on the unfinished run.
     OpenRun,
 }
@@ -104,7 +117,10 @@ pub struct Roles {
     pub direction: Direction,
     pub stage: Stage,
     reachable: Sides<bool>,
+    /// The demoted cluster, if the other one does not answer.
+    pub stranded: Option<Side>,
     source_was_promoted: bool,
+    target_is_complete: bool,
     only_source_has_run: bool,
 }
 
@@ -113,8 +129,14 @@ pub fn decide(clusters: &Sides<Option<ClusterRecord>>) -> Roles {
     let direction = direction(clusters.primary.as_ref(), clusters.standby.as_ref());
     let (source, target) = (clusters.get(direction.source()).as_ref(), clusters.get(direction.target()).as_ref());
     let has_run = |cluster: Option<&ClusterRecord>| cluster.is_some_and(|cluster| cluster.open_run.is_some());
+    let is_stranded = |side: &Side| {
+        let is_demoted = clusters.get(*side).as_ref().is_some_and(|found| matches!(found.role, Role::Demoted { .. }));
+        is_demoted && clusters.get(side.other()).is_none()
+    };
     Roles {
         direction,
+        stranded: Side::BOTH.into_iter().find(is_stranded),
+        target_is_complete: target.and_then(|target| target.checkpoint.as_ref()).is_some_and(|last| last.is_complete),
         stage: stage(direction, source, target),
         reachable: Sides { primary: clusters.primary.is_some(), standby: clusters.standby.is_some() },
         source_was_promoted: source.is_some_and(|source| source.role == Role::Primary),
@@ -148,12 +170,13 @@ impl Roles {
     pub fn for_command(&self, purpose: Purpose) -> Direction {
         let is_promoted = matches!(self.stage, Stage::Promoted | Stage::TwoPrimaries);
         let reverses = match purpose {
-            Purpose::Link => false,
+            Purpose::Link | Purpose::Switchover => false,
             Purpose::Promotion => !is_promoted && self.source_was_promoted,
             Purpose::NextStandby => is_promoted,
             // After a switch by hand, the cluster that serves users still has the role of a standby.
             Purpose::Rejoin { switched_back } => {
-                is_promoted || (self.stage == Stage::Replicating && (switched_back || !self.source_was_promoted))
+                let may_serve_users = !self.source_was_promoted || (switched_back && self.target_is_complete);
+                is_promoted || (self.stage == Stage::Replicating && may_serve_users)
             }
             Purpose::OpenRun => self.only_source_has_run,
         };

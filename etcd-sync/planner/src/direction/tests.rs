@@ -1,22 +1,23 @@
-use etcd_sync_core::link::side::Side;
-
 use super::Direction::{Configured, Reversed};
 use super::*;
 
 type Clusters = Sides<Option<ClusterRecord>>;
 
 fn cluster(id: &str, role: Role) -> ClusterRecord {
-    ClusterRecord { id: id.into(), role, checkpoint: None, promotion: None, open_run: None }
+    ClusterRecord { id: id.into(), role, checkpoint: None, promotion: None, open_run: None, has_rejoined: false }
 }
 
 fn standby(id: &str, of: &str) -> ClusterRecord {
-    ClusterRecord { checkpoint: Some(CheckpointSource { id: of.into(), revision: 10 }), ..cluster(id, Role::Standby) }
+    ClusterRecord {
+        checkpoint: Some(CheckpointSource { id: of.into(), revision: 10, is_complete: true }),
+        ..cluster(id, Role::Standby)
+    }
 }
 
 /// A cluster that had copied revision `copied` of `over` when it was promoted at its own revision `revision`.
 fn promoted(id: &str, over: &str, copied: Revision, revision: Revision, at_ms: u64) -> ClusterRecord {
     ClusterRecord {
-        checkpoint: Some(CheckpointSource { id: over.into(), revision: copied }),
+        checkpoint: Some(CheckpointSource { id: over.into(), revision: copied, is_complete: true }),
         promotion: Some(PromotedAt { revision, at_ms }),
         ..cluster(id, Role::Primary)
     }
@@ -31,7 +32,7 @@ fn roles(primary: Option<&ClusterRecord>, standby: Option<&ClusterRecord>) -> Ro
 }
 
 fn every_record(id: &str, peer: &str) -> Vec<Option<ClusterRecord>> {
-    let followed = |id: &str, revision| Some(CheckpointSource { id: id.into(), revision });
+    let followed = |id: &str, revision| Some(CheckpointSource { id: id.into(), revision, is_complete: true });
     let promoted = |at_ms| Some(PromotedAt { revision: 20, at_ms });
     let mut all = vec![None];
     for role in [Role::None, Role::Standby, Role::Primary, demoted(), Role::Other("x".into())] {
@@ -39,7 +40,7 @@ fn every_record(id: &str, peer: &str) -> Vec<Option<ClusterRecord>> {
             for promotion in [None, promoted(1), promoted(2)] {
                 for open_run in [None, Some(OpenRun::Copy), Some(OpenRun::Other)] {
                     let (role, checkpoint) = (role.clone(), checkpoint.clone());
-                    all.push(Some(ClusterRecord { id: id.into(), role, checkpoint, promotion, open_run }));
+                    all.push(Some(ClusterRecord { checkpoint, promotion, open_run, ..cluster(id, role) }));
                 }
             }
         }
@@ -139,6 +140,38 @@ fn each_rejoin_reverses_the_direction() {
         let found = (roles.direction, roles.stage, roles.for_command(rejoin));
         assert_eq!(found, (direction, stage, rejoin_direction), "{primary:?} {other:?}");
     }
+}
+
+#[test]
+fn rejoin_has_no_direction_while_a_cluster_is_unreadable() {
+    for clusters in every_pair().filter(|clusters| clusters.primary.is_none() || clusters.standby.is_none()) {
+        for purpose in [Purpose::Rejoin { switched_back: false }, Purpose::NextStandby] {
+            assert_eq!(without_follow_roles(&clusters, purpose), None, "{clusters:?}");
+        }
+    }
+}
+
+#[test]
+fn rejoin_never_targets_the_cluster_that_was_promoted_last() {
+    let purpose = Purpose::Rejoin { switched_back: false };
+    for clusters in every_pair() {
+        let (Some(primary), Some(standby)) = (&clusters.primary, &clusters.standby) else { continue };
+        if primary.id == standby.id || primary.role != Role::Primary || standby.role != Role::Primary {
+            continue;
+        }
+        for direction in [without_follow_roles(&clusters, purpose).unwrap(), decide(&clusters).for_command(purpose)] {
+            let [source, target] = [direction.source(), direction.target()].map(|side| clusters.get(side).as_ref());
+            assert!(!is_promoted_later(target.unwrap(), source.unwrap()), "{clusters:?}");
+        }
+    }
+}
+
+#[test]
+fn incomplete_standby_is_not_taken_for_one_that_serves_users() {
+    let mut copying = standby("a", "b");
+    copying.checkpoint.as_mut().unwrap().is_complete = false;
+    let roles = roles(Some(&copying), Some(&promoted("b", "a", 10, 50, 1)));
+    assert_eq!(roles.for_command(Purpose::Rejoin { switched_back: true }), Reversed);
 }
 
 #[test]

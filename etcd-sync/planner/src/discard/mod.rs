@@ -73,7 +73,7 @@ impl Cluster {
     }
 
     /// Whether `name` is this cluster's ID, in hexadecimal or decimal, or a list of its endpoints.
-    fn is_named(&self, name: &str) -> bool {
+    pub fn is_named(&self, name: &str) -> bool {
         fn address(endpoint: &str) -> &str {
             let endpoint = endpoint.trim();
             endpoint.split_once("://").map_or(endpoint, |(_, address)| address).trim_end_matches('/')

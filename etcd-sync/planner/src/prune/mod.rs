@@ -209,9 +209,9 @@ pub enum Refusal {
     #[error("{count} keys exceed --deletion-limit {limit}: review the plan, then pass --accept-deletions {count}")]
     TooMany { count: u64, limit: u64 },
     #[error(
-        "nothing was deleted, because the values cannot be saved in the standby's etcd: there are too many, or it \
-         still has values from an earlier command (`etcd-sync restore --saved`). A file in this pod would be lost \
-         with the pod. Run `etcd-sync prune` outside a pod, or use --backup FILE on a persistent volume"
+        "nothing was deleted, because the values cannot be saved in the standby's etcd: there are too many. A file \
+         in this pod would be lost with the pod. Run `etcd-sync prune` outside a pod, or use --backup FILE on a \
+         persistent volume"
     )]
     InPod,
 }

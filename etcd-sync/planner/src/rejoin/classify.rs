@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::Divergence;
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::saved::Reason;
 
 /// The values of one key on both clusters. The key is in scope by its name, and has no lease.
 #[derive(Clone, Copy, Debug)]
@@ -83,6 +84,15 @@ impl KeyClass {
             self,
             KeyClass::Unreplicated { .. } | KeyClass::OnlyOld | KeyClass::NeverActivated | KeyClass::Replaced
         )
+    }
+
+    /// The reason for saving a value that [is lost](KeyClass::is_lost).
+    pub fn reason_to_save(self) -> Reason {
+        match self {
+            KeyClass::Unreplicated { .. } => Reason::NotReplicated,
+            KeyClass::NeverActivated => Reason::NeverActivated,
+            _ => Reason::Unproved,
+        }
     }
 }
 

@@ -1,16 +1,22 @@
 //! Plans a rejoin, in which the old primary becomes the standby of the promoted cluster.
 
 mod classify;
+mod contest;
+mod order;
 mod plan;
 mod steps;
+mod superseded;
 mod terms;
 #[cfg(test)]
 mod tests;
 mod text;
 
 pub use self::classify::{Change, KeyClass, Origin, Pair, classify_key};
+pub use self::contest::WritesOfBoth;
+pub use self::order::PromotionOrder;
 pub use self::plan::{ListedKey, Note, Plan};
 pub use self::steps::{recovered_outcome, remaining_steps};
+pub use self::superseded::{ReplicatedKeys, may_be_superseded};
 pub use self::terms::DisplayNames;
 pub use self::text::{FinalComparison, Outcome};
 
@@ -164,13 +170,27 @@ pub enum Refusal {
     OtherHistory { evidence: String },
     #[error("run {run} on the new primary is not finished, so users may still be on the old primary")]
     UnfinishedRun { run: String },
+    #[error(
+        "the cluster that would become the standby is the one that became the primary last. Check `etcd-sync status`"
+    )]
+    PromotedLast,
+    #[error(
+        "both clusters have been the primary since `undo --reclaim`, so only you know whose writes to drop. Pass \
+         --loser {} or --loser {}",
+        endpoints[0], endpoints[1]
+    )]
+    LoserNotNamed { endpoints: [String; 2] },
+    #[error(
+        "--loser {name} does not name the old primary, {old}. Only after `undo --reclaim` can the promoted cluster \
+         be the loser"
+    )]
+    WrongLoser { name: String, old: String },
     /// The preflight failed, so the copy would pause immediately.
     #[error("{0}")]
     Preflight(String),
     #[error(
-        "the values cannot be saved in etcd: there are too many, or an earlier command's values are still there \
-         (`etcd-sync restore --saved`). A file in this pod would be lost with the pod. Run this command on a \
-         host, or pass --backup FILE on a persistent volume"
+        "there are too many values to save in etcd, and a file in this pod would be lost with the pod. Run this \
+         command on a host, or pass --backup FILE on a persistent volume"
     )]
     InPod,
 }
@@ -180,7 +200,11 @@ impl Refusal {
     pub fn obstacle(&self) -> Obstacle {
         match self {
             Refusal::OtherCluster { .. } => Obstacle::OldPrimaryReplaced,
-            Refusal::NotPromoted { .. } | Refusal::UnfinishedRun { .. } => Obstacle::Roles,
+            Refusal::NotPromoted { .. }
+            | Refusal::UnfinishedRun { .. }
+            | Refusal::PromotedLast
+            | Refusal::LoserNotNamed { .. }
+            | Refusal::WrongLoser { .. } => Obstacle::Roles,
             Refusal::SameCluster { .. }
             | Refusal::StillSynchronized { .. }
             | Refusal::NotSwitched { .. }

@@ -43,7 +43,8 @@ pub struct Plan {
     pub new_cluster: String,
     /// The endpoints of the old and the new primary, for display.
     pub endpoints: [String; 2],
-    /// The old primary has handed over: a switchover demoted it, or another link made it a standby.
+    /// The old primary has handed over: a switchover demoted it, another link made it a standby, or the operator
+    /// named it as the loser.
     pub has_handed_over: bool,
     pub divergence: Divergence,
     pub promotion: Promotion,
@@ -61,6 +62,8 @@ pub struct Plan {
     pub unreplicated_replaced: u64,
     /// Older values that the new primary has replaced since.
     pub replaced: u64,
+    /// The number of values that are deleted or replaced without being saved, because they are superseded.
+    pub superseded: u64,
     /// The number of keys created on the new primary.
     pub new: u64,
     /// Keys with equal values.
@@ -89,6 +92,7 @@ impl Plan {
             only_here: CappedList::default(),
             unreplicated_replaced: 0,
             replaced: 0,
+            superseded: 0,
             new: 0,
             same: 0,
             same_later: 0,
@@ -132,7 +136,7 @@ impl Plan {
     }
 
     pub fn to_save(&self) -> u64 {
-        self.deletions() + self.overwrites()
+        self.deletions() + self.overwrites() - self.superseded
     }
 
     /// The number of keys to create on the old primary, including those that it had deleted.

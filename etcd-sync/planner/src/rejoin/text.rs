@@ -100,7 +100,12 @@ impl Plan {
             (self.kept_local, keep.as_str()),
         ];
         let width = rows.iter().map(|(count, _)| count.to_string().len()).max().unwrap_or(1);
-        rows.map(|(count, label)| format!("  {count:width$}  {label}\n")).concat()
+        let mut text = rows.map(|(count, label)| format!("  {count:width$}  {label}\n")).concat();
+        if self.superseded > 0 {
+            let values = count(self.superseded, "value");
+            text += &paragraph(&format!("Not saved: {values} that the {source} had, and has changed or deleted."));
+        }
+        text
     }
 
     fn live_warning(&self) -> String {
@@ -151,6 +156,7 @@ impl Plan {
             "deletedHere": keys_json(&self.deleted_here),
             "onlyHere": keys_json(&self.only_here),
             "toSave": self.to_save(),
+            "superseded": self.superseded,
             "deletions": self.deletions(),
             "overwrites": self.overwrites(),
             "creations": self.creations(),

@@ -20,6 +20,8 @@ pub enum Premise {
     UsersOn(Side),
     /// This cluster is down for its users too.
     Down(Side),
+    /// This cluster is down for its users too, and will not come back in time.
+    Lost(Side),
     /// This cluster can be brought back, or only the network to it has failed.
     Recoverable(Side),
     /// The change that waits for an approval is intended.
@@ -66,6 +68,8 @@ pub enum Action {
     Rejoin(Switched),
     /// Reverts a recent promotion.
     Undo,
+    /// Makes a demoted cluster the primary again, without the promoted one.
+    Reclaim,
     /// Makes a promoted cluster the standby again, and drops its own writes.
     Discard,
     /// Approves a pending change.
@@ -93,6 +97,8 @@ pub enum Switched {
     ByPromotion,
     /// The cluster was promoted, and its old primary has been replaced since.
     OverReplacedCluster,
+    /// One cluster was promoted, and the other was reclaimed afterwards.
+    ByReclaim,
     /// Users were switched by hand to a cluster that still has the standby role.
     ByHand,
     /// Users were switched back by hand to a cluster that had rejoined.
@@ -137,7 +143,7 @@ impl Action {
             Action::Failover { .. } | Action::ResumeFailover => Some("failover"),
             Action::ResumeSwitchover => Some("switchover"),
             Action::Rejoin(_) => Some("rejoin"),
-            Action::Undo => Some("undo"),
+            Action::Undo | Action::Reclaim => Some("undo"),
             Action::Discard => Some("discard"),
             Action::Accept => Some("accept"),
             Action::RestoreDeleted => Some("rewind"),
@@ -153,6 +159,7 @@ impl Action {
     pub fn name(self) -> &'static str {
         match self {
             Action::Abandon => "abandon",
+            Action::Reclaim => "reclaim",
             Action::StartSynchronizer => "synchronizer",
             Action::StartMonitor => "monitor",
             _ => self.subcommand().unwrap_or("manual"),
@@ -184,7 +191,7 @@ impl Step {
     /// The cluster that loses data in this step.
     pub fn discards(self) -> Option<Side> {
         match self.action {
-            Action::Failover { .. } => Some(self.cluster.other()),
+            Action::Failover { .. } | Action::Reclaim => Some(self.cluster.other()),
             Action::Rejoin(_) | Action::Undo | Action::Discard | Action::Accept | Action::Manual(Task::Reset) => {
                 Some(self.cluster)
             }
@@ -193,8 +200,8 @@ impl Step {
     }
 
     /// Whether the command needs the configuration in the opposite direction. Commands act on the cluster of
-    /// `--standby-endpoints`, except for `rejoin`, which takes its direction from the roles.
+    /// `--standby-endpoints`, except for `rejoin` and `undo --reclaim`, which take their direction from the roles.
     pub fn is_reversed(self) -> bool {
-        self.cluster == Side::Primary && !matches!(self.action, Action::Rejoin(_) | Action::Manual(_))
+        self.cluster == Side::Primary && !matches!(self.action, Action::Rejoin(_) | Action::Reclaim | Action::Manual(_))
     }
 }

@@ -27,6 +27,10 @@ pub fn advise(state: &PairState) -> Advice {
     if let Some(standby) = views().find(|view| view.cluster.role == ClusterRole::Standby) {
         return standby.as_standby();
     }
+    let is_stranded = |view: &View<'_>| matches!(view.cluster.role, ClusterRole::Demoted { .. }) && view.peer.is_none();
+    if let Some(demoted) = views().find(is_stranded) {
+        return demoted.new_primary_down();
+    }
     // After a switch in each direction, both clusters may have a promotion on record.
     let promoted = views().filter_map(|view| match view.cluster.role {
         ClusterRole::Primary(promoted) => Some((view, promoted.map_or(u8::MAX, |promoted| promoted.order))),
@@ -99,6 +103,12 @@ impl View<'_> {
             (ClusterRole::None, Some(_), _) => {
                 only(Situation::InvalidRole(self.side), [Task::RestoreRole.on(self.side)])
             }
+            (ClusterRole::Reclaimed, _, None) => {
+                only(Situation::Promoted(self.side), [Task::Recover.on(Side::Primary)])
+            }
+            (ClusterRole::Reclaimed, _, Some(_)) => {
+                only(Situation::OldPrimaryReplaced(self.side), [Task::SwapEndpoints.on(Side::Primary)])
+            }
             (_, _, None) => only(Situation::PrimaryDown(Side::Primary), [Task::Recover.on(Side::Primary)]),
             (_, _, Some(_)) => wrong_clusters(),
         }
@@ -125,6 +135,13 @@ impl View<'_> {
         }
         let rejoin = |how| choice(Premise::UsersOn(side), [Task::StopWriters.on(other), Action::Rejoin(how).on(other)]);
         match (self.cluster.checkpoint, side) {
+            (Some((Source::Peer, _)), _) if self.cluster.is_overridden => {
+                let keep = |kept: Side| {
+                    let rejoin = Action::Rejoin(Switched::ByReclaim).on(kept.other());
+                    choice(Premise::UsersOn(kept), [Task::StopWriters.on(kept.other()), rejoin])
+                };
+                Some(self.with_evidence(Situation::TwoPrimaries(side), vec![keep(other), keep(side)]))
+            }
             (Some((Source::Peer, _)), _) => {
                 let revert = if promoted.can_undo { Action::Undo } else { Action::Discard };
                 let revert = choice(Premise::UsersOn(other), [Task::StopWriters.on(side), revert.on(side)]);
@@ -175,6 +192,14 @@ impl View<'_> {
             }
             (None, Some(Phase::Streaming)) => several(Situation::Replicating, Vec::new()),
         }
+    }
+
+    /// Advice for a demoted cluster whose successor does not answer.
+    fn new_primary_down(self) -> Advice {
+        let other = self.side.other();
+        let recover = choice(Premise::Recoverable(other), [Task::Recover.on(other)]);
+        let reclaim = choice(Premise::Lost(other), [Action::Reclaim.on(self.side)]);
+        several(Situation::NewPrimaryDown(other), vec![recover, reclaim])
     }
 
     fn primary_down(self) -> Advice {

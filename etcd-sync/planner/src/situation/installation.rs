@@ -44,6 +44,8 @@ impl Installation {
             }
             Action::Rejoin(Switched::OverReplacedCluster) => words.push("--accept-other-cluster"),
             Action::Rejoin(Switched::BackByHand) => words.push("--switched-back"),
+            Action::Rejoin(Switched::ByReclaim) => words.extend(["--loser", self.endpoints.get(step.cluster)]),
+            Action::Reclaim => words.push("--reclaim"),
             Action::Discard => words.extend(["--cluster", self.endpoints.get(step.cluster)]),
             Action::RestoreDeleted => words.push("restore"),
             Action::Abandon => words.push("--abandon"),

@@ -58,6 +58,8 @@ pub enum Situation {
     PrimaryDown(Side),
     /// The configured standby does not answer.
     StandbyDown,
+    /// A switchover demoted the other cluster, and this one does not answer.
+    NewPrimaryDown(Side),
     /// A journaled command is running or was interrupted.
     UnfinishedRun(RunCommand),
     /// This cluster was promoted, and the other one does not answer.
@@ -95,6 +97,7 @@ impl Situation {
             Situation::ApprovalPending(_) => "approval-pending",
             Situation::PrimaryDown(_) => "primary-down",
             Situation::StandbyDown => "standby-down",
+            Situation::NewPrimaryDown(_) => "new-primary-down",
             Situation::UnfinishedRun(_) => "unfinished-run",
             Situation::Promoted(_) => "promoted",
             Situation::TwoPrimaries(_) => "two-primaries",

@@ -30,6 +30,8 @@ pub struct ClusterState {
     pub is_stalled: bool,
     /// The cluster has rejoined, and no synchronizer has written to it since.
     pub has_just_rejoined: bool,
+    /// `undo --reclaim` on the other cluster has overridden this cluster's promotion.
+    pub is_overridden: bool,
     /// The monitor's last result, as stored in this cluster.
     pub last_check: LastCheck,
     /// Writes that the other cluster lacks. `None`: they were not counted.
@@ -50,6 +52,8 @@ pub enum ClusterRole {
         /// The switchover was abandoned before its promotion.
         is_abandoned: bool,
     },
+    /// `undo --reclaim` made the cluster the primary again, and it has never been promoted.
+    Reclaimed,
     /// A role value that etcd-sync never writes.
     Unknown,
 }
@@ -150,7 +154,7 @@ impl PairState {
             cluster.role == ClusterRole::Standby && names_peer && cluster.has_synchronizer
         };
         match self.clusters.standby.map(|cluster| cluster.role) {
-            Some(ClusterRole::Primary(_)) => true,
+            Some(ClusterRole::Primary(_) | ClusterRole::Reclaimed) => true,
             Some(ClusterRole::Standby) | None => false,
             Some(_) => self.clusters.primary.is_some_and(follows_peer),
         }

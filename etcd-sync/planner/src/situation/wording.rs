@@ -21,6 +21,7 @@ impl Situation {
             Situation::ApprovalPending(_) => "decide on the pending approval first",
             Situation::PrimaryDown(_) => "recover the primary, or fail over",
             Situation::StandbyDown => "recover the standby, or check --standby-endpoints and its certificates",
+            Situation::NewPrimaryDown(_) => "recover the new primary, or reclaim the old one",
             Situation::WrongClusters => "check --primary-endpoints, --standby-endpoints and --link",
             Situation::Reversed
             | Situation::Promoted(_)
@@ -60,6 +61,11 @@ impl Installation {
             Situation::ApprovalPending(topic) => format!("Replication waits for an approval: {}.", cause(topic)),
             Situation::PrimaryDown(side) => format!("The primary, {}, does not answer.", name(side)),
             Situation::StandbyDown => format!("{standby} does not answer, or its record cannot be read."),
+            Situation::NewPrimaryDown(side) => format!(
+                "A switchover has demoted {}, and the other cluster, {}, does not answer.",
+                name(side.other()),
+                name(side)
+            ),
             Situation::UnfinishedRun(command) => format!("{} is not finished.", run_name(command)),
             Situation::Promoted(side) => format!(
                 "{} was promoted and has no standby. The old primary, {}, does not answer.",
@@ -104,6 +110,7 @@ impl Installation {
         match premise {
             Premise::UsersOn(side) => format!("If users work on {}", name(side)),
             Premise::Down(side) => format!("If {} is down for its users too", name(side)),
+            Premise::Lost(side) => format!("If {} is lost for good", name(side)),
             Premise::Recoverable(side) => format!("If {} still serves, or can be recovered in time", name(side)),
             Premise::Intended => "If the change is intended".into(),
             Premise::MistakeOn(side) => format!("If it was a mistake, and {} should stay the primary", name(side)),
@@ -137,7 +144,7 @@ impl Installation {
             Action::ResumeFailover | Action::ResumeSwitchover => {
                 format!("Continue the switch to {this}. Add the flags that it was started with.")
             }
-            Action::Rejoin(Switched::ByPromotion | Switched::OverReplacedCluster) => {
+            Action::Rejoin(Switched::ByPromotion | Switched::OverReplacedCluster | Switched::ByReclaim) => {
                 format!("Make {this} the standby. Data that only {this} has is saved, then DISCARDED.")
             }
             Action::Rejoin(Switched::ByHand | Switched::BackByHand) => format!(
@@ -147,6 +154,7 @@ impl Installation {
                 "Make {this} the standby again. Changes on {this} since the promotion are saved, then DISCARDED. New \
                  keys stay."
             ),
+            Action::Reclaim => format!("Make {this} the primary again. Writes that only {other} has are lost."),
             Action::Discard => {
                 format!("Make {this} the standby again. Data that only {this} has is saved, then DISCARDED.")
             }

@@ -104,6 +104,7 @@ impl DiscardConfig {
             allow_unproved_encryption: args.allow_unproved_encryption,
             already_switched: false,
             switched_back: false,
+            loser: None,
             timeout: args.timeout,
             journal_folder: args.journal_folder.or_else(|| journal_folder(environment)),
             confirm: args.confirm,

@@ -5,7 +5,7 @@
 pub mod flags;
 mod report;
 mod runs;
-mod state;
+pub(super) mod state;
 mod steps;
 mod tally;
 mod waiting;

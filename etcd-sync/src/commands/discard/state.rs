@@ -40,7 +40,7 @@ impl Observed {
         let endpoints = connection.endpoints().to_vec();
         let (identity, record, (rejoin, _)) =
             tokio::try_join!(etcd.identity(), Record::read(etcd, keys), etcd.get(&keys.rejoin)).with_context(|| {
-                format!("a discard needs both clusters, and {} cannot be read", endpoints.join(", "))
+                format!("this command needs both clusters, and {} cannot be read", endpoints.join(", "))
             })?;
         let role = Role::of_key(record.role.as_ref());
         let checkpoint =

@@ -25,8 +25,9 @@ impl<'a> PlanBuilder<'a> {
         Ok(PlanBuilder { scope: &shared.config.scope, plan, to_wait: Vec::new() })
     }
 
-    pub fn add(&mut self, ClassifiedKey { class, key, old, new_revision, .. }: &ClassifiedKey) {
+    pub fn add(&mut self, ClassifiedKey { class, key, old, new_revision, is_superseded, .. }: &ClassifiedKey) {
         self.plan.add(key, *class, old.as_ref().map(|kv| kv.mod_revision), *new_revision);
+        self.plan.differences.superseded += u64::from(*is_superseded);
         let is_live = old.is_some() && !matches!(class, KeyClass::KeptLocal | KeyClass::NeverActivated);
         // Skip PersistentVolumeClaims and leave them to the copy, because bound claims stay live.
         if is_live && kind_of(self.scope, key).is_some_and(|kind| kind.until != WaitUntil::Bound) {

@@ -26,7 +26,7 @@ pub struct Rejoin<'a> {
     pub options: &'a RejoinArgs,
     pub pair: Pair,
     pub encryption: Encryption,
-    command: Command,
+    pub(super) command: Command,
     /// When the command was called, in Unix milliseconds.
     pub(super) started_ms: u64,
 }

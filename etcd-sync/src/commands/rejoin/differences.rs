@@ -1,6 +1,6 @@
 //! Compares both clusters key by key, to count and save the values that the old primary would lose.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::scope::Decision;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
-use etcd_sync_planner::rejoin::{self, Divergence, KeyClass, Origin, Plan, Refusal};
+use etcd_sync_planner::rejoin::{self, Divergence, KeyClass, Origin, Plan, Refusal, ReplicatedKeys, may_be_superseded};
 use etcd_sync_planner::saved::{FORMAT, FileHeader};
 use etcd_sync_store::link::record::{local_keys, waiting_values};
 use futures_util::TryStreamExt;
@@ -53,6 +53,8 @@ pub struct ClassifiedKey {
     pub old: Option<KeyValue>,
     /// The revision that wrote the new primary's value, if it has one.
     pub new_revision: Option<Revision>,
+    /// The old primary's value is superseded, and is not saved. Only set if the values are saved in etcd.
+    pub is_superseded: bool,
 }
 
 /// The input for classifying keys.
@@ -62,6 +64,9 @@ struct Classifier {
     new_kinds: Kinds,
     /// The new primary's own keys from the time it was the standby.
     local: HashSet<Bytes>,
+    /// Superseded values are dropped, because etcd would keep offering them. A file gets every value.
+    drops_superseded: bool,
+    replicated: Option<ReplicatedKeys>,
 }
 
 impl Rejoin<'_> {
@@ -73,6 +78,7 @@ impl Rejoin<'_> {
             for (ClassifiedKey { class: found, key, revision, .. }, origin) in classified.iter().zip(origins) {
                 plan.add(key, *found, *revision, origin);
             }
+            plan.superseded += classified.iter().filter(|one| one.is_superseded).count() as u64;
             Ok(())
         })
         .await?;
@@ -85,7 +91,8 @@ impl Rejoin<'_> {
         plan.compared_revision = self.pair.standby.identity().await?.revision;
         plan.now_ms = now_ms();
         plan.endpoints = [&self.config.standby, &self.config.primary].map(|cluster| cluster.endpoints().join(", "));
-        plan.has_handed_over = matches!(Role::of_key(state.role.as_ref()), Role::Demoted { .. } | Role::Standby);
+        plan.has_handed_over = matches!(Role::of_key(state.role.as_ref()), Role::Demoted { .. } | Role::Standby)
+            || self.options.loser.is_some();
         Ok(plan)
     }
 
@@ -96,7 +103,7 @@ impl Rejoin<'_> {
         divergence: Divergence,
         each: impl AsyncFnMut(Vec<ClassifiedKey>) -> Result<()>,
     ) -> Result<()> {
-        let classifier = self.load_classifier(divergence).await.context("the clusters cannot be compared")?;
+        let classifier = self.load_classifier(state, divergence).await.context("the clusters cannot be compared")?;
         self.walk(state, &classifier, each).await.context("the clusters cannot be compared")
     }
 
@@ -111,7 +118,7 @@ impl Rejoin<'_> {
         to_save: u64,
         mut observe: impl FnMut(&ClassifiedKey),
     ) -> Result<SaveResult> {
-        let classifier = self.load_classifier(divergence).await?;
+        let classifier = self.load_classifier(state, divergence).await?;
         let identity = self.pair.standby.identity().await?;
         let from = identity.revision;
         let head = FileHeader {
@@ -127,13 +134,18 @@ impl Rejoin<'_> {
         // Start the watch before the first page, so that no later write is missed.
         let recorder = self.record_writes(&place.path, &state.clusters[0], from + 1);
         let (mut kept_local_keys, mut keys) = (Vec::new(), 0);
+        let mut reasons = HashMap::new();
         let walked = self.walk(state, &classifier, async |classified| {
             classified.iter().for_each(&mut observe);
-            for ClassifiedKey { class: found, key, old, .. } in classified {
+            for ClassifiedKey { class: found, key, old, is_superseded, .. } in classified {
                 match old {
+                    _ if is_superseded => {}
                     Some(kv) if found.is_lost() => {
                         file.add(&kv)?;
                         keys += 1;
+                        if place.is_in_etcd() && place.has_room_for(keys, 0) {
+                            reasons.insert(key.to_vec(), found.reason_to_save());
+                        }
                     }
                     _ if found == KeyClass::KeptLocal => kept_local_keys.push(Bytes::copy_from_slice(&key)),
                     _ => {}
@@ -151,13 +163,16 @@ impl Rejoin<'_> {
             _ => {
                 file.finish()?;
                 let role = role_unchanged(&self.pair.keys, state.role.as_ref());
-                Some(place.persist(&place.path, &self.pair, &role, Refusal::InPod).await?.name().to_owned())
+                let reason = |key: &[u8]| reasons.get(key).copied();
+                let location =
+                    place.persist_with_reasons(&place.path, &self.pair, &role, Refusal::InPod, reason).await?;
+                Some(location.name().to_owned())
             }
         };
         Ok(SaveResult { from, file, keys, kept_local_keys, recorder })
     }
 
-    async fn load_classifier(&self, divergence: Divergence) -> Result<Classifier> {
+    async fn load_classifier(&self, state: &RejoinState, divergence: Divergence) -> Result<Classifier> {
         let (mut old_kinds, mut new_kinds) = (Kinds::default(), Kinds::default());
         self.pages(&self.config.scope.ranges_below(CRDS), async |chunk| {
             let load_crd_kinds = |kvs: &[KeyValue], kinds: &mut Kinds| {
@@ -169,8 +184,11 @@ impl Rejoin<'_> {
             Ok(())
         })
         .await?;
+        let drops_superseded = divergence.is_known() && self.save_destination().0.is_in_etcd();
         Ok(Classifier {
             divergence,
+            drops_superseded,
+            replicated: if drops_superseded { self.replicated_keys(state).await? } else { None },
             old_kinds,
             new_kinds,
             local: local_keys(&self.pair.primary, &self.pair.keys).await?,
@@ -196,7 +214,9 @@ impl Rejoin<'_> {
                 };
                 self.classify(state, classifier, old, new)
             });
-            each(classified.collect()).await
+            let mut page: Vec<ClassifiedKey> = classified.collect();
+            self.prove_superseded(&mut page, classifier.divergence, classifier.replicated.as_ref()).await?;
+            each(page).await
         })
         .await?;
         // Add the objects that were never activated while this cluster was the primary.
@@ -213,6 +233,7 @@ impl Rejoin<'_> {
                     revision,
                     old: Some(kv),
                     new_revision: None,
+                    is_superseded: false,
                 });
             }
         }
@@ -247,7 +268,11 @@ impl Rejoin<'_> {
         let found = rejoin::classify_key(pair, &classifier.divergence);
         let (key, revision) =
             old.as_ref().or(new.as_ref()).map_or_else(Default::default, |kv| (kv.key.clone(), kv.mod_revision));
-        ClassifiedKey { class: found, key, revision, old, new_revision: new.map(|kv| kv.mod_revision) }
+        let new_revision = new.as_ref().map(|kv| kv.mod_revision);
+        let is_superseded = classifier.drops_superseded
+            && !pair.old_filtered
+            && may_be_superseded(found, new_revision, &classifier.divergence);
+        ClassifiedKey { class: found, key, revision, old, new_revision, is_superseded }
     }
 
     /// Reads both clusters in lockstep at their latest revisions. The old primary is the lead side of each chunk.

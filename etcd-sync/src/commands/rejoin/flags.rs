@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use common_runtime::config::Environment;
-use common_runtime::flags::{Switch, duration};
+use common_runtime::flags::{Switch, duration, non_empty_text};
 use etcd_sync_config::environment::{operator_name, service_host};
 use etcd_sync_daemon::flags::holder;
 
@@ -58,6 +58,13 @@ pub struct RejoinArgs {
     /// Use it with --already-switched if users now work on a cluster that had become the standby.
     #[arg(long, switch = false)]
     pub switched_back: bool,
+
+    /// The cluster that loses its writes.
+    ///
+    /// One of its endpoints as configured, or its cluster ID. It is required if the promoted cluster has returned after
+    /// `undo --reclaim`. Without it, the command lists the writes of both clusters.
+    #[arg(long, value_name = "ENDPOINT", value_parser = non_empty_text)]
+    pub loser: Option<String>,
 
     /// Time limit of the copy and of the comparison.
     ///

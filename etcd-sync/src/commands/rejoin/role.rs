@@ -11,6 +11,7 @@ use etcd_sync_core::link::rejoining::{Rejoining, become_standby, ledger_changes}
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::links::others;
+use etcd_sync_planner::rejoin::Refusal;
 use etcd_sync_store::link::record::local_keys;
 use etcd_sync_store::link::role::{migrate, stored_roles};
 
@@ -41,7 +42,7 @@ impl Rejoin<'_> {
         saved: &SaveResult,
         deletions: u64,
         run: &str,
-    ) -> Result<Rejoining> {
+    ) -> Result<Result<Rejoining, Refusal>> {
         let role = self.migrated_role(state).await?;
         self.prepare_ledger(role.as_ref(), &saved.kept_local_keys).await?;
         let rejoining = saved.record(state);
@@ -56,7 +57,11 @@ impl Rejoin<'_> {
         let mut txn = become_standby(keys, &others, role.as_ref(), &rejoining, &scope, state.writes, deletions);
         // An abandoned run must not change the role.
         txn.compares.push(Compare::Value { key: keys.open_run.clone(), value: run.to_owned().into_bytes().into() });
-        self.commit_role(txn, rejoining).await
+        match self.checked_order().await? {
+            Ok(order) => order.guard(keys, &mut txn),
+            Err(refusal) => return Ok(Err(refusal)),
+        }
+        self.commit_role(txn, rejoining).await.map(Ok)
     }
 
     /// Sends the transaction that changes the role and writes `rejoining`.

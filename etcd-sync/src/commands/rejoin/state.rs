@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::history::unchanged_keys;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
-use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::Decision;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_planner::discard::LocalKeys;
@@ -140,11 +140,12 @@ impl Rejoin<'_> {
         Ok(true)
     }
 
-    /// Whether the new primary still has its role, and no unfinished run. A `discard` of it may have begun meanwhile.
-    pub async fn is_source_settled(&self) -> Result<bool> {
-        let record = Record::read(&self.pair.primary, &self.pair.keys).await;
-        let record = record.context("the new primary's record cannot be read")?;
-        Ok(Role::of_key(record.role.as_ref()) == Role::Primary && record.open_run.is_none())
+    /// Whether the old primary is a complete standby without a running synchronizer.
+    pub async fn is_idle_standby(&self) -> Result<bool> {
+        let record = Record::read(&self.pair.standby, &self.pair.keys).await;
+        let record = record.context("the standby's record cannot be read")?;
+        let streams = record.checkpoint()?.is_some_and(|checkpoint| checkpoint.phase == Phase::Streaming);
+        Ok(streams && record.candidates.is_empty())
     }
 
     /// Returns the preflight failure that would pause the copy, so that it is reported before the role changes.

@@ -4,6 +4,7 @@ use anyhow::{Context, Result, bail};
 use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_planner::procedure::{Outcome as Ended, Step};
 use etcd_sync_planner::rejoin::{Outcome as Done, Plan, Refusal, recovered_outcome};
 use etcd_sync_planner::switch_steps;
@@ -99,12 +100,10 @@ impl<'a> RejoinSteps<'a> {
     async fn take_role(&mut self, run: &str) -> Result<Ended> {
         let EntryPoint::Plan { plan, .. } = &self.from else { bail!("this run has already changed the role") };
         let saved = self.saved.take().context("the values were not saved yet")?;
-        if !self.rejoin.is_source_settled().await? {
-            let reason =
-                "another command has started a run on the new primary or changed its role. See `etcd-sync status`";
-            return Ok(Ended::Failed(reason.to_owned()));
-        }
-        let rejoining = self.rejoin.take_role(self.state, &saved, plan.deletions(), run).await?;
+        let rejoining = match self.rejoin.take_role(self.state, &saved, plan.deletions(), run).await? {
+            Ok(rejoining) => rejoining,
+            Err(refusal) => return Ok(Ended::Failed(refusal.to_string())),
+        };
         self.role_changed(rejoining, saved.recorder);
         let [old, new] = &self.state.clusters;
         Ok(Ended::Done(format!("cluster {old} is now the standby of cluster {new}")))
@@ -137,8 +136,8 @@ impl<'a> RejoinSteps<'a> {
         };
         let done = &mut self.done;
         if let Some(file) = &late_writes.file {
-            let persisted =
-                self.place.persist(file, &rejoin.pair, &is_standby(&rejoin.pair.keys), Refusal::InPod).await;
+            let (role, reason) = (is_standby(&rejoin.pair.keys), |_: &[u8]| Some(Reason::WrittenMeanwhile));
+            let persisted = self.place.persist_with_reasons(file, &rejoin.pair, &role, Refusal::InPod, reason).await;
             // If the values could not be moved into etcd, they are lost with the pod.
             done.is_later_file_ephemeral = persisted.is_err();
             done.later_file =

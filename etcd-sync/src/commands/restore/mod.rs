@@ -31,14 +31,13 @@ use etcd_sync_planner::restore::{
 use etcd_sync_planner::saved::{FileHeader, SavedBy};
 use etcd_sync_store::link::compare::CheckError;
 use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::{Record, saved_values};
-use etcd_sync_store::link::reverted::saved_data_keys;
+use etcd_sync_store::link::record::Record;
 use etcd_sync_store::link::role::{keys_for_writes, role};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
 use self::flags::{RestoreConfig, RestoreSource};
 use self::report::{DiscardReport, RestoreReport};
-use self::saved_values::SavedValues;
+use self::saved_values::{SavedValues, are_in_other_cluster};
 use crate::executor::primary::PrimaryLookup;
 use crate::executor::saved_file::SavedFile;
 use crate::output::{Ending, OnRefusal, Outcome, refuse, show};
@@ -71,7 +70,7 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
         RestoreSource::File(_) => HashMap::new(),
     };
     // Restore this cluster's reverted edits first. Running the command again restores the other cluster's values.
-    let reads_other_cluster = is_primary && markers.is_empty() && has_saved_values(&pair.reversed()).await;
+    let reads_other_cluster = is_primary && markers.is_empty() && are_in_other_cluster(&pair).await?;
     let place = if reads_other_cluster { pair.reversed() } else { pair.clone() };
     let (source, items) = read(&place, &config.scope, &encryption, &options.source).await?;
     let Source { values, head } = &source;
@@ -98,7 +97,14 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
     show(&source.title(items.len()));
     show(&plan.text(options.limit));
     let count = plan.count(State::Absent) + plan.count(State::Reverted);
-    let mut report = RestoreReport { file: head.clone(), plan, result: None, cleared: 0, limit: options.limit };
+    let mut report = RestoreReport {
+        file: head.clone(),
+        origins: values.origins(),
+        plan,
+        result: None,
+        cleared: 0,
+        limit: options.limit,
+    };
     if options.confirm.dry_run || count == 0 {
         let has_nothing_to_restore = count + report.plan.count(State::AwaitsPromotion) == 0;
         if source.head.is_none() && !items.is_empty() && has_nothing_to_restore {
@@ -130,11 +136,6 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
     Ok(Ending::new(report, result))
 }
 
-/// Whether the pair's standby has saved values other than those of its installation. `false` if it does not answer.
-async fn has_saved_values(pair: &Pair) -> bool {
-    saved_data_keys(&pair.standby, &pair.keys).await.is_ok_and(|keys| !keys.is_empty())
-}
-
 struct Source {
     values: SavedValues,
     /// The header, if the source is a file.
@@ -150,7 +151,10 @@ impl Source {
                     common_text::count(count as u64, "key")
                 )
             }
-            None => format!("{}, saved before a deletion or replacement:\n", common_text::count(count as u64, "value")),
+            None => {
+                let values = common_text::count(count as u64, "value");
+                format!("{values}, saved before a deletion or replacement:\n{}", self.values.origins().text())
+            }
         }
     }
 }
@@ -173,9 +177,9 @@ async fn read(
             Ok((Source { values: SavedValues::File { file, places }, head: Some(head) }, items))
         }
         RestoreSource::Saved { .. } => {
-            let values = saved_values(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
-            for kv in &values {
-                items.push(item(scope, encryption, kv).await);
+            let values = SavedValues::in_etcd(pair).await?;
+            for value in &values {
+                items.push(item(scope, encryption, &value.kv).await);
             }
             Ok((Source { values: SavedValues::Etcd(values), head: None }, items))
         }
@@ -251,6 +255,7 @@ impl Restorer<'_> {
             let (item, found) = (&self.items[i], found?);
             let on_primary = found.is_none() && self.primary.has(&item.key).await?;
             anyhow::Ok(match item.state(self.scope, found.as_ref(), on_primary) {
+                State::Absent | State::Differs if self.values.is_older(i) => State::Older,
                 State::Absent if item.waits && !self.is_primary => State::Waits,
                 State::Differs => found.as_ref().map_or(State::Differs, |found| self.classify_different_value(found)),
                 state => state,

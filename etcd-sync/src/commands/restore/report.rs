@@ -2,6 +2,7 @@
 
 use common_text::count;
 use etcd_sync_planner::restore::Report as Tally;
+use etcd_sync_planner::restore::origins::Origins;
 use etcd_sync_planner::saved::FileHeader;
 use serde_json::{Value, json};
 
@@ -10,6 +11,8 @@ use crate::output::Report;
 pub(super) struct RestoreReport {
     /// The header, if the values come from a file.
     pub file: Option<FileHeader>,
+    /// The runs that saved the values in etcd.
+    pub origins: Origins,
     pub plan: Tally,
     pub result: Option<Tally>,
     /// The number of restored values that are no longer saved.
@@ -32,6 +35,7 @@ impl Report for RestoreReport {
         json!({
             "file": self.file, "plan": self.plan.json(), "closed": self.plan.undecryptable(), "refused": null,
             "error": null, "result": self.result.as_ref().map(Tally::json), "cleared": self.cleared,
+            "savedBy": self.origins.json(),
         })
     }
 }

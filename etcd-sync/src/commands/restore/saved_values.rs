@@ -1,12 +1,18 @@
 //! Reads saved values from a file or from the standby's etcd.
 
+use std::cmp::Reverse;
+
 use anyhow::{Context, Result, bail};
 use common_etcd::WriteError;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_planner::restore::delete_saved_txn;
+use etcd_sync_planner::restore::origins::Origins;
 use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::reverted::saved_data_keys;
+use etcd_sync_store::link::saved::{SavedValue, all_saved, count_saved, count_saved_by_runs};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
+use super::reverted::markers;
 use crate::executor::saved_file::{LineSpan, SavedFile};
 
 /// Entries deleted at once.
@@ -23,16 +29,40 @@ pub enum SavedValues {
         /// The position of each key in the file.
         places: Vec<LineSpan>,
     },
-    /// Read from etcd, where they are few enough to fit in memory. The revisions are those of the saved entries.
-    Etcd(Vec<KeyValue>),
+    /// Read from etcd, where they are few enough to fit in memory. Of the values of one key, the one to restore is first.
+    Etcd(Vec<SavedValue>),
 }
 
 impl SavedValues {
+    /// Reads the values in the standby of `pair`. A reverted edit takes precedence, and otherwise the newest value.
+    pub async fn in_etcd(pair: &Pair) -> Result<Vec<SavedValue>> {
+        let mut values = all_saved(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
+        let markers = markers(pair).await?;
+        values.sort_by_cached_key(|SavedValue { kv, origin, .. }| {
+            let is_reverted_edit = origin.is_none() && markers.contains_key(&kv.key);
+            (kv.key.clone(), !is_reverted_edit, Reverse(kv.mod_revision))
+        });
+        Ok(values)
+    }
+
+    /// Whether another saved value of the same key takes precedence.
+    pub fn is_older(&self, number: usize) -> bool {
+        matches!(self, SavedValues::Etcd(values) if number > 0 && values[number - 1].kv.key == values[number].kv.key)
+    }
+
+    /// The runs that saved the values in etcd.
+    pub fn origins(&self) -> Origins {
+        match self {
+            SavedValues::File { .. } => Origins::default(),
+            SavedValues::Etcd(values) => values.iter().filter_map(|value| value.origin.as_ref()).collect(),
+        }
+    }
+
     /// Reads one key and its value. Fails if the file has changed.
     pub fn read(&self, number: usize) -> Result<KeyValue> {
         match self {
             SavedValues::File { file, places } => file.read(places[number]),
-            SavedValues::Etcd(values) => Ok(values[number].clone()),
+            SavedValues::Etcd(values) => Ok(values[number].kv.clone()),
         }
     }
 
@@ -46,9 +76,24 @@ impl SavedValues {
     }
 }
 
-async fn clear(pair: &Pair, entry: &KeyValue) -> Result<bool> {
+/// Whether the values to restore into a primary are those in the other cluster. If that cannot be read, only this
+/// cluster's values are used, and having none is an error.
+pub async fn are_in_other_cluster(pair: &Pair) -> Result<bool> {
+    let Pair { primary: other, standby: this, keys } = pair;
+    let error = match tokio::try_join!(saved_data_keys(other, keys), count_saved_by_runs(other, keys)) {
+        Ok((single, of_runs)) => return Ok(!single.is_empty() || of_runs > 0),
+        Err(error) => error,
+    };
+    if count_saved(this, keys).await.context("the saved values cannot be read")? == 0 {
+        return Err(error).context("this cluster has no saved values, and the other one cannot be read");
+    }
+    tracing::warn!(%error, "the other cluster cannot be read, so the values that it may have saved are not shown");
+    Ok(false)
+}
+
+async fn clear(pair: &Pair, saved: &SavedValue) -> Result<bool> {
     for _ in 0..TRIES {
-        match pair.standby.txn(delete_saved_txn(&pair.keys, entry)).await {
+        match pair.standby.txn(delete_saved_txn(&pair.keys, &saved.entry, &saved.kv)).await {
             Ok(reply) => return Ok(reply.succeeded),
             // The deletion is idempotent, so it can be retried.
             Err(WriteError::NotApplied(error) | WriteError::Unknown(error)) if error.is_transient() => {}

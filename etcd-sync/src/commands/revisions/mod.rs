@@ -10,19 +10,20 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::links::links;
+use etcd_sync_facts::roles::directed;
+use etcd_sync_planner::direction::Purpose;
 use etcd_sync_planner::revisions::{Layout, Member, Refusal, Revisions, Step, announce_restore_txn, steps};
 use etcd_sync_preflight::is_plain_pair;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 
 use self::flags::{EtcdLayout, RevisionsArgs};
-use super::rejoin::config_predates_switch;
 use crate::output::{Ending, Outcome, Report, refuse};
 
 /// Reports both clusters' revisions. Exits with code 1 if the standby's is too low.
 pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     // After a rejoin, the operator still uses the configuration from before the switch.
-    let config = if !config.follow_roles && config_predates_switch(&config).await { config.reversed() } else { config };
+    let config = Box::pin(directed(config, Purpose::NextStandby)).await?;
     let pair = Pair::new(&config)?;
     let primary = pair.primary.identity().await.context("the primary's revision cannot be read")?;
     let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;

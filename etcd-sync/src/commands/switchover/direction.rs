@@ -3,16 +3,15 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use etcd_sync_config::Config;
-use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::cluster_id_text;
-use etcd_sync_planner::procedure::Command;
+use etcd_sync_core::link::side::Direction;
+use etcd_sync_facts::roles::{DirectionError, command_direction};
+use etcd_sync_planner::direction::Purpose;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 
 use super::flags::SwitchoverConfig;
-use crate::executor::procedure::PRIMARY_TIMEOUT;
 use crate::executor::procedure::journal::Journal;
 use crate::output::refuse;
 
@@ -41,9 +40,12 @@ pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(C
         // `--follow-roles` has already chosen the direction.
         return if options.flags.switch_back { refuse(Refusal::NotReversed) } else { Ok((config, None)) };
     }
-    let pair = Pair::new(&config)?;
-    // Ignore read errors here, because the preflight reports them.
-    let is_reversed = matches!(tokio::time::timeout(PRIMARY_TIMEOUT, is_reversed(&pair)).await, Ok(Ok(true)));
+    let is_reversed = match Box::pin(command_direction(&config, Purpose::Switchover)).await {
+        Ok(direction) => direction == Direction::Reversed,
+        // The operator did not ask for the reverse. The checks of the configured direction report the cluster.
+        Err(DirectionError::Unreadable(_)) if !options.flags.switch_back => false,
+        Err(error) => return Err(error.into()),
+    };
     match (is_reversed, options.flags.switch_back) {
         (false, false) => return Ok((config, None)),
         (false, true) => return refuse(Refusal::NotReversed),
@@ -59,7 +61,7 @@ pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(C
     }
     let dns = &mut options.procedure.dns;
     if let Some(target) = &mut dns.target {
-        match addresses_before(&pair).await {
+        match addresses_before(&Pair::new(&config)?).await? {
             Some(addresses) => target.addresses = addresses,
             None => {
                 notice +=
@@ -71,22 +73,10 @@ pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(C
     Ok((config.reversed(), Some(notice)))
 }
 
-/// Whether the configured primary is a standby of the configured standby, or a switchover to it is not finished.
-async fn is_reversed(Pair { primary, standby, keys }: &Pair) -> Result<bool> {
-    let (standby_record, primary_record) = (Record::read(standby, keys).await?, Record::read(primary, keys));
-    if Role::of_key(standby_record.role.as_ref()) == Role::Standby || standby_record.open_run.is_some() {
-        return Ok(false);
-    }
-    let (primary_record, id) = (primary_record.await?, cluster_id_text(standby.identity().await?.cluster_id));
-    let is_switching =
-        Journal::open(primary, keys, None).await?.is_some_and(|journal| journal.run().command == Command::Switchover);
-    let follows = primary_record.checkpoint()?.is_some_and(|checkpoint| checkpoint.primary == id);
-    Ok(follows && (is_switching || Role::of_key(primary_record.role.as_ref()) == Role::Standby))
-}
-
-/// The addresses that the domain had before the run that promoted the configured standby.
-pub async fn addresses_before(Pair { standby, keys, .. }: &Pair) -> Option<BTreeSet<IpAddr>> {
-    let promotion = Record::read(standby, keys).await.ok()?.promotion().ok()??;
-    let run = Journal::all(standby, keys).await.ok()?.into_iter().find(|run| run.id == promotion.run)?;
-    run.previous_addresses()
+/// The addresses that the domain had before the run that promoted the configured standby. `None` if none are recorded.
+pub async fn addresses_before(Pair { standby, keys, .. }: &Pair) -> Result<Option<BTreeSet<IpAddr>>> {
+    let record = Record::read(standby, keys).await.context("the earlier addresses of the domain cannot be read")?;
+    let Some(promotion) = record.promotion()? else { return Ok(None) };
+    let run = Journal::all(standby, keys).await?.into_iter().find(|run| run.id == promotion.run);
+    Ok(run.and_then(|run| run.previous_addresses()))
 }

@@ -13,8 +13,9 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::links::links;
 use etcd_sync_planner::unlink::{Plan, Refusal, remove};
-use etcd_sync_store::link::record::{Record, saved_keys, waiting_keys};
+use etcd_sync_store::link::record::{Record, waiting_keys};
 use etcd_sync_store::link::role::migrate;
+use etcd_sync_store::link::saved::count_saved;
 
 use self::flags::UnlinkArgs;
 use crate::output::{Ending, Outcome, Report, refuse, show};
@@ -52,7 +53,7 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
         role: Role::of_key(record.role.as_ref()),
         others: known.iter().filter(|found| found.name != link).map(|found| found.name.clone()).collect(),
         keys: count,
-        saved: saved_keys(&standby, &keys).await?.len() as u64,
+        saved: count_saved(&standby, &keys).await?,
         waiting: waiting_keys(&standby, &keys).await?.len() as u64,
         now_ms: now_ms(),
         link,

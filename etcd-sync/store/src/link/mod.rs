@@ -23,6 +23,7 @@ mod revision_pair;
 pub mod role;
 mod rules;
 mod sample;
+pub mod saved;
 pub mod skew;
 pub mod undo_log;
 pub mod waiting;

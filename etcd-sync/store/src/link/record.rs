@@ -261,7 +261,7 @@ async fn decoded_entries<T>(
     Ok(found)
 }
 
-async fn entries(standby: &Etcd, prefix: &Bytes) -> Result<HashSet<Bytes>, Error> {
+pub(super) async fn entries(standby: &Etcd, prefix: &Bytes) -> Result<HashSet<Bytes>, Error> {
     let mut found = HashSet::new();
     let range = KeyRange::prefix(prefix);
     let mut pages = standby.pages(ReadRange { range, limit: LEDGER_PAGE, keys_only: true, revision: 0 });
@@ -318,7 +318,7 @@ pub async fn waiting_values(standby: &Etcd, keys: &StateKeys) -> Result<Vec<KeyV
     values(standby, &keys.waiting_prefix).await
 }
 
-async fn values(standby: &Etcd, prefix: &Bytes) -> Result<Vec<KeyValue>, Error> {
+pub(super) async fn values(standby: &Etcd, prefix: &Bytes) -> Result<Vec<KeyValue>, Error> {
     let mut found = Vec::new();
     let range = KeyRange::prefix(prefix);
     let mut pages = standby.pages(ReadRange { range, limit: VALUES_PAGE, keys_only: false, revision: 0 });

@@ -176,7 +176,7 @@ async fn every_command_prints_one_document_before_and_after_a_failover() -> Resu
     ensure!(failover.is_complete() && parse(&failover)?.1["run"]["state"] == "completed", "{failover:?}");
     link.primary.restart_all().await?;
 
-    commands.dry_run(&flags).await?.assert(&["rejoin"], 0, "plan")?;
+    commands.dry_run(&flags).await?.assert(&["rejoin", "undo"], 0, "plan")?;
     // Without --yes, nothing is confirmed.
     commands.run(&flags).await?.assert(&["undo", "rejoin", "failover", "repair", "unlink"], 1, "refused")
 }

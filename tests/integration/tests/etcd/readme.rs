@@ -49,7 +49,7 @@ async fn readme_commands_synchronize_fail_over_and_switch_back() -> Result<()> {
     let check = shell.run("etcd-sync check").await?;
     ensure!(check.contains("CONSISTENT"), "{check}");
 
-    let [preflight, failover, status, rejoin, switchover] = commands(&readme(), "fail-over-and-back")?;
+    let [preflight, failover, status, rejoin, switchover, last_rejoin] = commands(&readme(), "fail-over-and-back")?;
     shell.run_until(&preflight, "Everything passed").await?;
     link.primary.kill_all()?;
     shell.run_expecting(&failover, SWITCHED).await?;
@@ -59,7 +59,9 @@ async fn readme_commands_synchronize_fail_over_and_switch_back() -> Result<()> {
     shell.run(&rejoin).await?;
     await_replication(&link, &link.standby, &link.primary, "/shop/second").await?;
     shell.run_expecting(&switchover, SWITCHED).await?;
-    ensure_role(&link, &link.primary, "primary").await
+    ensure_role(&link, &link.primary, "primary").await?;
+    shell.run(&last_rejoin).await?;
+    await_replication(&link, &link.primary, &link.standby, "/shop/third").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -71,6 +71,7 @@ fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>,
                 Switched::ByPromotion | Switched::OverReplacedCluster => {
                     require(is_promoted(peer) || open == Some(RunCommand::Rejoin))
                 }
+                Switched::ByReclaim => require(this.is_overridden || peer.is_overridden),
                 _ => require(peer.role == ClusterRole::Standby && !peer.has_synchronizer),
             }
             (*this, *peer) = (standby(), promoted(9, false));
@@ -82,6 +83,10 @@ fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>,
                     || matches!(this.role, ClusterRole::Primary(Some(Promoted { can_undo: true, .. }))),
             );
             (*this, *peer) = (standby(), Some(ClusterState::default()));
+        }
+        Action::Reclaim => {
+            require(matches!(this.role, ClusterRole::Demoted { .. }) && peer.is_none());
+            *this = ClusterState { role: ClusterRole::Reclaimed, ..ClusterState::default() };
         }
         Action::Accept => {
             require(matches!(this.pause, Some(Pause::Approval(_))));

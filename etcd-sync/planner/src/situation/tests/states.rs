@@ -51,6 +51,7 @@ pub fn all_advice() -> Vec<Advice> {
 
 fn roles() -> Vec<ClusterRole> {
     let mut roles = vec![ClusterRole::None, ClusterRole::Standby, ClusterRole::Unknown, ClusterRole::Primary(None)];
+    roles.push(ClusterRole::Reclaimed);
     for flag in [false, true] {
         roles.push(ClusterRole::Demoted { is_abandoned: flag });
         roles.extend([1, 2].map(|order| ClusterRole::Primary(Some(Promoted { order, can_undo: flag }))));
@@ -76,7 +77,7 @@ fn clusters() -> Vec<Option<ClusterState>> {
             }
             match role {
                 ClusterRole::None | ClusterRole::Standby => all.extend(links_into(base).map(Some)),
-                _ => all.push(Some(base)),
+                _ => all.extend([false, true].map(|is_overridden| Some(ClusterState { is_overridden, ..base }))),
             }
         }
     }

@@ -1,7 +1,10 @@
 //! Undoing a promotion after the old primary has recovered.
 
 use anyhow::{Result, ensure};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_planner::procedure::State;
+use etcd_sync_store::Side;
+use etcd_sync_store::link::saved::all_saved;
 
 use super::*;
 
@@ -54,8 +57,9 @@ async fn undo_resumes_the_old_link_without_loss() -> Result<()> {
         Ok((!is_good).then(|| report.to_string()))
     })
     .await?;
-    let saved = link.standby.get(&link.keys.saved_entry(EDITED.as_bytes())).await?;
-    ensure!(saved.is_some_and(|kv| kv.value == widget("edited", 7, "argocd")), "the edit is not saved");
+    let saved = all_saved(&link.standby.store(Side::Standby)?, &link.keys).await?;
+    let is_edit = |kv: &KeyValue| kv.key == EDITED && kv.value == widget("edited", 7, "argocd");
+    ensure!(saved.iter().any(|saved| is_edit(&saved.kv)), "the edit is not saved");
     ensure!(daemon.exited()?.is_none(), "the synchronizer ended");
     Ok(())
 }
@@ -75,4 +79,27 @@ async fn undo_is_refused_after_compaction() -> Result<()> {
     ensure!(refused.code == Some(1) && refused.stderr.contains("etcd-sync discard --cluster"), "{refused:?}");
     ensure!(role(&link.standby, &link).await? == "primary");
     Ok(())
+}
+
+#[tokio::test]
+async fn undo_is_refused_if_the_old_primary_has_lost_its_data() -> Result<()> {
+    let (link, daemon) = start_caught_up_link().await?;
+    let folder = tempfile::tempdir()?;
+    kill_leader(&link, &daemon).await?;
+    link.primary.kill_all()?;
+    let output = run(&link, "failover", folder.path(), &["--yes", "--accept-unchecked"]).await?;
+    ensure!(output.is_complete(), "{output:?}");
+    let refuses = async |reason: &str| {
+        let refused = link.run("undo", &["--yes"]).await?;
+        ensure!(refused.code == Some(1) && refused.contains_text(reason), "{refused:?}");
+        ensure!(refused.contains_text("etcd-sync rejoin") && role(&link.standby, &link).await? == "primary");
+        Ok(())
+    };
+    link.primary.restart_all().await?;
+    link.primary.etcdctl(&["del", "--prefix", "/registry/"]).await?;
+    refuses("has no keys to synchronize").await?;
+    // A rebuilt etcd has the same cluster ID, and objects of its own.
+    link.primary.wipe().await?;
+    link.primary.put(MADE, "by the installer").await?;
+    refuses("was rebuilt").await
 }

@@ -20,8 +20,8 @@ use etcd_sync_planner::procedure::{
 use etcd_sync_planner::rejoin;
 use etcd_sync_planner::rewind::key_value;
 use etcd_sync_planner::rewind::standby::{Facts, Plan, Stored};
-use etcd_sync_planner::saved::{Location, SavedBy};
-use etcd_sync_store::link::record::{Record, saved_keys, waiting_keys};
+use etcd_sync_planner::saved::SavedBy;
+use etcd_sync_store::link::record::{Record, waiting_keys};
 use etcd_sync_store::link::undo_log::{ForeignWatch, LoadedLog};
 use etcd_sync_undo_log::{EarlierValue, Recorder, Target, Version};
 use futures_util::TryStreamExt;
@@ -145,24 +145,13 @@ impl<'a> RewindSteps<'a> {
     }
 
     /// Refuses while nothing is changed if the newer values could not be saved.
-    pub async fn check_room(&self, context: &Context<'_>, removed: &[&KeyValue]) -> Result<()> {
-        let (place, pair) = (self.save_to(context), &context.pair);
-        let is_taken = match place.location(&place.path) {
-            Location::Etcd => {
-                let saved = saved_keys(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
-                removed.iter().any(|kv| saved.contains(&kv.key))
-            }
-            _ if place.path.exists() => {
-                return refuse(format!("the file {} exists. Pass another --backup", place.path.display()));
-            }
-            _ => false,
-        };
-        let bytes = removed.iter().map(|kv| kv.value.len() as u64).sum();
-        if is_taken || !place.has_room_for(removed.len() as u64, bytes) {
-            refuse(rejoin::Refusal::InPod)
-        } else {
-            Ok(())
+    pub fn check_room(&self, context: &Context<'_>, removed: &[&KeyValue]) -> Result<()> {
+        let place = self.save_to(context);
+        if !place.is_in_etcd() && place.path.exists() {
+            return refuse(format!("the file {} exists. Pass another --backup", place.path.display()));
         }
+        let bytes = removed.iter().map(|kv| kv.value.len() as u64).sum();
+        if place.has_room_for(removed.len() as u64, bytes) { Ok(()) } else { refuse(rejoin::Refusal::InPod) }
     }
 
     fn save_to(&self, context: &Context<'_>) -> SaveTo {

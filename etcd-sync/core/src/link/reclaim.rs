@@ -1,0 +1,62 @@
+//! The record of `undo --reclaim`, which makes a demoted cluster the primary again without the promoted one.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::etcd::kv::{KeyValue, Revision};
+use crate::etcd::request::{Op, Txn};
+use crate::link::rejoining::role_unchanged;
+use crate::link::role::Promotion;
+use crate::link::state::{BadRecord, ROLE_PRIMARY, StateKeys};
+
+/// Key of the [`Reclaim`] in the reclaimed cluster. It is deleted when that cluster becomes a standby.
+pub const RECLAIM: &[u8] = b"/etcd-sync/reclaim";
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Reclaim {
+    pub format: u32,
+    /// ID of the run that had demoted this cluster, and whose promotion is overridden.
+    pub run: String,
+    /// The user and host that ran the command.
+    pub by: String,
+    /// Time of the reclaim, in Unix milliseconds.
+    pub at_ms: u64,
+}
+
+impl Reclaim {
+    pub const FORMAT: u32 = 1;
+
+    pub fn new(run: &str, by: &str, at_ms: u64) -> Reclaim {
+        Reclaim { format: Reclaim::FORMAT, run: run.to_owned(), by: by.to_owned(), at_ms }
+    }
+
+    /// Makes the cluster the primary and records why, unless its demotion mark `role` has changed.
+    pub fn txn(&self, keys: &StateKeys, role: &KeyValue) -> Txn {
+        let record = serde_json::to_vec(self).expect("it has only plain fields");
+        let success = vec![
+            Op::Put { key: keys.role.clone(), value: Bytes::from_static(ROLE_PRIMARY), lease: 0 },
+            Op::Put { key: RECLAIM.into(), value: record.into(), lease: 0 },
+        ];
+        Txn { compares: vec![role_unchanged(keys, Some(role))], success, failure: Vec::new() }
+    }
+}
+
+/// A reclaim, and the reclaimed cluster's revision at that moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredReclaim {
+    pub reclaim: Reclaim,
+    pub revision: Revision,
+}
+
+impl StoredReclaim {
+    pub fn decode(stored: &KeyValue) -> Result<StoredReclaim, BadRecord> {
+        let reclaim = BadRecord::decode("record of the reclaim", Reclaim::FORMAT, &stored.value)?;
+        Ok(StoredReclaim { reclaim, revision: stored.mod_revision })
+    }
+
+    /// Whether the other cluster's `promotion` is the overridden one. A later one has copied the reclaim's revision.
+    pub fn overrides(&self, promotion: &Promotion) -> bool {
+        promotion.run == self.reclaim.run || promotion.revision < self.revision
+    }
+}

@@ -1,0 +1,99 @@
+//! The values that commands save in etcd, because a pod's files do not last.
+//!
+//! Each is stored in `saved-runs/<run>/<reason>/<key>`, so several runs can save the same key. The synchronizer saves
+//! its values in `saved/<key>`, as the commands of earlier releases did.
+
+use bytes::Bytes;
+
+use crate::etcd::kv::printable;
+use crate::link::state::StateKeys;
+
+/// Why a command saved a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reason {
+    /// The value was written after the point of divergence.
+    NotReplicated,
+    /// The value is older than the point of divergence, but it is not proved that the other cluster had it.
+    Unproved,
+    /// The object was waiting for a promotion, and the other cluster lacks it.
+    NeverActivated,
+    /// A client wrote the value while the command ran.
+    WrittenMeanwhile,
+    Pruned,
+    /// `accept` approved its deletion or replacement.
+    Approved,
+    Rewound,
+    /// A newer release saved the value for a reason that this one does not know.
+    Unknown,
+}
+
+impl Reason {
+    const KNOWN: [Reason; 7] = [
+        Reason::NotReplicated,
+        Reason::Unproved,
+        Reason::NeverActivated,
+        Reason::WrittenMeanwhile,
+        Reason::Pruned,
+        Reason::Approved,
+        Reason::Rewound,
+    ];
+
+    /// The name in the entry's key and in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Reason::NotReplicated => "not-replicated",
+            Reason::Unproved => "unproved",
+            Reason::NeverActivated => "never-activated",
+            Reason::WrittenMeanwhile => "written-meanwhile",
+            Reason::Pruned => "pruned",
+            Reason::Approved => "approved",
+            Reason::Rewound => "rewound",
+            Reason::Unknown => "unknown",
+        }
+    }
+}
+
+/// The run that saved a value, and its reason.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Origin {
+    /// The command, link and time. It has no slash.
+    pub run: String,
+    pub reason: Reason,
+}
+
+impl StateKeys {
+    /// Prefix of the values that commands have saved.
+    pub fn saved_runs_prefix(&self) -> Bytes {
+        [&self.root[..], b"saved-runs/"].concat().into()
+    }
+
+    pub fn saved_run_entry(&self, Origin { run, reason }: &Origin, key: &[u8]) -> Bytes {
+        [&self.saved_runs_prefix()[..], run.as_bytes(), b"/", reason.name().as_bytes(), b"/", key].concat().into()
+    }
+
+    /// The inverse of [`Self::saved_run_entry`], or `None` for any other key.
+    pub fn saved_run_key(&self, entry: &Bytes) -> Option<(Origin, Bytes)> {
+        let mut parts = entry.strip_prefix(&self.saved_runs_prefix()[..])?.splitn(3, |&byte| byte == b'/');
+        let (run, reason, key) = (parts.next()?, parts.next()?, parts.next()?);
+        let reason = Reason::KNOWN.into_iter().find(|known| known.name().as_bytes() == reason);
+        Some((Origin { run: printable(run), reason: reason.unwrap_or(Reason::Unknown) }, entry.slice_ref(key)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entry_keeps_any_key_apart_from_the_values_of_the_synchronizer() {
+        let keys = StateKeys::new("default");
+        for reason in Reason::KNOWN {
+            for key in [&b"/registry/secrets/a/b"[..], b"plain", b"//\xff"] {
+                let origin = Origin { run: "rejoin-default-20260102T030405.678Z".into(), reason };
+                let entry = keys.saved_run_entry(&origin, key);
+                assert!(!entry.starts_with(&keys.saved_prefix));
+                assert_eq!(keys.saved_run_key(&entry), Some((origin, Bytes::copy_from_slice(key))));
+            }
+        }
+    }
+}

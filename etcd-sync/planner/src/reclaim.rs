@@ -1,0 +1,78 @@
+//! The plan and the refusals of `etcd-sync undo --reclaim`.
+
+use common_text::style::Palette;
+use common_text::wrap;
+use serde_json::{Value, json};
+
+use crate::procedure::ManualTask;
+use crate::procedure::liveness::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
+
+/// A demoted cluster that becomes the primary again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    /// The endpoints of the demoted cluster.
+    pub reclaimed: String,
+    /// The endpoints of the promoted cluster.
+    pub lost: String,
+    /// The run whose promotion is overridden.
+    pub run: String,
+}
+
+/// The reason why nothing is reclaimed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    #[error("no cluster that answers is demoted, so there is nothing to reclaim. See `etcd-sync status`")]
+    NotDemoted,
+    #[error("{endpoints} answers, so it is not lost. `etcd-sync status` shows how to go back without a reclaim")]
+    OtherAnswers { endpoints: String },
+    #[error(
+        "{0}. A reclaim is only for a cluster that is lost. To continue anyway, pass --despite-live-primary \"{words}\"",
+        words = if .0.serves() { LOSE_ITS_WRITES } else { SERVES_NOTHING }
+    )]
+    MayBeUp(Alive),
+    #[error("another client changed the role of the demoted cluster. Check `etcd-sync status`")]
+    Changed,
+}
+
+impl Plan {
+    /// The loss and the effect, shown before the confirmation.
+    pub fn text(&self) -> String {
+        let Plan { reclaimed, lost, run } = self;
+        let loss = format!(
+            "LOSS: everything that was written to {lost} since the switchover (run {run}). How much that is cannot be \
+             known from here."
+        );
+        wrap(&format!("RECLAIM: {reclaimed} becomes the primary again."), "", "") + &wrap(&loss, "", "      ")
+    }
+
+    pub fn result_text(&self, palette: Palette) -> String {
+        let status = wrap(&format!("{} is the primary again, and has no standby.", self.reclaimed), "", "");
+        format!("\n{status}{}", ManualTask::text(&self.tasks(), palette))
+    }
+
+    /// The document of a dry run or, with `is_done`, of the result.
+    pub fn json(&self, is_done: bool) -> Value {
+        json!({
+            "reclaimed": is_done,
+            "primary": self.reclaimed,
+            "overriddenRun": self.run,
+            "loss": { "cluster": self.lost, "sinceRun": self.run, "known": false },
+            "leftToYou": if is_done { self.tasks() } else { Vec::new() },
+        })
+    }
+
+    fn tasks(&self) -> Vec<ManualTask> {
+        let Plan { reclaimed, lost, .. } = self;
+        vec![
+            ManualTask::urgent(format!("Start the API servers of {reclaimed} if they were stopped.")),
+            ManualTask::urgent(format!("Point your domain and clients at the cluster of {reclaimed}.")),
+            ManualTask::later(format!(
+                "Restart the clients that connected to {lost}. They may wait for revisions that this cluster has not \
+                 reached."
+            )),
+            ManualTask::later(format!(
+                "Set up a new standby. If {lost} returns, keep its API servers stopped and run `etcd-sync rejoin`."
+            )),
+        ]
+    }
+}

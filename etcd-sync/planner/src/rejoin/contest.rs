@@ -1,0 +1,61 @@
+//! The writes of both clusters after a reclaim, from which the operator chooses the ones to keep.
+
+use etcd_sync_compare::check::CappedList;
+use etcd_sync_core::etcd::kv::{Revision, printable};
+use serde_json::{Value, json};
+
+use super::{Change, Divergence, KeyClass};
+
+/// The differing keys, by the cluster that changed them. The reclaimed cluster is first, and the promoted one second.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WritesOfBoth {
+    /// One endpoint of each cluster.
+    pub endpoints: [String; 2],
+    /// The keys, each with the verb of its change.
+    pub writes: [CappedList<(&'static str, String)>; 2],
+}
+
+impl WritesOfBoth {
+    /// Adds a key. `new_revision` is the revision that wrote it on the promoted cluster, if that has the key.
+    pub fn add(&mut self, key: &[u8], class: KeyClass, new_revision: Option<Revision>, divergence: &Divergence) {
+        let written = new_revision.is_some_and(|revision| revision > divergence.promoted).then_some("written");
+        let verbs = match class {
+            KeyClass::Unreplicated { change: Change::Changed, replaced: false, .. } => {
+                [Some("written"), Some("deleted")]
+            }
+            KeyClass::Unreplicated { .. } => [Some("written"), written],
+            KeyClass::DeletedHere => [Some("deleted"), written],
+            KeyClass::OnlyOld => [None, Some("deleted")],
+            KeyClass::Replaced | KeyClass::New => [None, written],
+            KeyClass::Same { .. } | KeyClass::NeverActivated | KeyClass::KeptLocal | KeyClass::Ignored => [None, None],
+        };
+        for (writes, verb) in self.writes.iter_mut().zip(verbs) {
+            if let Some(verb) = verb {
+                writes.add(|_| (verb, printable(key)));
+            }
+        }
+    }
+
+    /// Lists at most `limit` keys of each cluster.
+    pub fn text(&self, limit: usize) -> String {
+        let mut text = "Both clusters have been the primary. One of them must lose its writes.\n".to_owned();
+        for ((endpoint, writes), how) in self.endpoints.iter().zip(&self.writes).zip(["reclaimed", "promoted"]) {
+            text += &format!("Changed on {endpoint} ({how}): {}\n", writes.count);
+            let shown = &writes.first[..limit.min(writes.first.len())];
+            text.extend(shown.iter().map(|(verb, key)| format!("  {verb}  {key}\n")));
+            if writes.count > shown.len() as u64 {
+                text += &format!("  … and {} more (increase --limit)\n", writes.count - shown.len() as u64);
+            }
+        }
+        text
+    }
+
+    pub fn json(&self) -> Value {
+        let cluster = |index: usize| {
+            let CappedList { first, count } = &self.writes[index];
+            let keys: Value = first.iter().map(|(verb, key)| json!({ "key": key, "change": verb })).collect();
+            json!({ "endpoint": self.endpoints[index], "count": count, "keys": keys })
+        };
+        json!({ "reclaimed": cluster(0), "promoted": cluster(1) })
+    }
+}

@@ -1,0 +1,113 @@
+//! The last check before a rejoin changes a role: it must not demote the cluster that became the primary last.
+
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::link::reclaim::{RECLAIM, StoredReclaim};
+use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::state::StateKeys;
+
+use super::{Refusal, role_text};
+use crate::direction::{ClusterRecord, is_promoted_later};
+
+/// The records that show which cluster became the primary last. `old` is the cluster that would become the standby.
+#[derive(Clone, Debug)]
+pub struct PromotionOrder {
+    pub old: ClusterRecord,
+    pub new: ClusterRecord,
+    /// The promotion record of `old`, undecoded.
+    pub old_promotion: Option<KeyValue>,
+    pub old_reclaim: Option<StoredReclaim>,
+    pub new_promotion: Option<Promotion>,
+    /// The ID of the unfinished run of `new`.
+    pub new_open_run: Option<String>,
+}
+
+impl PromotionOrder {
+    /// Whether `undo --reclaim` on the old primary has overridden the promotion of the new one.
+    pub fn is_reclaimed(&self) -> bool {
+        let records = self.old_reclaim.as_ref().zip(self.new_promotion.as_ref());
+        records.is_some_and(|(reclaim, promotion)| reclaim.overrides(promotion))
+    }
+
+    /// Refuses unless `new` is the primary, and became it last. After a reclaim, the operator decides instead.
+    pub fn check(&self, is_loser_named: bool) -> Result<(), Refusal> {
+        if self.new.role != Role::Primary {
+            return Err(Refusal::NotPromoted { found: role_text(&self.new.role) });
+        }
+        if let Some(run) = &self.new_open_run {
+            return Err(Refusal::UnfinishedRun { run: run.clone() });
+        }
+        let is_old_later = match self.is_reclaimed() {
+            true => !is_loser_named,
+            false => self.old.promotion.is_some() && is_promoted_later(&self.old, &self.new),
+        };
+        if is_old_later { Err(Refusal::PromotedLast) } else { Ok(()) }
+    }
+
+    /// Makes the role change `txn` fail if the old primary's records have changed since they were read, and lets it
+    /// delete the record of a reclaim.
+    pub fn guard(&self, keys: &StateKeys, txn: &mut Txn) {
+        let (key, revision) = self.old_promotion.as_ref().map_or((&keys.promotion, 0), |kv| (&kv.key, kv.mod_revision));
+        txn.compares.push(Compare::ModRevision { key: key.clone(), revision });
+        let revision = self.old_reclaim.as_ref().map_or(0, |stored| stored.revision);
+        txn.compares.push(Compare::ModRevision { key: RECLAIM.into(), revision });
+        if self.old_reclaim.is_some() {
+            txn.success.push(Op::Delete { key: RECLAIM.into() });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_sync_core::link::reclaim::Reclaim;
+    use etcd_sync_core::link::role::PromotionKind;
+
+    use super::*;
+    use crate::direction::{CheckpointSource, PromotedAt};
+
+    fn promoted(id: u64, copied: i64, revision: i64) -> ClusterRecord {
+        ClusterRecord {
+            checkpoint: Some(CheckpointSource { id: (3 - id).to_string(), revision: copied, is_complete: true }),
+            promotion: Some(PromotedAt { revision, at_ms: 1 }),
+            id: id.to_string(),
+            ..ClusterRecord::new(id, Role::Primary, None, None)
+        }
+    }
+
+    fn order(old: ClusterRecord, new: ClusterRecord) -> PromotionOrder {
+        let promotion = Promotion {
+            format: Promotion::FORMAT,
+            run: "second".into(),
+            how: PromotionKind::Switchover,
+            primary: old.id.clone(),
+            revision: 60,
+            offset: 0,
+            at_ms: 1,
+            promoted_revision: None,
+        };
+        let new_promotion = Some(promotion);
+        PromotionOrder { old, new, old_promotion: None, old_reclaim: None, new_promotion, new_open_run: None }
+    }
+
+    #[test]
+    fn cluster_that_was_promoted_last_is_not_demoted_even_if_it_is_named() {
+        let (first, second) = (promoted(1, 10, 50), promoted(2, 60, 90));
+        for is_loser_named in [false, true] {
+            assert_eq!(order(first.clone(), second.clone()).check(is_loser_named), Ok(()));
+            assert_eq!(order(second.clone(), first.clone()).check(is_loser_named), Err(Refusal::PromotedLast));
+        }
+    }
+
+    #[test]
+    fn reclaimed_cluster_is_demoted_only_if_it_is_named() {
+        let reclaimed = |run: &str, revision| PromotionOrder {
+            old_reclaim: Some(StoredReclaim { reclaim: Reclaim::new(run, "ada", 1), revision }),
+            ..order(promoted(1, 10, 50), promoted(2, 60, 90))
+        };
+        for order in [reclaimed("second", 61), reclaimed("abandoned", 61)] {
+            assert_eq!((order.check(false), order.check(true)), (Err(Refusal::PromotedLast), Ok(())));
+        }
+        // The promoted cluster had copied the revision of this reclaim, so its promotion is the later event.
+        assert_eq!(reclaimed("earlier", 55).check(false), Ok(()));
+    }
+}

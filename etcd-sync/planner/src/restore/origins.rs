@@ -1,0 +1,46 @@
+//! Shows which runs saved the values in etcd, and why.
+
+use std::collections::BTreeMap;
+
+use common_text::{count, wrap};
+use etcd_sync_core::link::saved::{Origin, Reason};
+use serde_json::{Value, json};
+
+/// The number of saved values for each run and reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Origins(BTreeMap<Origin, u64>);
+
+impl<'a> FromIterator<&'a Origin> for Origins {
+    fn from_iter<I: IntoIterator<Item = &'a Origin>>(origins: I) -> Origins {
+        let mut counts = BTreeMap::new();
+        origins.into_iter().for_each(|origin| *counts.entry(origin.clone()).or_default() += 1);
+        Origins(counts)
+    }
+}
+
+impl Origins {
+    pub fn text(&self) -> String {
+        let line = |(Origin { run, reason }, values): (&Origin, &u64)| {
+            wrap(&format!("{run}: {}, {}", count(*values, "value"), reason_text(*reason)), "  ", "    ")
+        };
+        self.0.iter().map(line).collect()
+    }
+
+    pub fn json(&self) -> Value {
+        let one = |(origin, count): (&Origin, _)| json!({ "run": origin.run, "reason": origin.reason.name(), "count": count });
+        self.0.iter().map(one).collect()
+    }
+}
+
+fn reason_text(reason: Reason) -> &'static str {
+    match reason {
+        Reason::NotReplicated => "never replicated",
+        Reason::Unproved => "perhaps replicated, and then changed or deleted on purpose",
+        Reason::NeverActivated => "never activated",
+        Reason::WrittenMeanwhile => "written while the command ran",
+        Reason::Pruned => "pruned as surplus",
+        Reason::Approved => "dropped with your approval",
+        Reason::Rewound => "removed by a rewind",
+        Reason::Unknown => "saved by a newer release",
+    }
+}

@@ -1,0 +1,79 @@
+//! The report of `rejoin`.
+
+use common_text::wrap;
+use etcd_sync_compat::output::rejoin_plan;
+use etcd_sync_planner::procedure::Run;
+use etcd_sync_planner::rejoin::{Outcome as Done, Plan, WritesOfBoth};
+use serde_json::{Value, json};
+
+use crate::executor::procedure::JournalCopy;
+use crate::output::{Report, palette};
+
+#[derive(Default)]
+pub(super) struct RejoinReport {
+    /// The writes of both clusters, if the operator must name the loser.
+    pub writes: Option<WritesOfBoth>,
+    pub plan: Option<Plan>,
+    pub run: Option<Run>,
+    pub skipped: Option<Skipped>,
+    pub attempt: Option<Attempt>,
+}
+
+/// There is nothing to do.
+pub(super) struct Skipped {
+    pub reason: String,
+    /// No synchronizer writes to the standby.
+    pub is_idle: bool,
+}
+
+/// The result of executing the steps.
+pub(super) struct Attempt {
+    pub done: Done,
+    pub has_failed: bool,
+    pub journal_copy: JournalCopy,
+}
+
+impl Report for RejoinReport {
+    fn text(&self) -> String {
+        if let Some(skipped) = &self.skipped {
+            return skipped.text(self.run.as_ref().is_some_and(Run::has_warnings));
+        }
+        let Some(Attempt { done, has_failed, journal_copy }) = &self.attempt else { return String::new() };
+        let status = done.status_text(self.run.as_ref(), *has_failed);
+        format!("\n{}{}\n{status}", done.text(palette()), journal_copy.text())
+    }
+
+    fn json(&self) -> Value {
+        json!({
+            "writes": self.writes.as_ref().map(WritesOfBoth::json),
+            "plan": self.plan.as_ref().map(Plan::json).map(rejoin_plan),
+            "run": self.run,
+            "skipped": self.skipped.as_ref().map(|skipped| &skipped.reason),
+            "refused": null,
+            "error": null,
+            "result": self.attempt.as_ref().map(|attempt| attempt.done.json()),
+        })
+    }
+}
+
+impl Skipped {
+    fn text(&self, run_has_warnings: bool) -> String {
+        let mut next = Vec::new();
+        if run_has_warnings {
+            next.push(
+                "The last rejoin ended with a warning. Read it with `etcd-sync journal`, and compare the keys with \
+                 `etcd-sync check --deep`.",
+            );
+        }
+        if self.is_idle {
+            next.push(
+                "Install the synchronizer on the standby (docs/install.md): none is running. If users were switched \
+                 to the standby by hand, run this command with --already-switched --switched-back instead.",
+            );
+        }
+        if next.is_empty() {
+            next.push("Check replication with `etcd-sync status`.");
+        }
+        wrap(&format!("Nothing to do: {}.", self.reason), "", "") + &wrap(&next.join(" "), "Next: ", "      ")
+    }
+}

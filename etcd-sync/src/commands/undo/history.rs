@@ -1,0 +1,93 @@
+//! Finds and saves the writes to a cluster since its promotion.
+
+use std::collections::BTreeSet;
+use std::time::SystemTime;
+
+use anyhow::{Context, Result};
+use common_etcd::{Error, WatchError};
+use common_kms::Encryption;
+use common_text::count;
+use etcd_sync_config::Config;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::link::fence::is_primary;
+use etcd_sync_core::link::saved::Reason;
+use etcd_sync_facts::saved::{SaveOutcome, save_for_run};
+use etcd_sync_planner::undo::{ChangeKind, ChangedKey, Refusal, classify_key};
+use etcd_sync_store::link::pair::Pair;
+use futures_util::TryStreamExt;
+
+use crate::executor::procedure::steps::changes_since;
+use crate::output::refuse;
+
+/// This cluster's history since its promotion.
+pub struct HistorySincePromotion<'a> {
+    pub config: &'a Config,
+    pub pair: &'a Pair,
+    pub encryption: &'a Encryption,
+    pub promoted: Revision,
+}
+
+impl HistorySincePromotion<'_> {
+    /// The keys in scope that changed after the promotion.
+    pub async fn written(&self) -> Result<Vec<ChangedKey>> {
+        let mut keys = BTreeSet::new();
+        let scan = changes_since(&self.pair.standby, &self.config.scope, self.promoted, |event| {
+            keys.insert(event.key().clone());
+            true
+        });
+        scan.await.or_else(|error| match error.downcast_ref() {
+            Some(WatchError::Compacted { .. }) => refuse(Refusal::Compacted),
+            _ => Err(error),
+        })?;
+        let mut written = Vec::new();
+        let standby = &self.pair.standby;
+        let mut live = standby.get_many(keys.iter().cloned(), self.promoted);
+        let mut waiting_value =
+            standby.get_many(keys.iter().map(|key| self.pair.keys.waiting_entry(key)), self.promoted);
+        let mut now = standby.get_many(keys.iter().cloned(), 0);
+        for key in keys {
+            let (live, waiting_value, now) =
+                match tokio::try_join!(live.try_next(), waiting_value.try_next(), now.try_next()) {
+                    Ok((live, waiting_value, now)) => (live.flatten(), waiting_value.flatten(), now.flatten()),
+                    Err(Error::Compacted { .. }) => return refuse(Refusal::Compacted),
+                    Err(error) => return Err(error).context("this cluster cannot be read"),
+                };
+            // Compare an activated object with its waiting value, so that the activation does not count as a client's
+            // change.
+            let before = live.or(waiting_value.map(|entry| KeyValue { key: key.clone(), ..entry }));
+            let values: Vec<KeyValue> = before.iter().chain(&now).cloned().collect();
+            self.encryption.unwrap_keys(&values).await;
+            written.extend(classify_key(
+                self.config.scope.profiles(),
+                &self.encryption.keyring,
+                before.as_ref(),
+                now.as_ref(),
+            ));
+        }
+        Ok(written)
+    }
+
+    /// Saves the values that the resync will replace, for `etcd-sync restore --saved`. Returns their number.
+    pub async fn save(&self, written: &[ChangedKey]) -> Result<usize> {
+        let Pair { primary, keys, .. } = self.pair;
+        let mut replaced = Vec::new();
+        let keys_written = written.iter().map(|one| one.kv.key.clone()).collect();
+        let on_primary = primary.exist(keys_written).await.context("the old primary cannot be read")?;
+        for (ChangedKey { kind: what, kv, .. }, on_primary) in written.iter().zip(on_primary) {
+            let is_replaced = match what {
+                ChangeKind::Changed => true,
+                // The resync replaces a new key only if the old primary has the same key.
+                ChangeKind::Created => on_primary,
+                ChangeKind::Deleted => false,
+            };
+            replaced.extend(is_replaced.then_some((kv, Reason::NotReplicated)));
+        }
+        let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+        let run = format!("undo-{}-{}", self.config.link, now.replace([':', '-'], ""));
+        match save_for_run(self.pair, &is_primary(keys), &run, &replaced).await? {
+            SaveOutcome::Done => Ok(replaced.len()),
+            SaveOutcome::TooMany => refuse(Refusal::TooMany(count(replaced.len() as u64, "key"))),
+            SaveOutcome::RoleChanged => refuse(Refusal::Changed),
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Checks that the old primary can serve again.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use common_etcd::Error;
+use etcd_sync_config::Config;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::cluster_id_text;
+use etcd_sync_planner::direction::{ClusterRecord, is_promoted_later};
+use etcd_sync_planner::discard::check_kept;
+use etcd_sync_planner::procedure::Command;
+use etcd_sync_planner::rejoin::{Origin, StartingPoint};
+use etcd_sync_planner::undo::{Refusal, may_serve};
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::role;
+
+use crate::commands::discard::state::{Observed, State};
+use crate::commands::rejoin::context::Rejoin;
+use crate::commands::rejoin::flags::RejoinArgs;
+use crate::executor::procedure::PRIMARY_TIMEOUT;
+use crate::flags::confirm::ConfirmArgs;
+use crate::output::refuse;
+
+/// Reads the old primary's role. Refuses a cluster that is down, is a standby, or has another ID than `cluster`.
+pub async fn old_primary(pair: &Pair, cluster: &str) -> Result<Role> {
+    let read = async {
+        let identity = pair.primary.identity().await?;
+        let role = role(&pair.primary).await?;
+        Ok::<_, Error>((cluster_id_text(identity.cluster_id), role))
+    };
+    let (found, role) = match tokio::time::timeout(PRIMARY_TIMEOUT, read).await {
+        Ok(Ok(found)) => found,
+        Ok(Err(error)) => return refuse(Refusal::PrimaryUnavailable(error.to_string())),
+        Err(_) => return refuse(Refusal::PrimaryUnavailable(format!("no response within {PRIMARY_TIMEOUT:?}"))),
+    };
+    if found == cluster && may_serve(&role) { Ok(role) } else { refuse(Refusal::OtherPrimary) }
+}
+
+/// Whether the other cluster was promoted after this one, whose record is `own`.
+pub async fn is_superseded(Pair { primary, standby, keys }: &Pair, own: &Record) -> Result<bool> {
+    let (other, other_identity, own_identity) =
+        tokio::try_join!(Record::read(primary, keys), primary.identity(), standby.identity())
+            .context("the order of the promotions cannot be read")?;
+    let summary = |id, record: &Record| {
+        anyhow::Ok(ClusterRecord::new(id, Role::Primary, record.checkpoint()?.as_ref(), record.promotion.as_ref()))
+    };
+    Ok(is_promoted_later(&summary(other_identity.cluster_id, &other)?, &summary(own_identity.cluster_id, own)?))
+}
+
+/// Compares both clusters as `discard` does, and refuses an old primary that was emptied, rebuilt or restored.
+pub async fn check_data(config: &Config, confirm: ConfirmArgs) -> Result<()> {
+    let options = comparison_options(confirm);
+    let shared = Rejoin::new(Command::Discard, config, &options)?;
+    let Pair { primary, standby, keys } = &shared.pair;
+    let (promoted, old) = tokio::try_join!(
+        Observed::read(standby, keys, &config.standby),
+        Observed::read(primary, keys, &config.primary)
+    )?;
+    let State { rejoin_state: state, history, .. } = State::load(&shared, promoted, old).await?;
+    let StartingPoint::Diverged(divergence) = state.start else { return refuse(Refusal::Changed) };
+    let mut differences = shared.empty_plan(&state, divergence).await?;
+    let compared = shared.compare(&state, divergence, async |page| {
+        page.iter().for_each(|one| differences.add(&one.key, one.class, 0, Origin::Unknown));
+        Ok(())
+    });
+    compared.await?;
+    check_kept(&history, &differences, false).or_else(|refusal| refuse(Refusal::OldPrimaryChanged(refusal)))
+}
+
+/// Settings for a comparison alone, which neither saves nor copies.
+fn comparison_options(confirm: ConfirmArgs) -> RejoinArgs {
+    RejoinArgs {
+        backup: None,
+        accept_other_history: false,
+        accept_other_cluster: false,
+        allow_unproved_encryption: false,
+        already_switched: false,
+        switched_back: false,
+        loser: None,
+        timeout: Duration::ZERO,
+        journal_folder: None,
+        confirm,
+        limit: 0,
+        in_pod: false,
+        holder: String::new(),
+        by: String::new(),
+    }
+}

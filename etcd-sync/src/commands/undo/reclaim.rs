@@ -1,0 +1,152 @@
+//! `etcd-sync undo --reclaim`: makes the demoted cluster the primary again, after the promoted one is lost.
+//!
+//! As in a failover, `config.primary` is the cluster that is down, and `config.standby` the one that takes over.
+
+use anyhow::{Context, Result, bail};
+use common_runtime::clock::now_ms;
+use common_text::wrap;
+use etcd_sync_config::Config;
+use etcd_sync_core::link::reclaim::Reclaim;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::side::Side;
+use etcd_sync_facts::roles::{FIRST_TIMEOUT, Observation, observe};
+use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
+use etcd_sync_planner::procedure::{Confirmation as Needed, decide};
+use etcd_sync_planner::reclaim::{Plan, Refusal};
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::role::{migrate, reclaim, stored_roles};
+
+use super::flags::ReclaimArgs;
+use super::report::ReclaimReport;
+use crate::executor::procedure::liveness::{probe_primary, probe_primary_for};
+use crate::executor::procedure::partition::probe_workloads;
+use crate::flags::confirm::ConfirmArgs;
+use crate::output::{self, Confirmation, Ending, Outcome, palette, refuse, show};
+
+/// Checks that the promoted cluster is down, states the loss, and changes the role after a confirmation. Exits with 3,
+/// because manual tasks remain.
+pub async fn run(config: Config, options: &ReclaimArgs, confirm: ConfirmArgs) -> Result<Ending> {
+    let observed = observe(&config, FIRST_TIMEOUT).await?;
+    let side = side_to_reclaim(&observed)?;
+    let config = if side == Side::Primary { config.reversed() } else { config };
+    let pair = Pair::new(&config)?;
+    let roles = stored_roles(&pair.standby, 0).await.context("the demoted cluster cannot be read")?;
+    let plan = |run: &str| Plan {
+        reclaimed: config.standby.endpoints().join(", "),
+        lost: config.primary.endpoints().join(", "),
+        run: run.to_owned(),
+    };
+    let Role::Demoted { token } = Role::of_key(roles.role()) else {
+        // An earlier attempt may have changed the role, and then lost the response.
+        return match reclaim(&pair.standby).await?.filter(|_| Role::of_key(roles.role()) == Role::Primary) {
+            Some(stored) => {
+                let report = ReclaimReport { plan: plan(&stored.reclaim.run), is_done: true };
+                Ok(Ending::new(report, Ok(Outcome::ActionRequired)))
+            }
+            None => refuse(Refusal::NotDemoted),
+        };
+    };
+    let plan = plan(&token);
+    let is_replaced = match observed.role(side.other()) {
+        None => false,
+        Some(Role::None) => true,
+        Some(_) => return refuse(Refusal::OtherAnswers { endpoints: plan.lost }),
+    };
+    let guard = Guard { config: &config, pair: &pair, options, confirm, is_replaced };
+    show(&plan.text());
+    let result = check_and_reclaim(&guard, &token).await;
+    let is_done = matches!(result, Ok(Outcome::ActionRequired));
+    Ok(Ending::new(ReclaimReport { plan, is_done }, result))
+}
+
+/// `run` is the run that demoted the cluster.
+async fn check_and_reclaim(guard: &Guard<'_>, run: &str) -> Result<Outcome> {
+    let accepted = guard.confirm_down().await?;
+    if guard.confirm.dry_run {
+        return Ok(Outcome::Success);
+    }
+    guard.confirm.ask("Type reclaim to continue, or press Enter to cancel: ", "reclaim")?.or_refuse()?;
+    // The cluster may have returned during the prompt.
+    if let Some(alive) = guard.probe_once().await.filter(|alive| Some(alive) != accepted.as_ref()) {
+        guard.check(Some(&alive), true)?;
+    }
+    change_role(guard.pair, &Reclaim::new(run, &guard.options.by, now_ms())).await?;
+    Ok(Outcome::ActionRequired)
+}
+
+/// The demoted cluster or, if the command is repeated, the only one that answers.
+fn side_to_reclaim(observed: &Observation) -> Result<Side> {
+    let demoted = Side::BOTH.into_iter().find(|side| matches!(observed.role(*side), Some(Role::Demoted { .. })));
+    match (demoted, observed.role(Side::Primary), observed.role(Side::Standby)) {
+        (Some(side), ..) => Ok(side),
+        (None, Some(_), None) => Ok(Side::Primary),
+        (None, None, Some(_)) => Ok(Side::Standby),
+        (None, Some(_), Some(_)) => refuse(Refusal::NotDemoted),
+        (None, None, None) => bail!("neither cluster can be read. {}", observed.errors().unwrap_or_default()),
+    }
+}
+
+/// The checks that the promoted cluster is down.
+struct Guard<'a> {
+    config: &'a Config,
+    pair: &'a Pair,
+    options: &'a ReclaimArgs,
+    confirm: ConfirmArgs,
+    /// A cluster without a role answers at the promoted cluster's endpoints.
+    is_replaced: bool,
+}
+
+impl Guard<'_> {
+    /// Refuses or prompts if the promoted cluster may be up. Returns the evidence that the operator has accepted.
+    async fn confirm_down(&self) -> Result<Option<Alive>> {
+        let Guard { config, pair, options, confirm, .. } = self;
+        let mut alive = self.probe_once().await;
+        if !self.is_replaced && !alive.as_ref().is_some_and(Alive::serves) {
+            let time = humantime::format_duration(options.silent_for);
+            show(&format!("Checking for {time} that the new primary is down.\n"));
+            let (later, workloads) = tokio::join!(
+                probe_primary_for(config, pair, options.silent_for),
+                probe_workloads(&options.workload_kubeconfig)
+            );
+            alive = later.evidence(false).or(alive);
+            show(&wrap(&workloads.text(palette()), "", ""));
+        }
+        if let (Needed::Needed, Some(alive)) = (self.check(alive.as_ref(), confirm.yes)?, &alive) {
+            let warning = wrap(&format!("WARNING: {alive}."), "", "");
+            let prompt = format!("{warning}If it serves no users, type \"{SERVES_NOTHING}\". Press Enter to stop: ");
+            if confirm.dry_run {
+                show(&warning);
+            } else if let Confirmation::No(_) = output::confirm(&prompt, SERVES_NOTHING, false)? {
+                return refuse(Refusal::MayBeUp(alive.clone()));
+            }
+        }
+        Ok(alive)
+    }
+
+    async fn probe_once(&self) -> Option<Alive> {
+        match self.is_replaced {
+            true => Some(Alive::Unknown("another cluster answers at its endpoints".to_owned())),
+            false => probe_primary(self.config, self.pair).await.evidence(false),
+        }
+    }
+
+    /// Applies the failover's rule. `is_unattended` rules out a prompt.
+    fn check(&self, alive: Option<&Alive>, is_unattended: bool) -> Result<Needed> {
+        let phrase = self.options.despite_live_primary.as_deref();
+        match (decide::check_primary_down(alive, phrase, is_unattended), alive) {
+            (Ok(needed), _) => Ok(needed),
+            (Err(_), Some(alive)) => refuse(Refusal::MayBeUp(alive.clone())),
+            (Err(refusal), None) => refuse(refusal),
+        }
+    }
+}
+
+async fn change_role(Pair { standby: demoted, keys, .. }: &Pair, record: &Reclaim) -> Result<()> {
+    migrate(demoted).await?;
+    let roles = stored_roles(demoted, 0).await.context("the demoted cluster cannot be read")?;
+    let is_same_mark = Role::of_key(roles.role()) == Role::Demoted { token: record.run.clone() };
+    let Some(mark) = roles.role().filter(|_| is_same_mark) else { return refuse(Refusal::Changed) };
+    let reply = demoted.txn(record.txn(keys, mark)).await;
+    let reply = reply.context("the role may not have been changed (run this command again)")?;
+    if reply.succeeded { Ok(()) } else { refuse(Refusal::Changed) }
+}

@@ -1,0 +1,59 @@
+//! The reports of `undo`.
+
+use etcd_sync_planner::procedure::ManualTask;
+use etcd_sync_planner::reclaim::Plan;
+use etcd_sync_planner::undo::{ChangedKey, plan_json};
+use serde_json::{Value, json};
+
+use crate::output::{Report, palette};
+
+#[derive(Default)]
+pub(super) struct UndoReport {
+    /// The promoting run, and the writes since then.
+    pub plan: Option<(String, Vec<ChangedKey>)>,
+    pub undone: Option<Undone>,
+}
+
+pub(super) struct Undone {
+    /// The run whose promotion is undone.
+    pub run: String,
+    /// The number of saved values.
+    pub saved: usize,
+    pub tasks: Vec<ManualTask>,
+}
+
+impl Report for UndoReport {
+    fn text(&self) -> String {
+        let Some(undone) = &self.undone else { return String::new() };
+        format!(
+            "\nThis cluster is the standby again. Its synchronizer resumes automatically;\ncheck it with `etcd-sync \
+             status`.\n{}",
+            ManualTask::text(&undone.tasks, palette())
+        )
+    }
+
+    fn json(&self) -> Value {
+        let undone = self.undone.as_ref();
+        json!({
+            "plan": self.plan.as_ref().map(|(run, written)| plan_json(run, written)),
+            "undone": undone.map(|undone| &undone.run),
+            "saved": undone.map_or(0, |undone| undone.saved),
+            "leftToYou": undone.map_or(&[][..], |undone| &undone.tasks),
+        })
+    }
+}
+
+pub(super) struct ReclaimReport {
+    pub plan: Plan,
+    pub is_done: bool,
+}
+
+impl Report for ReclaimReport {
+    fn text(&self) -> String {
+        if self.is_done { self.plan.result_text(palette()) } else { String::new() }
+    }
+
+    fn json(&self) -> Value {
+        self.plan.json(self.is_done)
+    }
+}
