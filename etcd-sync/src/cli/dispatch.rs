@@ -67,6 +67,7 @@ fn command(Invocation { config, command }: Invocation) -> Running {
         CommandConfig::Discard(discard) => Box::pin(commands::discard::run(config, discard)),
         CommandConfig::Unlink(unlink) => Box::pin(commands::unlink::run(config, unlink)),
         CommandConfig::Dns(dns) => Box::pin(commands::dns::run(config, dns)),
+        CommandConfig::Rejoin(rejoin) if rejoin.loser.is_some() => Box::pin(commands::loser::run(config, rejoin)),
         CommandConfig::Rejoin(rejoin) => Box::pin(commands::rejoin::run(config, rejoin)),
         CommandConfig::RestartServices(restart) => Box::pin(commands::restart_services::run(config, restart)),
         CommandConfig::Completion(args) => without_report(ready(Ok(commands::completion::run(args)))),

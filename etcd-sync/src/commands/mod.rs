@@ -13,6 +13,7 @@ pub mod dns;
 pub mod drill;
 pub mod failover;
 pub mod journal;
+pub mod loser;
 pub mod plan;
 pub mod preflight;
 pub mod prune;

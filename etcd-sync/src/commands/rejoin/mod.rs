@@ -5,7 +5,6 @@ mod converge;
 pub(super) mod differences;
 pub mod flags;
 pub(super) mod late_writes;
-mod loser;
 mod order;
 mod report;
 mod role;
@@ -43,9 +42,6 @@ const FILES_MAX: u32 = 99;
 /// Exits with code 1 after a refusal, or if the result is incomplete.
 pub async fn run(config: Config, options: RejoinArgs) -> Result<Ending> {
     let config = Box::pin(directed(config, Purpose::Rejoin { switched_back: options.switched_back })).await?;
-    if let Some(discard) = Box::pin(loser::discard_instead(&config, &options)).await? {
-        return Box::pin(super::discard::run(config, discard)).await;
-    }
     let rejoin = Rejoin::new(RunCommand::Rejoin, &config, &options)?;
     let command = Command { options: &options, rejoin: &rejoin, executor: rejoin.executor() };
     let mut report = RejoinReport::default();

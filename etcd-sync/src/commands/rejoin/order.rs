@@ -6,12 +6,13 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_planner::direction::ClusterRecord;
-use etcd_sync_planner::rejoin::{PromotionOrder, Refusal};
+use etcd_sync_planner::rejoin::{Divergence, PromotionOrder, Refusal, WritesOfBoth};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use etcd_sync_store::link::role::reclaim;
 
 use super::context::Rejoin;
+use super::state::RejoinState;
 
 impl Rejoin<'_> {
     /// Reads the records of both clusters. Fails if either cannot be read.
@@ -27,6 +28,19 @@ impl Rejoin<'_> {
             old,
             new,
         })
+    }
+
+    /// Lists the keys that each cluster has changed since the point of divergence.
+    pub async fn writes_of_both(&self, state: &RejoinState, divergence: Divergence) -> Result<WritesOfBoth> {
+        let clusters = [&self.config.standby, &self.config.primary];
+        let endpoints = clusters.map(|cluster| cluster.endpoints().first().cloned().unwrap_or_default());
+        let mut writes = WritesOfBoth { endpoints, ..WritesOfBoth::default() };
+        let compared = self.compare(state, divergence, async |page| {
+            page.iter().for_each(|one| writes.add(&one.key, one.class, one.new_revision, &divergence));
+            Ok(())
+        });
+        compared.await?;
+        Ok(writes)
     }
 
     /// Reads the order, and returns it if it allows the old primary to become the standby.

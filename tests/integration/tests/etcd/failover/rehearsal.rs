@@ -19,6 +19,8 @@ async fn run_in_pod(link: &Link, name: &str, more: &[&str]) -> Result<Value> {
 async fn switch_over(link: Link) -> Result<Link> {
     let (daemon, folder) = (link.daemon(&[])?, tempfile::tempdir()?);
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+    // After a copy, a restarted synchronizer may first resync. It applies this write only after that.
+    link.primary.put("/registry/configmaps/team-a/marker", "1").await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
     let output = run(&link, "switchover", folder.path(), &["--yes", "--stop-writers-command=true"]).await?;
     ensure!(output.is_complete() && output.contains_text("nothing was lost"), "{output:?}\n{}", daemon.tail());

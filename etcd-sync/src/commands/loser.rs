@@ -1,27 +1,37 @@
-//! The operator's choice between two primaries after `undo --reclaim`.
+//! `etcd-sync rejoin --loser`: the operator's choice between two primaries after `undo --reclaim`.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_planner::rejoin::{Divergence, Refusal, WritesOfBoth};
+use etcd_sync_facts::roles::directed;
+use etcd_sync_planner::direction::Purpose;
+use etcd_sync_planner::rejoin::Refusal;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::role::reclaim;
 
-use super::context::Rejoin;
-use super::flags::RejoinArgs;
-use super::state::RejoinState;
-use crate::commands::discard::flags::DiscardConfig;
-use crate::commands::discard::state::Observed;
-use crate::output::refuse;
+use super::discard::flags::DiscardConfig;
+use super::discard::state::Observed;
+use super::rejoin::flags::RejoinArgs;
+use super::{discard, rejoin};
+use crate::output::{Ending, refuse};
 
 /// How long to wait until the loser receives no more writes.
 const WRITERS_TIMEOUT: Duration = Duration::from_mins(15);
 
+/// Makes the named cluster the standby: by a rejoin if it is the old primary, and otherwise by a discard.
+pub async fn run(config: Config, options: RejoinArgs) -> Result<Ending> {
+    let config = Box::pin(directed(config, Purpose::Rejoin { switched_back: options.switched_back })).await?;
+    match Box::pin(discard_instead(&config, &options)).await? {
+        Some(discard) => Box::pin(discard::run(config, discard)).await,
+        None => Box::pin(rejoin::run(config, options)).await,
+    }
+}
+
 /// Checks `--loser`. If it names the cluster whose promotion a reclaim has overridden, returns the settings of the
 /// `discard` that makes that cluster the standby. `config` must have the direction of the rejoin.
-pub async fn discard_instead(config: &Config, options: &RejoinArgs) -> Result<Option<DiscardConfig>> {
+async fn discard_instead(config: &Config, options: &RejoinArgs) -> Result<Option<DiscardConfig>> {
     let Some(name) = &options.loser else { return Ok(None) };
     let Pair { primary, standby, keys } = &Pair::new(config)?;
     let new = Observed::read(primary, keys, &config.primary).await?.cluster;
@@ -42,19 +52,4 @@ pub async fn discard_instead(config: &Config, options: &RejoinArgs) -> Result<Op
         writers_timeout: WRITERS_TIMEOUT,
         shared: options.clone(),
     }))
-}
-
-impl Rejoin<'_> {
-    /// Lists the keys that each cluster has changed since the point of divergence.
-    pub async fn writes_of_both(&self, state: &RejoinState, divergence: Divergence) -> Result<WritesOfBoth> {
-        let clusters = [&self.config.standby, &self.config.primary];
-        let endpoints = clusters.map(|cluster| cluster.endpoints().first().cloned().unwrap_or_default());
-        let mut writes = WritesOfBoth { endpoints, ..WritesOfBoth::default() };
-        let compared = self.compare(state, divergence, async |page| {
-            page.iter().for_each(|one| writes.add(&one.key, one.class, one.new_revision, &divergence));
-            Ok(())
-        });
-        compared.await?;
-        Ok(writes)
-    }
 }
