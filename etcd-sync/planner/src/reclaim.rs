@@ -1,7 +1,7 @@
 //! The plan and the refusals of `etcd-sync undo --reclaim`.
 
 use common_text::style::Palette;
-use common_text::wrap;
+use common_text::{moment, wrap};
 use serde_json::{Value, json};
 
 use crate::procedure::ManualTask;
@@ -16,6 +16,8 @@ pub struct Plan {
     pub lost: String,
     /// The run whose promotion is overridden.
     pub run: String,
+    /// The time of an earlier reclaim that is still in effect, in Unix milliseconds.
+    pub reclaimed_at_ms: Option<u64>,
 }
 
 /// The reason why nothing is reclaimed.
@@ -37,17 +39,27 @@ pub enum Refusal {
 impl Plan {
     /// The loss and the effect, shown before the confirmation.
     pub fn text(&self) -> String {
-        let Plan { reclaimed, lost, run } = self;
+        let Plan { reclaimed, lost, run, .. } = self;
         let loss = format!(
             "LOSS: everything that was written to {lost} since the switchover (run {run}). How much that is cannot be \
              known from here."
         );
-        wrap(&format!("RECLAIM: {reclaimed} becomes the primary again."), "", "") + &wrap(&loss, "", "      ")
+        let heading = format!("RECLAIM: {reclaimed} becomes the primary again.");
+        let caution = format!("Only {lost} is checked. Cancel if the switchover went to another standby.");
+        wrap(&heading, "", "") + &wrap(&loss, "", "      ") + &wrap(&caution, "", "")
     }
 
     pub fn result_text(&self, palette: Palette) -> String {
-        let status = wrap(&format!("{} is the primary again, and has no standby.", self.reclaimed), "", "");
-        format!("\n{status}{}", ManualTask::text(&self.tasks(), palette))
+        let status = match self.reclaimed_at_ms {
+            None => format!("{} is the primary again, and has no standby.", self.reclaimed),
+            Some(at_ms) => format!(
+                "{} was already reclaimed at {}, so nothing was checked or changed. Do the steps below only if no \
+                 other cluster was promoted since.",
+                self.reclaimed,
+                moment(at_ms)
+            ),
+        };
+        format!("\n{}{}", wrap(&status, "", ""), ManualTask::text(&self.tasks(), palette))
     }
 
     /// The document of a dry run or, with `is_done`, of the result.
@@ -55,6 +67,7 @@ impl Plan {
         json!({
             "reclaimed": is_done,
             "primary": self.reclaimed,
+            "reclaimedEarlierAtMs": self.reclaimed_at_ms,
             "overriddenRun": self.run,
             "loss": { "cluster": self.lost, "sinceRun": self.run, "known": false },
             "leftToYou": if is_done { self.tasks() } else { Vec::new() },

@@ -2,6 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_compat::roles::MARKER;
+use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_harness::compare::dump;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::await_ready;
@@ -109,7 +111,8 @@ async fn undo_saves_what_was_written_between_the_promotion_and_the_migration() -
     ensure_value(&link.standby, ROLE, "primary").await?;
     build.json(&link, "undo", &["--yes"]).await?;
     ensure_value(&link.standby, ROLE, "standby").await?;
-    ensure!(text(&link.standby, link.keys.saved_entry(SYNCHRONIZED[0].as_bytes())).await? == Some(edited));
+    let saved = dump(&link.standby.client(), &KeyRange::prefix(&link.keys.saved_runs_prefix()), 0).await?;
+    ensure!(saved.values().any(|kv| kv.key.ends_with(SYNCHRONIZED[0].as_bytes()) && kv.value == edited));
     Ok(())
 }
 

@@ -165,9 +165,11 @@ impl<'a> ClusterReading<'a> {
     }
 
     async fn is_overridden(&self, record: &Record, peer: Option<&ClusterReading<'_>>) -> Result<bool, ReclaimError> {
-        let rival = peer.filter(|peer| self.role == Role::Primary && peer.role == Role::Primary);
-        let (Some(rival), Ok(Some(promotion))) = (rival, record.promotion()) else { return Ok(false) };
-        Ok(reclaim(rival.etcd).await?.is_some_and(|reclaim| reclaim.overrides(&promotion)))
+        let may_be_overridden = self.role == Role::Primary || record.open_run.is_some();
+        let Some(rival) = peer.filter(|peer| may_be_overridden && peer.role == Role::Primary) else { return Ok(false) };
+        let Some(stored) = reclaim(rival.etcd).await? else { return Ok(false) };
+        let is_open = record.open_run.as_ref().is_some_and(|run| run.value == stored.reclaim.run);
+        Ok(is_open || record.promotion()?.is_some_and(|promotion| stored.overrides(&promotion)))
     }
 
     async fn open_run(&self, record: &Record, keys: &StateKeys) -> Result<Option<OpenRun>, Error> {

@@ -20,8 +20,8 @@ pub enum Premise {
     UsersOn(Side),
     /// This cluster is down for its users too.
     Down(Side),
-    /// This cluster is down for its users too, and will not come back in time.
-    Lost(Side),
+    /// The cluster that took over from this one is lost.
+    SuccessorLost(Side),
     /// This cluster can be brought back, or only the network to it has failed.
     Recoverable(Side),
     /// The change that waits for an approval is intended.

@@ -24,12 +24,18 @@ pub fn advise(state: &PairState) -> Advice {
         Some(View { side, cluster, peer: state.clusters.get(side.other()).as_ref() })
     };
     let views = || [Side::Standby, Side::Primary].into_iter().filter_map(view);
+    let has_overridden_run = |view: &View<'_>| {
+        let switchover = OpenRun { command: RunCommand::Switchover, is_executing: false };
+        view.cluster.is_overridden && view.cluster.open_run == Some(switchover)
+    };
+    if let Some(view) = views().find(has_overridden_run) {
+        return only(Situation::UnfinishedRun(RunCommand::Switchover), [Action::Abandon.on(view.side)]);
+    }
     if let Some(standby) = views().find(|view| view.cluster.role == ClusterRole::Standby) {
         return standby.as_standby();
     }
-    let is_stranded = |view: &View<'_>| matches!(view.cluster.role, ClusterRole::Demoted { .. }) && view.peer.is_none();
-    if let Some(demoted) = views().find(is_stranded) {
-        return demoted.new_primary_down();
+    if let Some(advice) = views().find_map(View::as_demoted) {
+        return advice;
     }
     // After a switch in each direction, both clusters may have a promotion on record.
     let promoted = views().filter_map(|view| match view.cluster.role {
@@ -194,12 +200,23 @@ impl View<'_> {
         }
     }
 
-    /// Advice for a demoted cluster whose successor does not answer.
-    fn new_primary_down(self) -> Advice {
-        let other = self.side.other();
-        let recover = choice(Premise::Recoverable(other), [Task::Recover.on(other)]);
-        let reclaim = choice(Premise::Lost(other), [Action::Reclaim.on(self.side)]);
-        several(Situation::NewPrimaryDown(other), vec![recover, reclaim])
+    /// Advice for a demoted cluster whose peer is down or new. Returns `None` for any other cluster.
+    fn as_demoted(self) -> Option<Advice> {
+        if !matches!(self.cluster.role, ClusterRole::Demoted { is_abandoned: false }) {
+            return None;
+        }
+        let (side, other) = (self.side, self.side.other());
+        let reclaim = choice(Premise::SuccessorLost(side), [Action::Reclaim.on(side)]);
+        let Some(peer) = self.peer else {
+            let recover = choice(Premise::Recoverable(other), [Task::Recover.on(other)]);
+            return Some(several(Situation::NewPrimaryDown(other), vec![recover, reclaim]));
+        };
+        let follow = match side {
+            Side::Primary => choice(Premise::WrongEndpoints, [Task::FollowNewPrimary.on(side)]),
+            Side::Standby => correct_endpoints(),
+        };
+        let is_new = peer.role == ClusterRole::None && peer.checkpoint.is_none();
+        is_new.then(|| several(Situation::SourceDemoted(side), vec![follow, reclaim]))
     }
 
     fn primary_down(self) -> Advice {

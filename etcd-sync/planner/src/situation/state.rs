@@ -30,7 +30,7 @@ pub struct ClusterState {
     pub is_stalled: bool,
     /// The cluster has rejoined, and no synchronizer has written to it since.
     pub has_just_rejoined: bool,
-    /// `undo --reclaim` on the other cluster has overridden this cluster's promotion.
+    /// `undo --reclaim` on the other cluster has overridden this cluster's promotion, or its unfinished switchover.
     pub is_overridden: bool,
     /// The monitor's last result, as stored in this cluster.
     pub last_check: LastCheck,

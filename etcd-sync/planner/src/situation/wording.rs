@@ -110,7 +110,9 @@ impl Installation {
         match premise {
             Premise::UsersOn(side) => format!("If users work on {}", name(side)),
             Premise::Down(side) => format!("If {} is down for its users too", name(side)),
-            Premise::Lost(side) => format!("If {} is lost for good", name(side)),
+            Premise::SuccessorLost(side) => {
+                format!("If the cluster that took over from {} is lost for good", name(side))
+            }
             Premise::Recoverable(side) => format!("If {} still serves, or can be recovered in time", name(side)),
             Premise::Intended => "If the change is intended".into(),
             Premise::MistakeOn(side) => format!("If it was a mistake, and {} should stay the primary", name(side)),

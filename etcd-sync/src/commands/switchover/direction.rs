@@ -1,4 +1,4 @@
-//! Switches back with the configuration from before the first switch.
+//! The direction of a switchover, which can switch back with the configuration from before the first switch.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -10,8 +10,12 @@ use etcd_sync_facts::roles::{DirectionError, command_direction};
 use etcd_sync_planner::direction::Purpose;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::role::reclaim;
+use tokio::time::timeout;
+use tracing::warn;
 
 use super::flags::SwitchoverConfig;
+use crate::executor::procedure::PRIMARY_TIMEOUT;
 use crate::executor::procedure::journal::Journal;
 use crate::output::refuse;
 
@@ -32,6 +36,11 @@ enum Refusal {
          other cluster"
     )]
     InPod,
+    #[error(
+        "`undo --reclaim` has overridden run {0}, and users may work on the reclaimed cluster. End the run with \
+         `etcd-sync journal --abandon`, then see `etcd-sync status`"
+    )]
+    Reclaimed(String),
 }
 
 /// Swaps the clusters in the configuration if their roles are reversed, and then returns a notice for the operator.
@@ -71,6 +80,17 @@ pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(C
         }
     }
     Ok((config.reversed(), Some(notice)))
+}
+
+/// Refuses to continue the unfinished `run` if the primary was reclaimed from it.
+pub async fn check_not_reclaimed(pair: &Pair, run: &str) -> Result<()> {
+    match timeout(PRIMARY_TIMEOUT, reclaim(&pair.primary)).await {
+        Ok(Ok(Some(stored))) if stored.reclaim.run == run => return refuse(Refusal::Reclaimed(run.to_owned())),
+        Ok(Ok(_)) => {}
+        // The steps after the promotion must not depend on the old primary.
+        Ok(Err(_)) | Err(_) => warn!("the old primary does not answer, so it is not known whether it was reclaimed"),
+    }
+    Ok(())
 }
 
 /// The addresses that the domain had before the run that promoted the configured standby. `None` if none are recorded.

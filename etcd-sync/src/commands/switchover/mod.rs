@@ -34,6 +34,9 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
     }
     let planned = steps::plan(&context, Command::Switchover, Some(flags));
     let mut prepared = prepare_switch(&context, &executor, planned).await?;
+    if !prepared.run.steps.is_empty() {
+        direction::check_not_reclaimed(&context.pair, &prepared.run.id).await?;
+    }
     let is_promoted = steps::is_promoted(&context, &prepared.run).await?;
     let (mut findings, mut streaming, mut incremental) = (None, BTreeSet::new(), IncrementalComparison::default());
     if !is_promoted {

@@ -35,13 +35,15 @@ pub async fn run(config: Config, options: &ReclaimArgs, confirm: ConfirmArgs) ->
         reclaimed: config.standby.endpoints().join(", "),
         lost: config.primary.endpoints().join(", "),
         run: run.to_owned(),
+        reclaimed_at_ms: None,
     };
     let Role::Demoted { token } = Role::of_key(roles.role()) else {
         // An earlier attempt may have changed the role, and then lost the response.
         return match reclaim(&pair.standby).await?.filter(|_| Role::of_key(roles.role()) == Role::Primary) {
             Some(stored) => {
-                let report = ReclaimReport { plan: plan(&stored.reclaim.run), is_done: true };
-                Ok(Ending::new(report, Ok(Outcome::ActionRequired)))
+                let plan = Plan { reclaimed_at_ms: Some(stored.reclaim.at_ms), ..plan(&stored.reclaim.run) };
+                let outcome = if confirm.dry_run { Outcome::Success } else { Outcome::ActionRequired };
+                Ok(Ending::new(ReclaimReport { plan, is_done: true }, Ok(outcome)))
             }
             None => refuse(Refusal::NotDemoted),
         };

@@ -85,7 +85,8 @@ fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>,
             (*this, *peer) = (standby(), Some(ClusterState::default()));
         }
         Action::Reclaim => {
-            require(matches!(this.role, ClusterRole::Demoted { .. }) && peer.is_none());
+            require(matches!(this.role, ClusterRole::Demoted { .. }));
+            require(peer.is_none_or(|peer| peer.role == ClusterRole::None));
             *this = ClusterState { role: ClusterRole::Reclaimed, ..ClusterState::default() };
         }
         Action::Accept => {

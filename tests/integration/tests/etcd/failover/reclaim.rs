@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_planner::procedure::State;
 
 use super::*;
 
@@ -97,4 +98,36 @@ async fn returning_cluster_can_be_named_as_the_loser() -> Result<()> {
 async fn reclaimed_cluster_can_be_named_as_the_loser() -> Result<()> {
     rejoin_after_reclaim(|link| [(&link.primary, ON_RECLAIMED), (&link.standby, ON_PROMOTED)], &["--follow-roles"])
         .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn overridden_switchover_cannot_be_continued() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let link = lose_new_primary(folder.path()).await?;
+    reclaim(&link, &[]).await?;
+    link.standby.restart_all().await?;
+    // The cluster was lost before the last step was recorded.
+    let mut unfinished = journal(&link).await?.pop().context("there is no run")?;
+    unfinished.state = State::Open;
+    unfinished.steps.pop();
+    link.standby.put(link.keys.journal_entry(&unfinished.id), unfinished.encode()).await?;
+    link.standby.put(&link.keys.open_run, &unfinished.id).await?;
+
+    let refused = run(&link, "switchover", folder.path(), &["--yes", "--stop-writers-command=true"]).await?;
+    ensure!(refused.code == Some(1) && refused.contains_text("has overridden run"), "{refused:?}");
+    let status = link.run("status", &[]).await?;
+    ensure!(status.contains_text("journal --abandon") && !status.contains_text("etcd-sync switchover"), "{status:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_can_be_reclaimed_after_the_lost_one_was_rebuilt() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let link = lose_new_primary(folder.path()).await?;
+    link.standby.wipe().await?;
+    let status = link.run("status", &[]).await?;
+    ensure!(status.contains_text("etcd-sync undo --reclaim"), "{status:?}");
+    let refused = link.run("undo", &["--reclaim", "--yes"]).await?;
+    ensure!(refused.code == Some(1) && refused.contains_text("it serves nothing"), "{refused:?}");
+    reclaim(&link, &["--despite-live-primary=it serves nothing"]).await
 }
