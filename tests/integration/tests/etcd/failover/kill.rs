@@ -195,6 +195,8 @@ pub(super) async fn kill_at(
     let mut watch =
         client.watch(KeyRange::prefix(&link.keys.journal_prefix), link.standby.revision().await? + 1).await?;
     let mut program = Command::new(tools::etcd_sync()?);
+    // Every attempt of a failover observes the primary again, for 30 seconds by default.
+    program.env("ETCD_SYNC_SILENT_FOR", "1s");
     program.args(args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut process = Process::spawn(format!("etcd-sync {}", procedure.name()), program)?;
     let reached = async {
