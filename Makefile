@@ -122,17 +122,30 @@ test: require-quick-tests ## Unit tests, simulations, and each command against r
 
 .PHONY: test-all
 test-all: require-tests ## All tests, also those against control planes, PostgreSQL, name servers and a browser (as root)
-	scripts/suite
+	scripts/suite --no-run
+	$(SUITE_AND_LAYOUT)
 	scripts/isolate cargo test --locked --offline --workspace --doc
 	$(TEST_SCRIPTS)
 
 .PHONY: test-rest
 test-rest: require-tests ## The tests that test-all adds to test (as root)
-	scripts/suite --rest
+	scripts/suite --rest --no-run
+	$(SUITE_AND_LAYOUT) SUITE_OPTIONS=--rest
 	$(TEST_SCRIPTS)
 
-# The tests that are not written in Rust. They use the programs that the suite has built, and mostly wait, so they run at once.
-SCRIPT_TESTS := test-pages test-publish test-layout test-version test-install test-demo test-demo-catalog
+# The test of the packages keeps one core busy for minutes, and has no time limits. It runs beside the suite, at a low priority.
+SUITE_AND_LAYOUT = $(MAKE) --no-print-directory --jobs --keep-going test-suite test-layout
+SUITE_OPTIONS :=
+.PHONY: test-suite test-layout
+
+test-suite:
+	scripts/suite $(SUITE_OPTIONS)
+
+test-layout:
+	nice scripts/isolate tests/packages/layout $(TESTED_PROGRAMS)
+
+# The other tests that are not written in Rust. They use the programs that the suite has built, and mostly wait, so they run at once.
+SCRIPT_TESTS := test-pages test-publish test-version test-install test-demo test-demo-catalog
 TEST_SCRIPTS = $(MAKE) --no-print-directory --jobs --output-sync --keep-going $(SCRIPT_TESTS)
 TESTED_PROGRAMS := "$${CARGO_TARGET_DIR:-target}/debug"
 .PHONY: $(SCRIPT_TESTS)
@@ -142,9 +155,6 @@ test-pages:
 
 test-publish:
 	scripts/isolate tests/publish $(TESTED_PROGRAMS)
-
-test-layout:
-	scripts/isolate tests/packages/layout $(TESTED_PROGRAMS)
 
 test-version:
 	scripts/isolate tests/packages/version
