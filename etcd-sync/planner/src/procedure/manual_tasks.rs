@@ -5,7 +5,7 @@ use common_text::{WIDTH, wrap};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 
-use super::{Command, Outcome, RestartNote, Run, State, Step};
+use super::{Action, Command, Outcome, RestartNote, Run, State, Step};
 use crate::restart::{COMBINED_SELECTOR, ELASTICSEARCH};
 
 /// The script that the platform requires before each restart of Elasticsearch.
@@ -50,10 +50,7 @@ impl Run {
             _ => None,
         };
         if is_not_planned(Step::DnsSwitch) {
-            let domain = if self.without_platform { "your domain or your clients" } else { "the platform's domain" };
-            tasks.push(ManualTask::urgent(format!(
-                "Point {domain} at this cluster. Users still reach the old primary."
-            )));
+            tasks.push(ManualTask::urgent(self.redirection()));
         }
         for description in [Step::DnsVerify, Step::DnsInside].into_iter().filter_map(warned) {
             tasks.push(ManualTask::urgent(format!("Check DNS: {description}")));
@@ -72,6 +69,9 @@ impl Run {
             let description = "Restart the external clients that watch this cluster. Otherwise they miss changes and report \
                  no error.";
             tasks.push(match self.without_platform {
+                _ if self.without_kubernetes => {
+                    ManualTask::urgent("Restart clients that watch keys, or they will silently miss changes.")
+                }
                 true => ManualTask::urgent(description),
                 false => ManualTask::urgent(format!("{description} In each workload cluster, run:"))
                     .with_command("kubectl -n cpaas-system rollout restart deployments"),
@@ -95,10 +95,7 @@ impl Run {
             tasks.push(ManualTask::later("Clear the browser cache, then open the platform's page."));
         }
         if self.command == Command::Failover {
-            tasks.push(ManualTask::later(
-                "If users are still on the old primary, do not rejoin it. `etcd-sync status` shows how to reverse the \
-                 failover.",
-            ));
+            tasks.push(ManualTask::later("If users stayed on the old primary, run `etcd-sync status`, not `rejoin`."));
         }
         tasks.push(match self.without_kubernetes {
             true => ManualTask::later("Keep clients from writing to the old primary."),
@@ -108,10 +105,7 @@ impl Run {
             )
             .with_command(STOP_API_SERVER),
         });
-        tasks.push(ManualTask::later(
-            "Then run `etcd-sync rejoin` here to make the old primary the standby. Until then, this cluster has no \
-             standby.",
-        ));
+        tasks.push(ManualTask::later("Then run `etcd-sync rejoin` here. Until then, this cluster has no standby."));
         if !self.without_platform {
             tasks.push(ManualTask::later(
                 "If the old primary will never return, stop forwarding port 2379 on the virtual IPs. Otherwise keep \
@@ -119,6 +113,23 @@ impl Run {
             ));
         }
         tasks
+    }
+
+    /// Asks the operator to send users to the promoted cluster, and gives its address.
+    fn redirection(&self) -> String {
+        let endpoints = self.plan.iter().find_map(|planned| match &planned.action {
+            Action::Promote { endpoints } if !endpoints.is_empty() => Some(endpoints.join(", ")),
+            _ => None,
+        });
+        let users = if self.without_platform { "your domain or your clients" } else { "the platform's domain" };
+        match endpoints {
+            Some(endpoints) if self.without_kubernetes => format!("Point your clients at this cluster: {endpoints}"),
+            // Kubernetes clients use the API server, whose address the run does not know.
+            Some(endpoints) => {
+                format!("Point {users} at this cluster, whose etcd is {endpoints}. Users still reach the old primary.")
+            }
+            None => format!("Point {users} at this cluster. Users still reach the old primary."),
+        }
     }
 
     pub fn has_urgent_tasks(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Renders runs as text of 80 columns, and as JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common_text::style::{Palette, Tone};
@@ -9,10 +9,13 @@ use common_text::{moment, span, wrap};
 use serde_json::{Value, json};
 
 use super::account::Cause;
-use super::{Action, Outcome, Replanned, Run, SkipReason, State, Step, StepRecord};
+use super::{Action, Command, Outcome, Replanned, Run, SkipReason, State, Step, StepRecord};
 
-/// The indentation of a step's message, after its number, name, outcome and duration.
-const INDENT: &str = "                                           ";
+/// The width of a step's name, which fits the longest one.
+const NAME_WIDTH: usize = 20;
+
+/// The indentation of a step's message, without the width of its name.
+const MESSAGE_INDENT: usize = 23;
 
 impl Run {
     /// Lists the planned steps, then the skipped ones with their reasons. Omits the preflight, which has already run.
@@ -31,14 +34,45 @@ impl Run {
                 }
             }
         }
-        for (reason, steps) in skipped {
-            text += &wrap(&format!("{} ({reason})", steps.join(", ")), "  skipped  ", "           ");
-        }
-        text
+        let groups = skipped.into_iter().map(|(reason, steps)| match reason {
+            SkipReason::NoApiServer if self.without_kubernetes => format!("{} (no Kubernetes)", steps.join(", ")),
+            _ => format!("{} ({reason})", steps.join(", ")),
+        });
+        text + &skipped_line(&groups.collect::<Vec<_>>().join("; "))
     }
 
-    /// Renders one execution of a step.
-    pub fn step_text(&self, record: &StepRecord, palette: Palette) -> String {
+    /// Renders a step that has just ended. It is empty for a skipped step, which [`Self::skipped_text`] lists, and for
+    /// the preflight of a failover, whose result precedes the steps.
+    pub fn progress_text(&self, record: &StepRecord, palette: Palette) -> String {
+        let is_shown_above = self.command == Command::Failover && record.step == Step::Preflight;
+        match &record.outcome {
+            Some(Outcome::Skipped(_)) => String::new(),
+            Some(Outcome::Done(_) | Outcome::Warned(_)) if is_shown_above => String::new(),
+            _ => self.step_text(record, self.progress_width(), palette),
+        }
+    }
+
+    /// Lists the skipped steps after the first `earlier` records. It gives a reason only if that is an error; the
+    /// journal has the others.
+    pub fn skipped_text(&self, earlier: usize) -> String {
+        let records = self.steps.iter().skip(earlier);
+        let steps: Vec<Step> = records
+            .filter(|record| matches!(record.outcome, Some(Outcome::Skipped(_))))
+            .map(|record| record.step)
+            .collect();
+        let mut text = steps.iter().map(|step| step.name()).collect::<Vec<_>>().join(", ");
+        let mut errors = BTreeSet::new();
+        for planned in self.plan.iter().filter(|planned| steps.contains(&planned.step)) {
+            if let Action::Skip { reason: SkipReason::Unusable(error) } = &planned.action {
+                errors.insert(error);
+            }
+        }
+        text.extend(errors.into_iter().map(|error| format!("; {error}")));
+        skipped_line(&text)
+    }
+
+    /// Renders one execution of a step. `width` is that of its name.
+    fn step_text(&self, record: &StepRecord, width: usize, palette: Palette) -> String {
         let number = self.plan.iter().position(|planned| planned.step == record.step).map_or(0, |index| index + 1);
         let took = record.ended_ms.map(|ended| Duration::from_millis(ended.saturating_sub(record.begun_ms)));
         let took = took.map_or_else(|| "-".into(), span);
@@ -50,7 +84,14 @@ impl Run {
             Some(Outcome::Skipped(_)) | None => label,
         };
         let message = record.outcome.as_ref().map_or("", Outcome::message);
-        wrap(message, &format!("  {number:2}  {:20} {outcome} {took:>6}  ", record.step.name()), INDENT)
+        let head = format!("  {number:2}  {:width$} {outcome} {took:>6}  ", record.step.name());
+        wrap(message, &head, &" ".repeat(width + MESSAGE_INDENT))
+    }
+
+    /// The width of the column of step names. A failover has few steps, so it leaves more room for their messages.
+    fn progress_width(&self) -> usize {
+        let names = self.plan.iter().filter(|planned| !planned.is_skipped()).map(|planned| planned.step.name().len());
+        if self.command == Command::Failover { names.max().unwrap_or(0) } else { NAME_WIDTH }
     }
 
     /// The final status, with the recovery point and the recovery time.
@@ -109,9 +150,7 @@ impl Run {
         if let Some(statement) = account.statement() {
             let others = account.summaries().collect::<Vec<_>>().join("; ");
             let others_text = if others.is_empty() { others } else { format!(" Also: {others}.") };
-            return format!(
-                "{statement}{others_text} `etcd-sync rejoin` finds lost writes on the old primary and saves them."
-            );
+            return format!("{statement}{others_text} `etcd-sync rejoin` finds and saves lost writes.");
         }
         let is_verified = account.entry(&Cause::NotCompared).is_none();
         let headline = match (self.outcome(Step::Compare), self.outcome(Step::Promote)) {
@@ -143,7 +182,7 @@ impl Run {
             text += &format!("{again} {} by {}\n", moment(attempt.at_ms), attempt.by);
             text += &self.replanned_text(index);
             let steps = self.steps.iter().filter(|record| record.attempt == index);
-            steps.for_each(|record| text += &self.step_text(record, palette));
+            steps.for_each(|record| text += &self.step_text(record, NAME_WIDTH, palette));
         }
         text += &self.account_text();
         // The current attempt is not recorded yet.
@@ -206,6 +245,10 @@ impl Run {
             "tookMilliseconds": took,
         })
     }
+}
+
+fn skipped_line(steps: &str) -> String {
+    if steps.is_empty() { String::new() } else { wrap(steps, "  skipped  ", "           ") }
 }
 
 impl State {

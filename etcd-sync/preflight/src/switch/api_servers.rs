@@ -49,7 +49,8 @@ pub fn decide(facts: &Facts, api_servers: Sides<ApiServerFact>) -> Vec<Finding> 
     let check = Check::ApiServers;
     let (mut findings, mut ready) = (Vec::new(), Vec::new());
     for (side, fact) in api_servers.each() {
-        let kubernetes = *facts.kubernetes.get(side);
+        // A primary that is down is assumed to hold Kubernetes data, unless its standby is a plain etcd.
+        let kubernetes = *facts.kubernetes.get(side) && !(facts.is_plain && facts.primary.is_err());
         // A failover is not blocked by an address or a file that only its later steps need.
         let level = if facts.purpose == Purpose::Failover { Level::Warn } else { severity(side) };
         match fact {

@@ -32,7 +32,7 @@ use crate::executor::procedure::partition::probe_workloads;
 use crate::executor::procedure::preflight::run_preflight;
 use crate::executor::procedure::steps::{self, SwitchKind, SwitchSteps};
 use crate::executor::procedure::{Context, Executor, confirm_and_execute, prepare_switch};
-use crate::output::{Confirmation, Ending, confirm, palette, refuse, show};
+use crate::output::{Confirmation, Ending, confirm, is_refusal, palette, refuse, show};
 
 /// The maximum number of damaged keys that are listed.
 const DAMAGED_SHOWN: usize = 20;
@@ -41,8 +41,11 @@ const DAMAGED_SHOWN: usize = 20;
 pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: FailoverConfig) -> Result<Ending> {
     let context = Context::for_failover(&config, &procedure).await?;
     let executor = context.executor(Command::Failover);
-    // A run of another command is refused below.
-    let open = executor.open().await.ok().flatten();
+    let open = match executor.open().await {
+        // A run of another command is refused below.
+        Err(error) if is_refusal(&error) => None,
+        open => open?,
+    };
     let resumed = open.as_ref().and_then(|journal| journal.run().rewind_target()).cloned();
     if rewind.to.is_some() || resumed.is_some() {
         return rewind::run(Guards { context: &context, flags: &flags, executor: &executor }, &rewind, resumed).await;
@@ -122,7 +125,6 @@ impl Guards<'_> {
         if decide::accepts_mismatched(&preflight.facts.compared, flags.accept_mismatched) {
             accepted.push(Check::Values.name().to_owned());
         }
-        show(&format!("{}\n", readiness_text(Command::Failover, &preflight.findings, &accepted, palette())));
         // Scan the history last, because etcd blocks the standby's writes while it loads the history.
         let mut state = link_state(&context.pair, executor.link, &mut account).await;
         let mut found = self.scan_history(scanner).await;
@@ -136,10 +138,10 @@ impl Guards<'_> {
         if let Some(workloads) = workloads {
             show(&wrap(&workloads.text(palette()), "", ""));
         }
-        show("\n");
+        show(&readiness_text(Command::Failover, &preflight.findings, &accepted, palette()));
         if !found.damaged.is_empty() {
             show(&format!(
-                "{}Run `etcd-sync repair` to recover them from the standby's own history.\n\n",
+                "\n{}Run `etcd-sync repair` to recover them from the standby's own history.\n",
                 text(&found.damaged, DAMAGED_SHOWN)
             ));
         }
@@ -204,7 +206,7 @@ impl Guards<'_> {
         if procedure.confirm.dry_run {
             let warning = palette().paint(Tone::Warning, "WARNING");
             let notice = format!("{warning}: {unknown}. A real run needs your approval or --accept-unchecked.");
-            show(&format!("{}\n", wrap(&notice, "", "")));
+            show(&wrap(&notice, "", ""));
         }
         let prompt = wrap(&format!("WARNING: {unknown}."), "", "")
             + "Type unchecked to continue anyway, or press Enter to cancel: ";
@@ -252,7 +254,7 @@ impl Guards<'_> {
         if confirmation.or_else(refuse)? == decide::Confirmation::NotNeeded {
             return Ok(());
         }
-        show(&format!("{}\n", missing.text(palette())));
+        show(&format!("\n{}\n", missing.text(palette())));
         let prompt = format!("Type the number of missing keys ({missed}) to continue WITHOUT them, or Enter to stop: ");
         match confirm(&prompt, &missed.to_string(), false)? {
             Confirmation::Yes => Ok(()),
@@ -268,7 +270,7 @@ impl Guards<'_> {
         // A failed scan must not block a failover.
         scanner.scan().await.unwrap_or_else(|error| {
             let notice = format!("NOT KNOWN: other clients may have changed this standby ({error:#}).");
-            show(&format!("{}\n", wrap(&notice, "", "")));
+            show(&wrap(&notice, "", ""));
             DamageScan { damaged: vec![], is_complete: false }
         })
     }

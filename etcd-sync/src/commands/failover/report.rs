@@ -30,7 +30,7 @@ pub(super) fn stopped(prepared: PreparedRun, error: Error) -> Ending {
 impl Report for Stopped {
     fn text(&self) -> String {
         match &self.missing {
-            Some(missing) if !self.was_asked => format!("{}\n", missing.text(palette())),
+            Some(missing) if !self.was_asked => format!("\n{}\n", missing.text(palette())),
             _ => String::new(),
         }
     }

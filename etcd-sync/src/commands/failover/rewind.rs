@@ -101,7 +101,7 @@ async fn check(
     let mut scanner = Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope, encryption });
     let rewound = Rewound { target, stops_primary, settled_keys: &Plan::settled_keys(&earlier, &plan) };
     let findings = guards.run(run, &mut scanner, Some(rewound)).await?.findings;
-    show(&format!("{}\n", plan.text(target)));
+    show(&format!("\n{}", plan.text(target)));
     let removed = Vec::from_iter(plan.removed(scope, &encryption.keyring));
     steps.check_room(context, &removed)?;
     let mut account = run.account();

@@ -43,7 +43,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
         facts::check_api_server(&context).await?;
         facts::check_role(&context).await?;
         let preflight = run_preflight(&context, Purpose::Switchover).await?;
-        show(&format!("{}\n", readiness_text(Command::Switchover, &preflight.findings, &procedure.accept, palette())));
+        show(&readiness_text(Command::Switchover, &preflight.findings, &procedure.accept, palette()));
         let effect = prepared.refusal_effect();
         if let Err(refusal) = accept(&context, flags, &preflight, &mut prepared.run).on_refusal(effect) {
             return Ok(Ending::new(NotReady(preflight), Err(refusal)));
@@ -53,7 +53,7 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
         add_preflight(&mut account, &state, &preflight);
         let brief = account.brief();
         if !brief.is_empty() {
-            show(&format!("{brief}\n"));
+            show(&format!("\n{brief}"));
         }
         prepared.run.set_account(account);
         findings = Some(preflight.findings);

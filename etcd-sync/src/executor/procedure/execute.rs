@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Error, Result};
+use anyhow::{Error, Result, bail};
 use common_runtime::traces::SPANS;
 use common_text::causes;
 use etcd_sync_planner::procedure::{Command, Outcome, PlannedStep, Refusal, Run, State, Step};
@@ -134,6 +134,7 @@ impl Executor<'_> {
             None => Journal::begin(&self.pair.standby, &self.pair.keys, self.journal_folder, run).await?,
         };
         show("\n");
+        let earlier_steps = journal.run().steps.len();
         for step in self.command.steps() {
             if !journal.run().outcome(*step).is_some_and(Outcome::is_finished)
                 && let Some(outcome) = steps.recover_outcome(*step, &mut journal).await?
@@ -169,12 +170,13 @@ impl Executor<'_> {
                 break;
             }
         }
+        show(&journal.run().skipped_text(earlier_steps));
         Ok(AttemptResult { run: journal.run().clone(), error })
     }
 
     async fn finish_step(&self, journal: &mut Journal, outcome: Outcome) -> Result<()> {
         let record = journal.finish_step(outcome).await?;
-        show(&journal.run().step_text(&record, palette()));
+        show(&journal.run().progress_text(&record, palette()));
         Ok(())
     }
 
@@ -192,6 +194,9 @@ pub async fn prepare_switch(
     plan: Vec<PlannedStep>,
 ) -> Result<PreparedRun> {
     let mut open = executor.open().await?;
+    if let Some(error) = &context.platform_error {
+        bail!("the standby cannot be read, so nothing was changed. Run the command again: {error}");
+    }
     if let Some(journal) = &mut open {
         etcd_sync_compat::plans::upgrade(&mut journal.run, &plan, context.has_platform);
     }
@@ -211,7 +216,10 @@ pub async fn confirm_and_execute(
     steps: &mut impl Steps,
 ) -> Result<Ending> {
     let confirm = context.procedure.confirm;
-    show(&prepared.run.plan_text());
+    // Without a prompt, the steps of a failover follow at once, and would repeat the plan.
+    if confirm.dry_run || !confirm.yes || prepared.run.command != Command::Failover {
+        show(&format!("\n{}", prepared.run.plan_text()));
+    }
     if confirm.dry_run {
         return Ok(Ending::new(SwitchReport::DryRun(prepared.run), Ok(output::Outcome::Success)));
     }

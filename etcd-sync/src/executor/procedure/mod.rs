@@ -49,6 +49,8 @@ pub struct Context<'a> {
     pub standby: Result<Cluster, SkipReason>,
     /// Alauda Container Platform is installed on the standby, or a flag for it is set.
     has_platform: bool,
+    /// The transient error that left `has_platform` unknown. No run may be planned then.
+    platform_error: Option<String>,
     /// The start of the command, in Unix milliseconds.
     started_ms: u64,
 }
@@ -77,9 +79,13 @@ impl<'a> Context<'a> {
             }
             loaded => loaded?,
         };
-        // Ignore a read error here, because the next read reports an unreachable standby.
-        let has_platform = procedure.before_elasticsearch_command.is_some()
-            || platform::is_installed(&pair.standby, &config.scope).await.unwrap_or(true);
+        let installed = match procedure.before_elasticsearch_command {
+            Some(_) => Ok(true),
+            None => platform::is_installed(&pair.standby, &config.scope).await,
+        };
+        // A drill continues after an error, and a missing permission must not block a failover.
+        let platform_error = installed.as_ref().err().filter(|error| error.is_transient()).map(ToString::to_string);
+        let has_platform = installed.unwrap_or(true);
         Ok(Context {
             config,
             procedure,
@@ -89,6 +95,7 @@ impl<'a> Context<'a> {
             dns,
             standby,
             has_platform,
+            platform_error,
             started_ms,
         })
     }

@@ -27,6 +27,20 @@ pub async fn await_value(cluster: &Cluster, key: &[u8], value: Option<&str>) -> 
     await_true(&format!("{} is {value:?}", key.escape_ascii()), WAIT_TIMEOUT, has_value).await
 }
 
+/// Checks that the failover of a plain pair fits a screen, starts with the loss, and gives the new address.
+fn ensure_short_failover(printed: &str, standby: &str) -> Result<()> {
+    // The roles, which go to stderr, follow the report.
+    let lines: Vec<&str> = printed.lines().take_while(|line| !line.starts_with("Primary: ")).collect();
+    // Warnings depend on the time that has passed since the primary failed.
+    let length = lines.iter().filter(|line| !line.starts_with("warn ")).count();
+    ensure!(length <= 27, "{length} lines: {printed}");
+    ensure!(lines.get(2).is_some_and(|line| line.contains("may be lost")), "{printed}");
+    ensure!(lines.iter().filter(|line| line.contains("skipped")).count() == 1, "{printed}");
+    ensure!(printed.contains(&format!("Point your clients at this cluster: {standby}")), "{printed}");
+    ensure!(!printed.contains("API server"), "{printed}");
+    Ok(())
+}
+
 /// Waits until a monitor has recorded a comparison in this cluster.
 pub async fn await_verdict(cluster: &Cluster, link: &Link) -> Result<()> {
     await_true("a verdict is recorded", WAIT_TIMEOUT, || async { Ok(cluster.get(&link.keys.verdict).await?.is_some()) })
@@ -204,7 +218,7 @@ async fn guide_commands_fail_over_and_switch_back() -> Result<()> {
         ensure!(run("check").await?.contains("Everything passed"));
 
         link.primary.kill_all()?;
-        run("failover").await?;
+        ensure_short_failover(&run("failover").await?, &link.standby.endpoint(0))?;
         link.standby.put("/shop/price", "2").await?;
         link.primary.restart_all().await?;
         link.primary.put("/shop/stray", "1").await?;

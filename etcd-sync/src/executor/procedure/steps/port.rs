@@ -10,7 +10,6 @@ use tokio::time::timeout;
 use crate::executor::procedure::Context;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-const CLIENT_PORT: &str = "2379";
 
 /// Warns if the old primary's client port is open. This is no failure, because the role already blocks all
 /// synchronizers.
@@ -26,7 +25,7 @@ pub async fn client_port(context: &Context<'_>) -> Outcome {
         return Outcome::Done(format!("the old primary's etcd is unreachable{route}"));
     }
     Outcome::Warned(format!(
-        "the old primary's port {CLIENT_PORT} is still open at {} (possibly only its load balancer). No synchronizer \
+        "the old primary's client port is still open at {} (possibly only its load balancer). No synchronizer \
          can write to the new primary",
         open.join(", ")
     ))

@@ -33,8 +33,8 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
         }
         None => {
             let text = "Stop all writes to the primary's etcd now. On each of its control plane nodes, run:";
-            let rest = "An API server may take 30 seconds to stop. Alternatively, block the primary's port 2379 for \
-                 everything except this command and the synchronizer.";
+            let rest = "An API server may take 30 seconds to stop. Alternatively, block the client port of the primary's \
+                 etcd for everything except this command and the synchronizer.";
             let indented = |text| wrap(text, "     ", "     ");
             let text = match journal.run().without_kubernetes {
                 true => indented("Now stop every application that writes synchronized keys to the primary."),
