@@ -1,19 +1,23 @@
 //! `etcd-sync activate`: activates the objects that still wait after a promotion.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_planner::procedure::liveness::{Liveness, Server};
+use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::role::role;
+use tracing::warn;
 
 use crate::executor::activate::{Activated, Activation};
+use crate::executor::procedure::liveness::probe_primary;
 use crate::output::{Ending, Outcome, Report, refuse};
 
 /// Activates the waiting objects. Exits with code 1 if any remain.
 pub async fn run(config: Config) -> Result<Ending> {
     let (etcd, keys, encryption) = (config.standby.etcd()?, StateKeys::new(&config.link), config.encryption()?);
     // After a failover of another link, this link's primary may still run and manage the same volumes.
-    if let Ok(Role::None) = role(&config.primary.etcd()?).await {
+    if matches!(role_of_primary(&config).await?, Some(Role::None | Role::Primary)) {
         return refuse(format!(
             "the primary of link {0} is still running and uses the volumes that are waiting here. Stop that primary \
              first. To keep it running instead, remove this link and its waiting objects with `etcd-sync unlink {0}`",
@@ -23,6 +27,25 @@ pub async fn run(config: Config) -> Result<Ending> {
     let done = Activation { etcd: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption }.run().await?;
     let outcome = Outcome::success_if(done.is_complete());
     Ok(Ending::new(done, Ok(outcome)))
+}
+
+/// Reads the role of the link's primary. `None` if its etcd does not serve.
+async fn role_of_primary(config: &Config) -> Result<Option<Role>> {
+    let pair = Pair::new(config)?;
+    let error = match role(&pair.primary).await {
+        Ok(role) => return Ok(Some(role)),
+        Err(error) => error,
+    };
+    match probe_primary(config, &pair).await {
+        Liveness::Serving(Server::Etcd) => {
+            role(&pair.primary).await.map(Some).context("the primary serves, but its role cannot be read")
+        }
+        Liveness::Unreachable => Ok(None),
+        Liveness::Serving(Server::Api(_)) | Liveness::Responding(_) | Liveness::Unknown(_) => {
+            warn!(%error, "the primary responds, but it is not known whether it still uses the waiting volumes");
+            Ok(None)
+        }
+    }
 }
 
 impl Report for Activated {

@@ -37,16 +37,11 @@ pub async fn run(config: Config) -> Result<Ending> {
     let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
     let rewind = undo_log::reach(&pair.standby, &pair.keys, &record).await.context("the undo log cannot be read")?;
     let mut observer = Observer::for_command(&config)?.with_standby_record(record.clone());
-    let (primary, advice) =
-        tokio::join!(tokio::time::timeout(PRIMARY_TIMEOUT, pair.primary.identity()), observer.report());
-    let primary = match primary {
-        Ok(Ok(head)) => Ok(Head { cluster: cluster_id_text(head.cluster_id), revision: head.revision }),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("the primary did not answer within {PRIMARY_TIMEOUT:?}")),
-    };
-    let demoted_source = match &primary {
-        Ok(_) if Role::of_key(record.role.as_ref()) == Role::Standby => demoted_source(&pair).await.ok().flatten(),
-        _ => None,
+    let is_standby = Role::of_key(record.role.as_ref()) == Role::Standby;
+    let (primary, advice) = tokio::join!(read_primary(&pair, is_standby), observer.report());
+    let (primary, demoted_source) = match primary {
+        Ok((head, demoted_source)) => (Ok(head), demoted_source),
+        Err(error) => (Err(error), None),
     };
     let verdict = CheckRecord::decode_if_current(record.verdict.as_ref(), record.role.as_ref(), checkpoint.as_ref());
     let status = Status {
@@ -78,6 +73,23 @@ pub async fn run(config: Config) -> Result<Ending> {
     };
     let outcome = Outcome::success_if(status.is_replicating());
     Ok(Ending::new(StatusReport { status, advice }, Ok(outcome)))
+}
+
+/// Reads the primary's position and, for a standby, whether that primary was demoted.
+async fn read_primary(pair: &Pair, is_standby: bool) -> Result<(Head, Option<String>), String> {
+    let identity = tokio::time::timeout(PRIMARY_TIMEOUT, pair.primary.identity()).await;
+    let identity = identity.map_err(|_| format!("the primary did not answer within {PRIMARY_TIMEOUT:?}"))?;
+    let identity = identity.map_err(|error| error.to_string())?;
+    let head = Head { cluster: cluster_id_text(identity.cluster_id), revision: identity.revision };
+    if !is_standby {
+        return Ok((head, None));
+    }
+    match demoted_source(pair).await {
+        Ok(demoted) => Ok((head, demoted)),
+        // The primary's etcd user may be limited to the synchronized prefixes.
+        Err(common_etcd::Error::PermissionDenied { .. }) => Ok((head, None)),
+        Err(error) => Err(error.to_string()),
+    }
 }
 
 struct StatusReport {

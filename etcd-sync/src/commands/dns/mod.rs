@@ -11,10 +11,9 @@ use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_planner::dns::{Answer as DnsAnswer, Propagation, Records, list};
-use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::role::role;
 use serde_json::{Value, json};
-use tracing::info;
+use tracing::{info, warn};
 
 use self::flags::{DnsAction, DnsCommandConfig};
 use crate::executor::dns::{Dns, Switched};
@@ -89,11 +88,20 @@ impl Report for SwitchReport {
     }
 }
 
-/// Whether the target cluster is still a standby. `false` if etcd is unavailable, because a DNS switch must work
-/// without it.
+/// Whether the target cluster is still a standby. Only logs a warning if its etcd does not answer, because a DNS
+/// switch must work without it.
 async fn is_standby(config: &Config) -> bool {
-    let Ok(Pair { standby, .. }) = Pair::new(config) else { return false };
-    matches!(tokio::time::timeout(ROLE_TIMEOUT, role(&standby)).await, Ok(Ok(Role::Standby)))
+    if config.standby.endpoints().is_empty() {
+        return false;
+    }
+    let read = async { anyhow::Ok(role(&config.standby.etcd()?).await?) };
+    match tokio::time::timeout(ROLE_TIMEOUT, read).await.context("no response").flatten() {
+        Ok(role) => role == Role::Standby,
+        Err(error) => {
+            warn!(error = format!("{error:#}"), "cannot check whether this cluster is still a standby");
+            false
+        }
+    }
 }
 
 async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<Outcome> {

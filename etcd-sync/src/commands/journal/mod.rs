@@ -2,7 +2,7 @@
 
 pub mod flags;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use common_text::wrap;
 use etcd_sync_compat::output;
 use etcd_sync_config::Config;
@@ -30,34 +30,56 @@ pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
     let keys = StateKeys::new(&config.link);
     let mut runs = Journal::all(&config.standby.etcd()?, &keys).await?;
     // Read the other cluster's journal too, because each run is stored in the cluster that was the standby then.
-    if config.follow_roles
-        && let Ok(Ok(others)) = timeout(PRIMARY_TIMEOUT, Journal::all(&config.primary.etcd()?, &keys)).await
-    {
-        runs.extend(others);
+    let mut unreadable = None;
+    if config.follow_roles {
+        match from_primary(Journal::all(&config.primary.etcd()?, &keys)).await {
+            Ok(others) => runs.extend(others),
+            Err(error) => unreadable = Some(format!("{error:#}")),
+        }
         runs.sort_by(|one, other| one.id.cmp(&other.id));
         runs.dedup_by(|one, other| one.id == other.id);
     }
     let Some(id) = options.run else {
         let outcome = Outcome::success_if(runs.iter().all(|run| run.state != State::Open));
-        return Ok(Ending::new(JournalReport::All { link: config.link, runs }, Ok(outcome)));
+        return Ok(Ending::new(JournalReport::All { link: config.link, runs, unreadable }, Ok(outcome)));
     };
     let Some(run) = runs.into_iter().find(|run| run.id == id) else {
-        return refuse(Refusal::NoSuchRun { link: config.link, run: id });
+        return refuse(match unreadable {
+            Some(error) => Refusal::NotInReadableJournal { run: id, error },
+            None => Refusal::NoSuchRun { link: config.link, run: id },
+        });
     };
     let outcome = Outcome::success_if(run.state != State::Open);
     Ok(Ending::new(JournalReport::One(run), Ok(outcome)))
 }
 
+/// Limits the time of a read from the primary, which may be down.
+async fn from_primary<T>(read: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout(PRIMARY_TIMEOUT, read).await.context("no response")?
+}
+
 enum JournalReport {
-    All { link: String, runs: Vec<Run> },
+    /// `unreadable` is the error from reading the other cluster's journal.
+    All {
+        link: String,
+        runs: Vec<Run>,
+        unreadable: Option<String>,
+    },
     One(Run),
-    Abandoned { run: Option<Run>, message: String },
+    Abandoned {
+        run: Option<Run>,
+        message: String,
+    },
 }
 
 impl Report for JournalReport {
     fn text(&self) -> String {
         match self {
-            JournalReport::All { link, runs } => table(runs, link),
+            JournalReport::All { link, runs, unreadable: None } => table(runs, link),
+            JournalReport::All { link, runs, unreadable: Some(error) } => {
+                let note = format!("The other cluster cannot be read, so its runs are not listed: {error}");
+                table(runs, link) + &wrap(&note, "", "")
+            }
             JournalReport::One(run) => run.text(palette()),
             JournalReport::Abandoned { message, .. } => message.clone(),
         }
@@ -65,7 +87,9 @@ impl Report for JournalReport {
 
     fn json(&self) -> Value {
         match self {
-            JournalReport::All { runs, .. } => json!({ "runs": runs.iter().map(output::run).collect::<Vec<Value>>() }),
+            JournalReport::All { runs, unreadable, .. } => {
+                json!({ "runs": runs.iter().map(output::run).collect::<Vec<Value>>(), "otherClusterError": unreadable })
+            }
             JournalReport::One(run) => output::run(run),
             JournalReport::Abandoned { run, message } => {
                 json!({ "run": run.as_ref().map(output::run), "said": message })
@@ -97,6 +121,13 @@ enum Refusal {
     MarkStays { run: String },
     #[error("the journal of link {link} has no run {run}. `etcd-sync journal` lists all runs")]
     NoSuchRun { link: String, run: String },
+    #[error("this cluster's journal has no run {run}, and the other cluster cannot be read: {error}")]
+    NotInReadableJournal { run: String, error: String },
+    #[error(
+        "every run is finished, so there is nothing to abandon. The primary cannot be read, so it may keep a demotion \
+         mark. Run this command again when it answers: {error}"
+    )]
+    MarkUnknown { error: String },
 }
 
 /// Returns the abandoned run and a message for the operator. Refuses if there is nothing to abandon.
@@ -152,7 +183,8 @@ async fn abandon_open_run(pair: &Pair, options: &JournalArgs) -> Result<(Option<
              Keep its API servers stopped until `etcd-sync rejoin` makes it the standby."
         ));
     } else {
-        append("Nothing was promoted. Start the primary's API servers, if they were stopped.");
+        let writers = if run.without_kubernetes { "clients" } else { "API servers" };
+        append(&format!("Nothing was promoted. Start the primary's {writers}, if they were stopped."));
         if let Some(note) = rewind_note {
             append(note);
         }
@@ -166,8 +198,10 @@ async fn abandon_open_run(pair: &Pair, options: &JournalArgs) -> Result<(Option<
 
 /// Clears the demotion mark of a run that was abandoned while the primary was down.
 async fn clear_stale_mark(pair: &Pair) -> Result<(Option<Run>, String)> {
-    let Ok(Ok(Some(token))) = timeout(PRIMARY_TIMEOUT, demoted_by(pair)).await else {
-        return refuse(Refusal::AllFinished);
+    let token = match from_primary(demoted_by(pair)).await {
+        Ok(Some(token)) => token,
+        Ok(None) => return refuse(Refusal::AllFinished),
+        Err(error) => return refuse(Refusal::MarkUnknown { error: format!("{error:#}") }),
     };
     let record = Record::read(&pair.standby, &pair.keys).await?;
     let runs = Journal::all(&pair.standby, &pair.keys).await?;

@@ -3,7 +3,7 @@
 pub mod flags;
 
 use anyhow::{Context, Result};
-use common_etcd::Etcd;
+use common_etcd::{Etcd, WriteError};
 use common_runtime::clock::now_ms;
 use etcd_sync_compat::roles::link_role_key;
 use etcd_sync_config::Config;
@@ -22,6 +22,9 @@ use crate::output::{Ending, Outcome, Report, refuse, show};
 
 /// Entries read at once.
 const ENTRIES_AT_ONCE: i64 = 120;
+
+/// The number of failed batches after which the removal stops.
+const FAILURES_MAX: usize = 5;
 
 /// Shows the record, and removes it after a confirmation. Exits with code 1 if refused or not confirmed.
 pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
@@ -68,9 +71,8 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
     }
     migrate(&standby).await?;
     let txn = remove(&keys, scope.as_ref(), record.checkpoint.as_ref(), plan.ends_role());
-    let removed =
-        standby.txn(txn).await.context("cannot tell whether the record was removed; run the command again")?;
-    if !removed.succeeded {
+    let is_removed = commit(&standby, &keys, txn).await;
+    if !is_removed.context("cannot tell whether the record was removed; run the command again")? {
         return refuse(Refusal::Changed { link: plan.link });
     }
     clear(&standby, range, &marker).await.context("part of the record was not removed; run the command again")?;
@@ -92,8 +94,20 @@ impl Report for UnlinkReport {
     }
 }
 
+/// Commits the removal, and returns whether it succeeded. Reads the result if the reply is lost.
+async fn commit(standby: &Etcd, keys: &StateKeys, txn: Txn) -> Result<bool> {
+    let error = match standby.txn(txn).await {
+        Ok(reply) => return Ok(reply.succeeded),
+        Err(error @ WriteError::NotApplied(_)) => return Err(error.into()),
+        Err(error @ WriteError::Unknown(_)) => error,
+    };
+    let ((scope, _), (checkpoint, _)) = tokio::try_join!(standby.get(&keys.scope), standby.get(&keys.checkpoint))?;
+    if scope.is_none() && checkpoint.is_none() { Ok(true) } else { Err(error.into()) }
+}
+
 /// Deletes all keys in `range` except `kept`, in batches.
 async fn clear(standby: &Etcd, range: KeyRange, kept: &[u8]) -> Result<()> {
+    let mut failures = 0;
     loop {
         let request = ReadRange { range: range.clone(), limit: ENTRIES_AT_ONCE, keys_only: true, revision: 0 };
         let mut page = standby.read(request).await?;
@@ -103,6 +117,11 @@ async fn clear(standby: &Etcd, range: KeyRange, kept: &[u8]) -> Result<()> {
         }
         let delete = |kv: &KeyValue| Op::Delete { key: kv.key.clone() };
         let txn = |some: &[KeyValue]| Txn { success: some.iter().map(delete).collect(), ..Txn::default() };
-        standby.txn_batch(&mut &page.kvs[..], txn).await.1?;
+        match standby.txn_batch(&mut &page.kvs[..], txn).await.1 {
+            Ok(_) => {}
+            // The next read shows which keys are left.
+            Err(WriteError::Unknown(error)) if error.is_transient() && failures < FAILURES_MAX => failures += 1,
+            Err(error) => return Err(error.into()),
+        }
     }
 }

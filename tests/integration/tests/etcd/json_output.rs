@@ -174,9 +174,17 @@ async fn every_command_prints_one_document_before_and_after_a_failover() -> Resu
     ensure!(parse(&undo)?.1["refused"].is_string(), "{undo:?}");
     let failover = link.run("failover", &["--accept-unchecked", "--yes", "-o", "json"]).await?;
     ensure!(failover.is_complete() && parse(&failover)?.1["run"]["state"] == "completed", "{failover:?}");
+
+    // A cluster that cannot be read is not reported as empty.
+    let restore = link.run("restore", &["--saved", "-o", "json"]).await?;
+    ensure!(parse(&restore)?.1["error"].is_string(), "{restore:?}");
+    let journal = link.run("journal", &["--follow-roles", "-o", "json"]).await?;
+    ensure!(parse(&journal)?.1["otherClusterError"].is_string(), "{journal:?}");
+    let activate = link.run("activate", &["-o", "json"]).await?;
+    ensure!(parse(&activate)?.1["activated"] == 0, "{activate:?}");
     link.primary.restart_all().await?;
 
     commands.dry_run(&flags).await?.assert(&["rejoin", "undo"], 0, "plan")?;
     // Without --yes, nothing is confirmed.
-    commands.run(&flags).await?.assert(&["undo", "rejoin", "failover", "repair", "unlink"], 1, "refused")
+    commands.run(&flags).await?.assert(&["undo", "rejoin", "failover", "repair", "unlink", "activate"], 1, "refused")
 }
