@@ -49,13 +49,14 @@ async fn failover(fixture: &Fixture) -> Result<()> {
     ensure!(output.code == Some(3), "{output:?}");
     let printed = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
-        "before Elasticsearch run `echo …`",
         "failed (exit status: 7); see its output above. Run it again when Elasticsearch is ready; 3 pods restarted \
          and ready",
         "NOW: `echo …`",
     ] {
         ensure!(printed.contains(part), "no {part:?} in {}", output.stdout);
     }
+    let journal = sites.command("journal", a, b, &["-o", "json"]).await?;
+    ensure!(journal.stdout.contains("before Elasticsearch run `echo …`"), "the plan lacks the command: {journal:?}");
     ensure!(!printed.contains("ensure-asm-template.sh"), "{}", output.stdout);
     ensure!(await_ready(b.plane.api(), ES, 2).await?.is_disjoint(&before), "{}", output.stdout);
     ensure!(std::fs::read_to_string(&asked)?.lines().count() == 1, "the command was run twice");
