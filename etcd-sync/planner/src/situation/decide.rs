@@ -112,7 +112,7 @@ impl View<'_> {
             (ClusterRole::Reclaimed, _, None) => {
                 only(Situation::Promoted(self.side), [Task::Recover.on(Side::Primary)])
             }
-            (ClusterRole::Reclaimed, _, Some(_)) => {
+            (ClusterRole::Reclaimed, _, Some(peer)) if peer.role != ClusterRole::Reclaimed => {
                 only(Situation::OldPrimaryReplaced(self.side), [Task::SwapEndpoints.on(Side::Primary)])
             }
             (_, _, None) => only(Situation::PrimaryDown(Side::Primary), [Task::Recover.on(Side::Primary)]),
