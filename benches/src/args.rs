@@ -60,6 +60,7 @@ pub enum Part {
     FirstSync,
     Check,
     Switch,
+    History,
     Load,
     Links,
     RangeStream,

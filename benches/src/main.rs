@@ -11,6 +11,7 @@ mod fenced;
 mod first_sync;
 mod fixtures;
 mod fleet;
+mod history;
 mod load;
 mod objects;
 mod peers;
@@ -93,6 +94,7 @@ async fn measure_part(part: Part, args: &Args, fixtures: &mut Fixtures) -> Resul
         Part::FirstSync => first_sync::sizes(args, fixtures).await,
         Part::Check => check::measure(args, fixtures).await,
         Part::Switch => switch::measure(args, fixtures).await,
+        Part::History => history::measure(args).await,
         Part::Peers => first_sync::beside_make_mirror(args).await,
         Part::Load => load::measure(args, fixtures.real_objects(args).await?).await,
         Part::Links => distance::measure(args, fixtures.real_objects(args).await?).await,

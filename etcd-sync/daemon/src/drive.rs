@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::election::Leadership;
-use common_etcd::{Error, Identity, RangeStreams, Watch, WatchError, WatchMessage, WriteError};
+use common_etcd::{Error, Identity, Watch, WatchError, WatchMessage, WriteError};
 use common_kms::values;
 use common_runtime::Shutdown;
 use common_runtime::clock::now_ms;
@@ -15,9 +15,10 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Page, TxnReply};
 use etcd_sync_core::link::history::RaftReading;
 use etcd_sync_core::link::paused::Paused;
-use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Phase, PrimaryContact};
 use etcd_sync_core::scope::content::crd_name;
+use etcd_sync_facts::damage::is_record_outdated;
 use etcd_sync_session::{CarryOver, Effect, Ended, Input, ReadFailure, RequestId, Session};
 use etcd_sync_store::link::headroom;
 use etcd_sync_store::link::pair::Pair;
@@ -28,15 +29,15 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tracing::{Instrument, debug, info_span, warn};
 
 use super::condition::ConditionKey;
-use super::contact::ContactRecorder;
 use super::health::Health;
 use super::notes::NoteLimit;
 use super::probes::{check_primary_role, check_version_skew, prepare, treats_kubernetes_as_plain_keys};
 use super::quota::QuotaGuard;
-use super::retry::{CommitRetries, SentRead, open, read};
+use super::repair::InheritedWatch;
+use super::retry::{SentRead, open, read};
 use super::time::clocks;
 use super::undo_log::Feed;
-use super::watch::{next, on_message};
+use super::watch::{Watches, next, on_message};
 
 const TICK: Duration = Duration::from_millis(100);
 const HEAD_INTERVAL: Duration = Duration::from_secs(1);
@@ -95,6 +96,8 @@ enum Completion {
         identity: Result<Identity, Error>,
     },
     Headroom(Option<Revision>),
+    /// Whether the checkpoint's `seen` is outdated.
+    SeenOutdated(Result<bool, Error>),
     Raft(Side, Result<Option<RaftReading>, Error>),
     /// The result of a periodic check, which may end the session.
     Probe(Option<Outcome>),
@@ -102,38 +105,22 @@ enum Completion {
     ContactWritten,
 }
 
-#[derive(Default)]
-struct Watches {
-    open: Sides<Option<Watch>>,
-    /// Incremented for each new watch, so that results of earlier watches are dropped.
-    generation: u64,
-    current_generation: Sides<u64>,
-    /// The generation of the watch that has a message in [`prepare`]. That watch is not read until the message is done.
-    preparing: Sides<Option<u64>>,
-    /// The highest revision seen on each side.
-    highest_revision: Sides<Revision>,
-    /// Whether a Raft status read is in flight. Only one may be, because reordered responses would look like a restored
-    /// cluster.
-    is_reading_raft: Sides<bool>,
-    contact: ContactRecorder,
-    commits: CommitRetries,
-    range_streams: RangeStreams,
-    /// Joins the messages of the standby's watch for the undo log.
-    assembler: Option<Assembler>,
-}
-
 impl Driver<'_> {
     /// Runs the session to its end. Transactions in flight are then abandoned; the next session reads from the
     /// checkpoint whether they were applied.
-    pub async fn run(&self, mut session: Session, stop: &mut Shutdown) -> (Outcome, Phase, CarryOver) {
-        let outcome = self.run_event_loop(&mut session, stop).await;
+    pub async fn run(
+        &self,
+        mut session: Session,
+        stop: &mut Shutdown,
+    ) -> (Outcome, Phase, CarryOver, Option<InheritedWatch>) {
+        let mut watches = Watches::default();
+        let outcome = self.run_event_loop(&mut session, &mut watches, stop).await;
         self.health.update_session(&session);
-        (outcome, session.checkpoint().phase, session.carried())
+        (outcome, session.checkpoint().phase, session.carried(), watches.into_inherited(&session))
     }
 
-    async fn run_event_loop(&self, session: &mut Session, stop: &mut Shutdown) -> Outcome {
+    async fn run_event_loop(&self, session: &mut Session, watches: &mut Watches, stop: &mut Shutdown) -> Outcome {
         let mut tasks = JoinSet::new();
-        let mut watches = Watches::default();
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut has_started = false;
@@ -152,7 +139,7 @@ impl Driver<'_> {
                 {
                     return Outcome::Paused(label, reason);
                 }
-                self.perform(effect, session.checkpoint().phase, &mut tasks, &mut watches);
+                self.perform(effect, session.checkpoint().phase, &mut tasks, watches);
             }
             self.health.update_session(session);
             // Clear the pause only now, because the session's initial checks may pause again.
@@ -165,18 +152,22 @@ impl Driver<'_> {
                 () = stop.requested() => return Outcome::Stopped,
                 () = self.leadership.lost() => return Outcome::LeadershipLost,
                 Some(completion) = tasks.join_next() => {
-                    self.on_completion(common_runtime::task::output(completion).await, session, &mut tasks, &mut watches)
+                    self.on_completion(common_runtime::task::output(completion).await, session, &mut tasks, watches)
                 },
                 message = next(&mut watches.open.primary), if session.wants_events(Side::Primary) && watches.preparing.primary.is_none() =>
-                    self.on_watch_message(Side::Primary, message, session, &mut tasks, &mut watches),
+                    self.on_watch_message(Side::Primary, message, session, &mut tasks, watches),
                 message = next(&mut watches.open.standby), if session.wants_events(Side::Standby) && watches.preparing.standby.is_none() =>
-                    self.on_watch_message(Side::Standby, message, session, &mut tasks, &mut watches),
+                    self.on_watch_message(Side::Standby, message, session, &mut tasks, watches),
                 _ = tick.tick() => {
                     let now = Instant::now();
                     if now >= head_due {
                         head_due = now + HEAD_INTERVAL;
                         let primary = self.pair.primary.clone();
                         tasks.spawn(async move { Completion::Head { at_ms: now_ms(), identity: primary.identity().await } });
+                        if let Some(watched) = session.watched_revision() {
+                            let (Pair { standby, keys, .. }, seen) = (self.pair.clone(), session.checkpoint().seen);
+                            tasks.spawn(async move { Completion::SeenOutdated(is_record_outdated(&standby, &keys, seen, watched).await) });
+                        }
                     }
                     if now >= headroom_due {
                         headroom_due = now + HEADROOM_INTERVAL;
@@ -296,6 +287,9 @@ impl Driver<'_> {
         {
             feed.on_session_message(assembler, message);
         }
+        if let (Side::Standby, Ok(WatchMessage::Events { complete, .. })) = (side, &message) {
+            watches.is_within_revision = !complete;
+        }
         let is_definition = |kv: &KeyValue| side == Side::Primary && crd_name(&self.skew.scope, &kv.key).is_some();
         let changed: Vec<KeyValue> = match &message {
             Ok(WatchMessage::Events { events, .. })
@@ -410,6 +404,12 @@ impl Driver<'_> {
                 self.health.update_headroom(compacted);
                 return Ok(());
             }
+            Completion::SeenOutdated(Ok(true)) => {
+                session.request_checkpoint();
+                Input::Tick
+            }
+            // A failed check is repeated in a second.
+            Completion::SeenOutdated(_) => return Ok(()),
             Completion::Raft(side, read) => {
                 *watches.is_reading_raft.get_mut(side) = false;
                 let read = read.inspect_err(|error| debug!(%side, %error, "cannot read the raft status"));

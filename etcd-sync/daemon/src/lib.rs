@@ -75,7 +75,6 @@ use self::health::Role;
 use self::notes::NoteLimit;
 use self::pause::ResumeTriggers;
 use self::quota::QuotaGuard;
-use self::repair::Repair;
 use self::time::clocks;
 use crate::flags::{LeaseConfig, RunConfig};
 
@@ -324,7 +323,6 @@ impl Daemon {
         tokio::spawn(role::log_other_links(self.standby.clone(), self.keys.clone()));
         self.carry_over = CarryOver::first();
         self.consumed_flags = ConsumedFlags::default();
-        // The repair task stops when a session begins or the leadership ends.
         let mut repair = JoinSet::new();
         let _undo_log = self.start_undo_log(&fence);
         loop {
@@ -411,9 +409,7 @@ impl Daemon {
             };
             while repair.try_join_next().is_some() {}
             if repair.is_empty() && wait > RETRY_FIRST {
-                let (standby, keys, scope) = (self.standby.clone(), self.keys.clone(), Arc::clone(&self.scope));
-                let (primary, encryption) = (self.primary.clone(), self.encryption.clone());
-                repair.spawn(Repair { primary, standby, keys, scope, encryption }.run());
+                self.spawn_repair(&mut repair, None, Duration::ZERO);
             }
             tokio::select! {
                 () = self.stop.requested() => return TermEnd::Stopped,

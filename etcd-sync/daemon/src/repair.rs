@@ -2,6 +2,7 @@
 //! must be removed before the standby's controllers act on it. While the primary is silent, an edit is reverted only if
 //! it can be saved.
 
+mod position;
 mod write;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -10,12 +11,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
-use common_etcd::{Etcd, WatchError, WatchMessage};
+use common_etcd::{Etcd, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
 use common_runtime::retry;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
-use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
@@ -27,6 +26,7 @@ use etcd_sync_store::link::record::{Record, damaged_keys};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
+use self::position::PositionRecorder;
 pub use self::write::repair_keys;
 
 /// Delay before a deletion is repaired, so that the garbage collector finishes its queued deletions first. Doubles with
@@ -53,9 +53,12 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// Retry delay for an edit that could not be saved.
 const UNSAVED_PAUSE: Duration = Duration::from_secs(5);
 
-/// How often to record the revision up to which the standby is repaired. The record must stay ahead of kube-apiserver's
-/// compaction, which runs every five minutes.
-const RECORD_INTERVAL: Duration = Duration::from_secs(60);
+/// The standby's watch of a session that has ended. Unlike a new watch, it continues across a compaction.
+pub(super) struct InheritedWatch {
+    pub(super) watch: Watch,
+    /// The session has read the watch up to this revision, and has recorded the damage in it.
+    pub(super) examined: Revision,
+}
 
 pub(super) struct Repair {
     pub(super) primary: Etcd,
@@ -87,8 +90,7 @@ struct RepairState<'a> {
     repair_counts: HashMap<Bytes, u32>,
     /// No part of the history is missing.
     is_complete: bool,
-    /// The time at which the repaired revision was last recorded.
-    revision_recorded_at: Option<Instant>,
+    position: PositionRecorder,
     /// Keys that the ledger lists as unrepaired.
     reported: HashSet<Bytes>,
     store: SavedStore,
@@ -101,19 +103,24 @@ struct RepairState<'a> {
 
 impl Repair {
     /// Repairs continuously. Returns only if the cluster is not a standby, or has no completed copy.
-    pub(super) async fn run(self) {
-        while let Err(error) = self.follow().await {
+    pub(super) async fn run(self, mut inherited: Option<InheritedWatch>) {
+        while let Err(error) = self.follow(&mut inherited).await {
             warn!(error = format!("{error:#}"), "cannot repair changes made on the standby; retrying");
             sleep(retry::jitter(RETRY_DELAY)).await;
         }
     }
 
-    async fn follow(&self) -> Result<()> {
+    async fn follow(&self, inherited: &mut Option<InheritedWatch>) -> Result<()> {
         let Some(cluster) = self.recorded_primary_id().await? else { return Ok(()) };
         let Self { primary, standby, keys, scope, encryption } = self;
         let history = History { standby, keys, scope, encryption };
         let known = damaged_keys(standby, keys).await?;
-        let ScannedHistory { tracker: trail, head, is_complete, .. } = history.scan_to_head().await?;
+        let ScannedHistory { tracker: trail, head, is_complete, .. } = match inherited.as_ref().map(|one| one.examined)
+        {
+            Some(examined) => history.resume_after(examined).await?,
+            None => history.scan_to_head().await?,
+        };
+        let position = PositionRecorder::new(trail.baseline().classified_until);
         info!("replication is not running; repairing changes made on the standby from its own history");
         let mut state = RepairState {
             history,
@@ -127,10 +134,10 @@ impl Repair {
             probe_failed_at: None,
             repair_counts: known.into_iter().map(|(key, damage)| (key, damage.times)).collect(),
             is_complete,
-            revision_recorded_at: None,
+            position,
         };
         loop {
-            let error = match self.watch(&mut state).await {
+            let error = match self.watch(&mut state, inherited.take()).await {
                 Ok(()) => return Ok(()),
                 Err(error) => error,
             };
@@ -143,11 +150,14 @@ impl Repair {
     }
 
     /// Watches and repairs until the watch fails or the cluster is no longer a standby.
-    async fn watch(&self, state: &mut RepairState<'_>) -> Result<()> {
-        let mut watch = state.history.watch(state.next_revision).await?;
+    async fn watch(&self, state: &mut RepairState<'_>, inherited: Option<InheritedWatch>) -> Result<()> {
+        let mut watch = match inherited {
+            Some(inherited) => inherited.watch,
+            None => state.history.watch(state.next_revision).await?,
+        };
         loop {
             state.schedule_repairs().await?;
-            state.record_repaired_revision().await;
+            state.record_position().await;
             let due = state.pending.values().map(|item| item.due).min();
             let message = tokio::select! {
                 message = watch.next() => message?,
@@ -300,23 +310,18 @@ impl RepairState<'_> {
         }
     }
 
-    /// Periodically records the revision up to which the standby is repaired, so that later scans can start there.
-    async fn record_repaired_revision(&mut self) {
-        let is_lost = self.pending.values().any(|item| item.kind != DamageKind::Edited);
-        // Do not advance past unverified keys, because a later scan can find them only in the history.
-        let has_unresolved_keys = is_lost || !self.tracker.unverified().is_empty();
-        if !self.is_complete
-            || has_unresolved_keys
-            || self.revision_recorded_at.is_some_and(|at| at.elapsed() < RECORD_INTERVAL)
-        {
+    /// Records the revision before the first damage that a later scan can find only in the history.
+    async fn record_position(&mut self) {
+        // Do not advance past unverified keys, because they too are only in the history.
+        if !self.is_complete || self.tracker.has_gap() || !self.tracker.unverified().is_empty() {
             return;
         }
-        self.revision_recorded_at = Some(Instant::now());
-        let History { standby, keys, .. } = &self.history;
-        let value = (self.next_revision - 1).to_string().into();
-        let success = vec![Op::Put { key: keys.repaired.clone(), value, lease: 0 }];
-        if let Err(failure) = standby.txn(Txn { compares: vec![is_standby(keys)], success, failure: vec![] }).await {
-            debug!(error = %failure, "cannot record the revision up to which the standby is repaired");
+        let is_recorded = |key: &Bytes, kind| kind == DamageKind::Edited && self.reported.contains(key);
+        let unrecorded = self.pending.iter().filter(|(key, item)| !is_recorded(key, item.kind));
+        let changes = unrecorded.filter_map(|(key, _)| self.tracker.first_change(key));
+        let examined = changes.fold(self.next_revision, Revision::min) - 1;
+        if let Err(error) = self.position.record_if_due(&self.history, examined).await {
+            debug!(%error, "cannot record the revision up to which the standby is repaired");
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Prepares and runs one session of a leader.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use common_etcd::Error;
 use common_etcd::election::Leadership;
@@ -18,15 +19,17 @@ use etcd_sync_store::link::skew::SkewReader;
 use etcd_sync_undo_log::LogKeys;
 use futures_util::future::try_join;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 use tracing::info;
 
 use super::condition::ConditionKey;
 use super::drive::{Driver, Outcome};
 use super::probes::treats_kubernetes_as_plain_keys;
 use super::read_back::Reader;
+use super::repair::{InheritedWatch, Repair};
 use super::time::clocks;
 use super::upgrade::upgrade_record;
-use super::{Daemon, direction, role};
+use super::{Daemon, RETRY_FIRST, direction, role};
 
 impl Daemon {
     /// Runs a session. Returns its outcome and the phase that it reached.
@@ -70,9 +73,24 @@ impl Daemon {
         // The read-back task stops with the session.
         let mut tasks = JoinSet::new();
         tasks.spawn(reader.run(session.checkpoint().phase != Phase::Streaming));
-        let (outcome, phase, carried) = driver.run(session, &mut self.stop).await;
+        let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;
         self.carry_over = carried;
+        if inherited.is_some() {
+            // Do not wait for the next session to fail, because that takes long if the primary is silent.
+            self.spawn_repair(repair, inherited, 2 * RETRY_FIRST);
+        }
         (outcome, Some(phase))
+    }
+
+    /// Starts the repair task after `delay`. It stops when a session begins or the leadership ends.
+    pub(super) fn spawn_repair(&self, tasks: &mut JoinSet<()>, inherited: Option<InheritedWatch>, delay: Duration) {
+        let Pair { primary, standby, keys } = self.pair();
+        let repair =
+            Repair { primary, standby, keys, scope: Arc::clone(&self.scope), encryption: self.encryption.clone() };
+        tasks.spawn(async move {
+            sleep(delay).await;
+            repair.run(inherited).await;
+        });
     }
 
     /// Reads both clusters, and starts a session if their state allows it.

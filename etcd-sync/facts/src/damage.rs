@@ -1,5 +1,8 @@
 //! Finds the synchronized keys that other clients have changed, from the standby's own history.
 
+mod leader;
+mod recorded;
+
 use std::collections::HashSet;
 use std::time::Duration;
 
@@ -20,6 +23,10 @@ use futures_util::FutureExt;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use tokio::time::{Instant, timeout};
 
+pub use self::leader::is_record_outdated;
+use self::leader::{examined_revision, is_compacted};
+use self::recorded::RecordedDamage;
+
 /// Time limit for reading the standby's history.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(60);
 /// A history read that fails after more than this time is not repeated, because it could block the standby's writes
@@ -27,6 +34,8 @@ const HISTORY_TIMEOUT: Duration = Duration::from_secs(60);
 const SLOW_READ: Duration = Duration::from_secs(5);
 /// Only this many recent revisions are scanned, because an uncompacted history is unbounded.
 const REVISIONS_MAX: Revision = 100_000;
+/// The maximum number of revisions that [`Scanner::scan_if_short`] reads.
+const SHORT_REVISIONS_MAX: Revision = 1_000;
 const READS_AT_ONCE: usize = 128;
 
 /// The result of a scan for damaged keys.
@@ -46,11 +55,13 @@ pub async fn damaged(standby: &Etcd, keys: &StateKeys, scope: &Scope, encryption
 pub struct Scanner<'a> {
     history: History<'a>,
     previous: Option<ScannedHistory<'a>>,
+    /// False once no leader has renewed its record, so that later scans do not wait for one.
+    has_leader: bool,
 }
 
 impl<'a> Scanner<'a> {
     pub fn new(history: History<'a>) -> Self {
-        Scanner { history, previous: None }
+        Scanner { history, previous: None, has_leader: true }
     }
 
     /// Whether the last scan saw the repair of a key that the record still lists as damaged.
@@ -68,6 +79,34 @@ impl<'a> Scanner<'a> {
     /// # Errors
     /// The standby cannot be read. After a slow failure, later scans skip that part of the history and are incomplete.
     pub async fn scan(&mut self) -> Result<DamageScan> {
+        self.await_leader().await?;
+        let found = self.scan_after_record().await?;
+        if found.is_complete || !self.has_leader {
+            return Ok(found);
+        }
+        // A compaction may have come after the leader's record was read.
+        self.await_leader().await?;
+        self.scan_after_record().await
+    }
+
+    /// Like [`Self::scan`], but returns `None` instead of reading a long history.
+    pub async fn scan_if_short(&mut self) -> Result<Option<DamageScan>> {
+        self.await_leader().await?;
+        let (baseline, head) = (self.history.read_scan_start().await?, self.history.head().await?);
+        if head - baseline.classified_until <= SHORT_REVISIONS_MAX {
+            return self.scan().await.map(Some);
+        }
+        let is_compacted = is_compacted(self.history.standby, self.history.keys, baseline.classified_until + 1).await;
+        let incomplete = DamageScan { damaged: Vec::new(), is_complete: false };
+        Ok(is_compacted.context("the standby cannot be read")?.then_some(incomplete))
+    }
+
+    async fn await_leader(&mut self) -> Result<()> {
+        self.has_leader = self.has_leader && self.history.await_leader().await?;
+        Ok(())
+    }
+
+    async fn scan_after_record(&mut self) -> Result<DamageScan> {
         let (history, previous) = (&self.history, self.previous.take());
         let (baseline, head) = (history.read_scan_start().await?, history.head().await?);
         let reading = async {
@@ -85,13 +124,14 @@ impl<'a> Scanner<'a> {
             .unwrap_or_else(|_| bail!("the standby's history could not be read within {HISTORY_TIMEOUT:?}"));
         if scanned.is_err() && began.elapsed() > SLOW_READ {
             let tracker = ChangeTracker::new(history.scope, history.keys, baseline);
-            self.previous = Some(ScannedHistory { tracker, head, is_complete: false, base: head });
+            self.previous =
+                Some(ScannedHistory { tracker, head, is_complete: false, lacks_lost_value: false, base: head });
         }
         let scanned = self.previous.insert(scanned?);
-        Ok(DamageScan {
-            damaged: history.find_damaged(&mut scanned.tracker.clone()).await?,
-            is_complete: scanned.is_complete,
-        })
+        let mut tracker = scanned.tracker.clone();
+        let damaged = history.find_damaged(&mut tracker).await?;
+        let is_complete = scanned.is_complete && !scanned.lacks_lost_value && !tracker.has_gap();
+        Ok(DamageScan { damaged, is_complete })
     }
 }
 
@@ -109,9 +149,11 @@ pub struct ScannedHistory<'a> {
     pub tracker: ChangeTracker<'a>,
     /// The last revision that was read.
     pub head: Revision,
-    /// See [`DamageScan::is_complete`].
+    /// False if unexamined history was compacted.
     pub is_complete: bool,
-    /// The revision just before the scanned range.
+    /// See [`RecordedDamage::LostValueCompacted`].
+    lacks_lost_value: bool,
+    /// The oldest revision that the tracker's changes depend on.
     base: Revision,
 }
 
@@ -127,17 +169,27 @@ impl<'a> History<'a> {
         self.scan_up_to(&self.read_scan_start().await?, self.head().await?).await
     }
 
-    /// Whether a scan would be complete now ([`DamageScan::is_complete`]). It does not read the history.
+    /// Starts from a session that has examined the history up to `examined`, and has recorded the damage in it.
+    pub async fn resume_after(&self, examined: Revision) -> Result<ScannedHistory<'a>> {
+        let mut baseline = self.read_scan_start().await?;
+        baseline.classified_until = baseline.classified_until.max(examined);
+        self.scan_up_to(&baseline, examined).await
+    }
+
+    /// Whether a scan would be complete now ([`DamageScan::is_complete`]). It opens no watch.
     pub async fn is_complete(&self) -> Result<bool> {
-        let (TrackerBaseline { ledger_revision: seen, classified_until, .. }, head) =
-            (self.read_scan_start().await?, self.head().await?);
-        if seen == 0 || classified_until >= head {
+        self.await_leader().await?;
+        let (baseline, head) = (self.read_scan_start().await?, self.head().await?);
+        let (is_new, next) = (baseline.ledger_revision == 0, baseline.classified_until + 1);
+        let mut tracker = ChangeTracker::new(self.scope, self.keys, baseline);
+        if self.locate_recorded(&mut tracker).await? == RecordedDamage::LostValueCompacted {
+            return Ok(false);
+        }
+        if is_new || next > head {
             return Ok(true);
         }
-        match self.standby.read(ReadRange::single(self.keys.checkpoint.clone(), true, classified_until + 1)).await {
-            Err(Error::Compacted { .. }) => Ok(false),
-            read => read.map(|_| head - REVISIONS_MAX <= classified_until + 1).context("the standby cannot be read"),
-        }
+        let is_compacted = is_compacted(self.standby, self.keys, next).await.context("the standby cannot be read")?;
+        Ok(!is_compacted && head - REVISIONS_MAX <= next)
     }
 
     /// Extends the scan up to `head`. Fails if a compaction has removed values that the tracker may need.
@@ -154,15 +206,22 @@ impl<'a> History<'a> {
 
     async fn scan_up_to(&self, baseline: &TrackerBaseline, head: Revision) -> Result<ScannedHistory<'a>> {
         let (classified_until, is_new) = (baseline.classified_until, baseline.ledger_revision == 0);
-        // If keys are recorded as damaged, rescan the older history, which contains their changes.
+        let empty = ChangeTracker::new(self.scope, self.keys, baseline.clone());
+        let mut located = empty.clone();
+        let recorded = self.locate_recorded(&mut located).await?;
         let oldest = (head - REVISIONS_MAX).max(1);
-        let mut from = if baseline.damaged.is_empty() { oldest.max(classified_until + 1) } else { oldest };
+        let (initial, mut from) = match recorded {
+            RecordedDamage::NeedsWatch => (empty, oldest),
+            RecordedDamage::Located | RecordedDamage::LostValueCompacted => (located, oldest.max(classified_until + 1)),
+        };
         loop {
-            let mut tracker = ChangeTracker::new(self.scope, self.keys, baseline.clone());
+            let mut tracker = initial.clone();
             match self.track_changes_between(from, head, &mut tracker).await {
                 Ok(()) => {
                     let is_complete = is_new || from <= classified_until + 1;
-                    return Ok(ScannedHistory { tracker, head, is_complete, base: from - 1 });
+                    let lacks_lost_value = recorded == RecordedDamage::LostValueCompacted;
+                    let base = initial.changed().iter().map(|(_, first)| *first).fold(from, Revision::min) - 1;
+                    return Ok(ScannedHistory { tracker, head, is_complete, lacks_lost_value, base });
                 }
                 // Start after the compact revision, so that the value before each change is still readable.
                 Err(WatchError::Compacted { compact_revision, .. }) => from = compact_revision.max(from) + 1,
@@ -173,10 +232,12 @@ impl<'a> History<'a> {
 
     async fn read_scan_start(&self) -> Result<TrackerBaseline> {
         let record = Record::read(self.standby, self.keys).await.context("the standby's record cannot be read")?;
-        let (seen, position) = record.checkpoint()?.map_or((0, 0), |checkpoint| (checkpoint.seen, checkpoint.revision));
+        let checkpoint = record.checkpoint()?;
+        let (seen, position) = checkpoint.as_ref().map_or((0, 0), |checkpoint| (checkpoint.seen, checkpoint.revision));
         let damaged = damaged_keys(self.standby, self.keys).await?.into_keys().collect();
-        let classified_until = seen.max(record.repaired_revision.unwrap_or(0));
-        Ok(TrackerBaseline { ledger_revision: seen, classified_until, damaged, position })
+        let classified_until = checkpoint.map_or(0, |checkpoint| examined_revision(&record, &checkpoint));
+        let last_commit = record.checkpoint.as_ref().map_or(0, |kv| kv.mod_revision);
+        Ok(TrackerBaseline { ledger_revision: seen, classified_until, last_commit, damaged, position })
     }
 
     async fn track_changes_between(
@@ -211,9 +272,18 @@ impl<'a> History<'a> {
         // Boxed, because the compiler cannot otherwise prove that the futures are `Send`.
         let results: Vec<_> =
             changed.iter().map(|(key, revision)| self.classify_key(tracker, key, *revision).boxed()).collect();
-        let results: Vec<Option<Damaged>> = iter(results).buffered(READS_AT_ONCE).try_collect().await?;
-        changed.iter().zip(&results).filter(|(_, one)| one.is_none()).for_each(|((key, _), _)| tracker.forget(key));
-        let mut damaged: Vec<Damaged> = results.into_iter().flatten().collect();
+        let results: Vec<Past<Damaged>> = iter(results).buffered(READS_AT_ONCE).try_collect().await?;
+        let mut damaged = Vec::new();
+        for ((key, _), result) in changed.iter().zip(results) {
+            match result {
+                Past::Read(Some(one)) => damaged.push(one),
+                Past::Read(None) => tracker.forget(key),
+                Past::Compacted => {
+                    tracker.forget(key);
+                    tracker.add_gap();
+                }
+            }
+        }
         // Repeat, because garbage collection cascades to further dependents.
         loop {
             let uids: HashSet<String> = damaged.iter().filter_map(|one| Some(self.header(&one.before)?.uid)).collect();
@@ -253,8 +323,8 @@ impl<'a> History<'a> {
                 return Ok(false);
             }
             for key in Kinds::default().keys_of(self.scope, owner, &one.before.key) {
-                let waiting = get_at_revision(self.standby, self.keys.waiting_entry(&key), 0).await?;
-                if waiting.is_some() || get_at_revision(self.standby, key, 0).await?.is_some_and(|kv| is_owner(&kv)) {
+                let waiting = get_current(self.standby, self.keys.waiting_entry(&key)).await?;
+                if waiting.is_some() || get_current(self.standby, key).await?.is_some_and(|kv| is_owner(&kv)) {
                     return Ok(false);
                 }
             }
@@ -268,24 +338,39 @@ impl<'a> History<'a> {
         tracker: &ChangeTracker<'_>,
         key: &Bytes,
         revision: Revision,
-    ) -> Result<Option<Damaged>> {
-        let (before, local_entry, checkpoint) = tokio::try_join!(
-            get_at_revision(self.standby, key.clone(), revision - 1),
-            get_at_revision(self.standby, self.keys.local_entry(key), revision - 1),
-            get_at_revision(self.standby, self.keys.checkpoint.clone(), revision - 1)
+    ) -> Result<Past<Damaged>> {
+        let past = tokio::try_join!(
+            read_past(self.standby, key.clone(), revision - 1),
+            read_past(self.standby, self.keys.local_entry(key), revision - 1),
+            read_past(self.standby, self.keys.checkpoint.clone(), revision - 1)
         )?;
+        let (Past::Read(before), Past::Read(local_entry), Past::Read(checkpoint)) = past else {
+            let is_local = self.is_local_now(tracker, key, revision).await?;
+            return Ok(if is_local { Past::Read(None) } else { Past::Compacted });
+        };
         // A new or local key is not a synchronized object.
-        let Some(before) = before.filter(|_| local_entry.is_none()) else { return Ok(None) };
+        let Some(before) = before.filter(|_| local_entry.is_none()) else { return Ok(Past::Read(None)) };
         let created = before.create_revision;
         // An entry that is older than the object is about an earlier object of that name.
         let is_for_this_object = |entry: KeyValue| entry.mod_revision >= created;
-        let read_edited_entry = async || get_at_revision(self.standby, self.keys.edited_entry(key), 0).await;
+        let read_edited_entry = async || get_current(self.standby, self.keys.edited_entry(key)).await;
         let may_be_copy = tracker.may_be_copy(created) || read_edited_entry().await?.is_some_and(is_for_this_object);
         let checkpoint = checkpoint.and_then(|kv| Checkpoint::decode(&kv.value).ok());
-        match may_be_copy && !self.is_unlisted_local(&before, checkpoint.as_ref()).await? {
-            true => Ok(self.compare(before).await?.map(|damaged| damaged.with_checkpoint(checkpoint.as_ref()))),
-            false => Ok(None),
+        if !may_be_copy || self.is_unlisted_local(&before, checkpoint.as_ref()).await? {
+            return Ok(Past::Read(None));
         }
+        Ok(Past::Read(self.compare(before).await?.map(|damaged| damaged.with_checkpoint(checkpoint.as_ref()))))
+    }
+
+    /// Whether the current state proves that the change at `revision` created or changed a local key.
+    async fn is_local_now(&self, tracker: &ChangeTracker<'_>, key: &Bytes, revision: Revision) -> Result<bool> {
+        let (current, local_entry, edited_entry) = tokio::try_join!(
+            get_current(self.standby, key.clone()),
+            get_current(self.standby, self.keys.local_entry(key)),
+            get_current(self.standby, self.keys.edited_entry(key))
+        )?;
+        let is_local_object = |kv: KeyValue| kv.create_revision <= revision && !tracker.may_be_copy(kv.create_revision);
+        Ok(edited_entry.is_none() && (local_entry.is_some() || current.is_some_and(is_local_object)))
     }
 
     /// Whether an object is local although the ledger did not list it at the time of `checkpoint`. The leader writes an
@@ -303,14 +388,14 @@ impl<'a> History<'a> {
             (Some(false), Some(false)) if is_streaming => Ok(true),
             // Use the current ledger. Either the history is compacted, or a copy was running, and a copy treats an
             // object that both clusters have as synchronized.
-            _ => Ok(get_at_revision(self.standby, self.keys.local_entry(&object.key), 0).await?.is_some()),
+            _ => Ok(get_current(self.standby, self.keys.local_entry(&object.key)).await?.is_some()),
         }
     }
 
     /// Compares a key's current value with `before`; `None` if it needs no repair.
     pub async fn compare(&self, before: KeyValue) -> Result<Option<Damaged>> {
-        let now = get_at_revision(self.standby, before.key.clone(), 0).await?;
-        if now.is_none() && get_at_revision(self.standby, self.keys.waiting_entry(&before.key), 0).await?.is_some() {
+        let now = get_current(self.standby, before.key.clone()).await?;
+        if now.is_none() && get_current(self.standby, self.keys.waiting_entry(&before.key)).await?.is_some() {
             return Ok(None);
         }
         let values: Vec<KeyValue> = [Some(before.clone()), now.clone()].into_iter().flatten().collect();
@@ -319,10 +404,19 @@ impl<'a> History<'a> {
     }
 }
 
-async fn get_at_revision(standby: &Etcd, key: Bytes, revision: Revision) -> Result<Option<KeyValue>> {
+/// A result that depends on a past revision.
+enum Past<T> {
+    Read(Option<T>),
+    Compacted,
+}
+
+async fn read_past(standby: &Etcd, key: Bytes, revision: Revision) -> Result<Past<KeyValue>> {
     match standby.read(ReadRange::single(key, false, revision)).await {
-        // The revision was compacted after the watch reported it.
-        Err(Error::Compacted { .. }) => Ok(None),
-        page => Ok(page.context("the standby cannot be read")?.kvs.into_iter().next()),
+        Err(Error::Compacted { .. }) => Ok(Past::Compacted),
+        page => Ok(Past::Read(page.context("the standby cannot be read")?.kvs.into_iter().next())),
     }
+}
+
+async fn get_current(standby: &Etcd, key: Bytes) -> Result<Option<KeyValue>> {
+    Ok(standby.get(&key).await.context("the standby cannot be read")?.0)
 }

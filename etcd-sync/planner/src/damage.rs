@@ -37,6 +37,7 @@ pub struct ChangeTracker<'a> {
     /// The keys on record as damaged whose last change was a repair.
     repaired: BTreeSet<Bytes>,
     unverified: BTreeSet<Bytes>,
+    has_gap: bool,
     baseline: TrackerBaseline,
 }
 
@@ -47,6 +48,8 @@ pub struct TrackerBaseline {
     pub ledger_revision: Revision,
     /// The revision up to which other clients' changes were already examined. Those that need repair are in `damaged`.
     pub classified_until: Revision,
+    /// The standby's revision at which the checkpoint was written.
+    pub last_commit: Revision,
     /// Keys on record as damaged.
     pub damaged: HashSet<Bytes>,
     /// The primary's revision in the checkpoint.
@@ -68,12 +71,33 @@ impl<'a> ChangeTracker<'a> {
             written,
             repaired,
             unverified,
+            has_gap: false,
             baseline,
         }
     }
 
     pub fn baseline(&self) -> &TrackerBaseline {
         &self.baseline
+    }
+
+    /// Adds the first unrepaired change of a damaged key. Call it before the first event.
+    pub fn add_earlier_change(&mut self, key: &Bytes, revision: Revision) {
+        self.changed.insert(key.clone());
+        self.touched.insert(key.clone(), revision);
+    }
+
+    /// Notes that a key on record as damaged is repaired. Call it before the first event.
+    pub fn add_earlier_repair(&mut self, key: &Bytes) {
+        self.repaired.insert(key.clone());
+    }
+
+    /// Notes a change that cannot be classified, because the value before it is compacted.
+    pub fn add_gap(&mut self) {
+        self.has_gap = true;
+    }
+
+    pub fn has_gap(&self) -> bool {
+        self.has_gap
     }
 
     /// Applies the next event. Events must arrive in revision order.
@@ -162,6 +186,11 @@ impl<'a> ChangeTracker<'a> {
         self.touched.contains_key(key)
     }
 
+    /// The revision of a key's first unrepaired change.
+    pub fn first_change(&self, key: &Bytes) -> Option<Revision> {
+        self.touched.get(key).copied()
+    }
+
     /// Marks a key's changes as harmless, so that the next change is compared with its current value.
     pub fn forget(&mut self, key: &Bytes) {
         self.touched.remove(key);
@@ -171,7 +200,9 @@ impl<'a> ChangeTracker<'a> {
     /// revision, so the caller must also check the ledger of local keys. If the history of the creation is compacted,
     /// the caller must check the ledger of edited keys.
     pub fn may_be_copy(&self, created: Revision) -> bool {
-        created <= self.baseline.ledger_revision || self.written.contains(&created)
+        let TrackerBaseline { ledger_revision, classified_until, last_commit, .. } = self.baseline;
+        // The last commits are newer than the ledger, and their events may be among those that are not read again.
+        created <= ledger_revision.max(last_commit.min(classified_until)) || self.written.contains(&created)
     }
 }
 
@@ -304,7 +335,12 @@ mod tests {
         let mut tracker = ChangeTracker::new(
             &scope,
             &keys,
-            TrackerBaseline { ledger_revision: 4, classified_until: 4, damaged: [Bytes::from(a)].into(), position: 0 },
+            TrackerBaseline {
+                ledger_revision: 4,
+                classified_until: 4,
+                damaged: [Bytes::from(a)].into(),
+                ..TrackerBaseline::default()
+            },
         );
         for event in [
             delete(a, 3),

@@ -1,5 +1,6 @@
 //! [`Session`] routes each input to the current stage, and performs the stage transitions.
 
+mod examined;
 mod opening;
 mod outcome;
 

@@ -5,6 +5,7 @@ mod changes;
 mod counts;
 mod describe;
 mod incremental;
+mod own;
 mod report;
 mod source;
 
@@ -19,6 +20,7 @@ pub use self::changes::Changes;
 pub use self::counts::ResourceCount;
 pub use self::describe::{DescribedOwner, FindingDetails};
 pub use self::incremental::{ComparedKey, IncrementalComparison, KeyComparison};
+pub use self::own::OwnObjects;
 pub use self::report::{Basis, ComparedAt, Report, UnrepairedChanges};
 pub use self::source::{SourceRole, WithSourceRole};
 

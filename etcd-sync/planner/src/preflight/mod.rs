@@ -10,6 +10,7 @@ use common_text::style::Tone;
 use serde::{Serialize, Serializer};
 
 pub use self::ids::{Check, WarningId};
+pub(crate) use self::text::rows;
 pub use self::text::text;
 
 /// Names the safety checks that are skipped if etcd denies Status requests.

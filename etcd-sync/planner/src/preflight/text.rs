@@ -13,7 +13,7 @@ pub fn text(findings: &[Finding], palette: Palette) -> String {
     rows(findings, palette) + &summary(findings, palette)
 }
 
-fn rows(findings: &[Finding], palette: Palette) -> String {
+pub(crate) fn rows(findings: &[Finding], palette: Palette) -> String {
     let mut text = String::new();
     for finding in findings {
         let level = match finding.level {

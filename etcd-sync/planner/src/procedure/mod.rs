@@ -7,6 +7,7 @@ mod loss;
 mod manual_tasks;
 mod missing;
 mod orphans;
+mod outage;
 mod partition;
 mod plan;
 mod readiness;
@@ -17,6 +18,7 @@ mod run;
 mod step;
 #[cfg(test)]
 mod tests;
+mod verdict;
 
 pub use decide::Confirmation;
 pub use liveness::Liveness;
@@ -24,6 +26,7 @@ pub use loss::Loss;
 pub use manual_tasks::{ManualTask, STOP_API_SERVER, command_text};
 pub use missing::MissingKeys;
 pub use orphans::Orphans;
+pub use outage::Outage;
 pub use partition::WorkloadReachability;
 pub use plan::{Action, PlannedStep, Replanned, RewindTarget, SkipReason};
 pub use readiness::readiness_text;
@@ -32,3 +35,4 @@ pub use report::table;
 pub use restarting::RestartNote;
 pub use run::{AcceptedRisks, Attempt, OutagePeriod, Outcome, Run, State, StepRecord};
 pub use step::{Command, REWIND_STEPS, Step};
+pub use verdict::{HistoryCheck, Verdict, add_failover_findings};

@@ -1,9 +1,10 @@
 //! The preflight result that a failover or a switchover shows before it asks for confirmation.
 
-use common_text::style::{Palette, Tone, width};
+use common_text::style::{Palette, width};
 use common_text::{WIDTH, wrap};
 
 use super::Command;
+use super::verdict::{Verdict, effective_level};
 use crate::preflight::{Check, Finding, Level};
 
 /// The indentation of a finding's text.
@@ -12,25 +13,24 @@ const INDENT: &str = "                     ";
 /// The maximum number of extra bytes to cut, so that a truncated warning ends at a clause boundary.
 const EXTRA_CUT_BYTES_MAX: usize = 16;
 
-/// Renders the overall result, the comparison and all failures. Warnings take one line each in a failover, and include
-/// their remedy in a switchover.
+/// Renders the overall result, followed by the findings.
+pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String], palette: Palette) -> String {
+    let verdict = Verdict::of(findings, accepted).text(palette);
+    let purpose = if command == Command::Failover { " --for failover" } else { "" };
+    wrap(&format!("{verdict} Full report: `etcd-sync preflight{purpose}`"), "", "")
+        + &findings_text(command, findings, accepted, palette)
+}
+
+/// Renders the comparison and all failures. Warnings take one line each in a failover, and include their remedy in a
+/// switchover.
 ///
 /// A failure of a check in `accepted` counts as a warning. Findings that only say that the primary is down are omitted.
-pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String], palette: Palette) -> String {
-    let level = |finding: &Finding| match finding.level {
-        Level::Fail if accepted.iter().any(|name| name == finding.check.name()) => Level::Warn,
-        level => level,
-    };
-    let (mut failed, mut unchecked) = (Vec::new(), false);
+pub(super) fn findings_text(command: Command, findings: &[Finding], accepted: &[String], palette: Palette) -> String {
     let (mut in_full, mut warnings) = (String::new(), String::new());
     for finding in findings.iter().filter(|finding| !finding.is_expected_in_failover) {
-        let (level, name) = (level(finding), finding.check.name());
+        let (level, name) = (effective_level(finding, accepted), finding.check.name());
         let label = if level == Level::Fail { "FAIL" } else { level.name() };
         let head = format!("{}  {name:13}  ", palette.paint(level.tone(), label));
-        if level == Level::Fail && !failed.contains(&name) {
-            failed.push(name);
-        }
-        unchecked |= finding.check == Check::Comparison && level > Level::Pass;
         let is_in_full = command == Command::Switchover && level == Level::Warn;
         if is_in_full || level == Level::Fail || finding.check == Check::Comparison {
             in_full += &wrap(&finding.evidence, &head, INDENT);
@@ -39,13 +39,7 @@ pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String
             warnings += &one_line(&finding.evidence, &head);
         }
     }
-    let verdict = match (failed.is_empty(), unchecked) {
-        (false, _) => format!("{}. FAILED: {}.", palette.paint(Tone::Bad, "NOT READY"), failed.join(", ")),
-        (true, true) => palette.paint(Tone::Warning, "READY, BUT UNCHECKED") + ".",
-        (true, false) => palette.paint(Tone::Good, "READY") + ".",
-    };
-    let purpose = if command == Command::Failover { " --for failover" } else { "" };
-    wrap(&format!("{verdict} Full report: `etcd-sync preflight{purpose}`"), "", "") + &in_full + &warnings
+    in_full + &warnings
 }
 
 /// Truncates a text to fit after `head`: at the end of a clause if one is near, or else at the end of a word.

@@ -27,6 +27,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const HUNG_MEMBER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of both etcd clusters, or the errors from reading it.
+#[derive(Clone)]
 pub struct Etcds {
     pub standby: Result<StandbyFact, String>,
     pub primary: Result<PrimaryFact, String>,
@@ -133,16 +134,17 @@ async fn primary(pair: &Pair, scope: &Scope, purpose: Purpose) -> Result<Primary
         revision: identity.revision,
         role,
         standby_of,
-        watch_denial: if purpose == Purpose::Switchover { watch_denial(pair, scope).await } else { None },
+        watch_denial: if purpose == Purpose::Switchover { watch_denial(pair, scope).await? } else { None },
     })
 }
 
 /// Tries the watch that detects when the writers have stopped. Otherwise, a denial would appear only after the primary
 /// is demoted.
-async fn watch_denial(pair: &Pair, scope: &Scope) -> Option<String> {
-    let ranges = ranges_of_all_links(&pair.standby, &pair.keys, scope).await.ok()?;
+async fn watch_denial(pair: &Pair, scope: &Scope) -> Result<Option<String>, Error> {
+    let ranges = ranges_of_all_links(&pair.standby, &pair.keys, scope).await?;
     match pair.primary.watch_ranges(&ranges, 0).await {
-        Err(WatchError::Client(denied @ Error::PermissionDenied { .. })) => Some(denied.to_string()),
-        _ => None,
+        Err(WatchError::Client(denied @ Error::PermissionDenied { .. })) => Ok(Some(denied.to_string())),
+        Err(WatchError::Client(error)) => Err(error),
+        _ => Ok(None),
     }
 }

@@ -44,6 +44,11 @@ impl<'a> SwitchContext<'a> {
         })
     }
 
+    /// Uses an earlier read, so that a primary that is down does not cost another timeout.
+    pub fn with_etcds(self, etcds: Etcds) -> Self {
+        SwitchContext { etcds: OnceCell::from(etcds), ..self }
+    }
+
     pub async fn etcds(&self) -> &Etcds {
         self.etcds.get_or_init(|| Box::pin(Etcds::read(&self.pair, &self.options.config.scope, self.purpose))).await
     }

@@ -16,6 +16,7 @@ mod headroom;
 mod lag;
 mod machines;
 mod members;
+mod outage;
 mod outside;
 mod paused_kinds;
 mod readiness;
@@ -86,16 +87,22 @@ fn check_facts<'a>(decide: fn(&Facts) -> Vec<Finding>) -> LocalBoxFuture<'a, Dec
 /// The flags, or the files that they name, cannot be used.
 pub async fn before_switch(options: &SwitchOptions<'_>, purpose: Purpose) -> Result<Readiness> {
     let context = SwitchContext::new(options, purpose).await?;
-    let (facts, checks) = tokio::join!(Box::pin(gather_facts(&context)), join_all(checks(&context)));
+    let ((findings, facts), outage) = tokio::join!(run_checks(&context), Box::pin(outage::gather(&context)));
+    let mut readiness = Readiness::new(context, findings, facts);
+    readiness.outage = outage?.map(|fact| outage::decide(&readiness, fact));
+    Ok(readiness)
+}
+
+async fn run_checks(context: &SwitchContext<'_>) -> (Vec<Finding>, Facts) {
+    let (facts, checks) = tokio::join!(Box::pin(gather_facts(context)), join_all(checks(context)));
     // Take the time after all reads have finished, so that ages are measured from that moment.
     let facts = Facts { now_ms: now_ms(), ..facts };
     let mut findings = context.compatibility().await.findings.clone();
     findings.extend(checks.into_iter().flat_map(|decide| decide(&facts)));
-    apply_reviews(&mut findings, &options.config.reviewed);
+    apply_reviews(&mut findings, &context.options.config.reviewed);
     // The sort is stable, so the findings of one check keep their order.
     findings.sort_by_key(|finding| finding.check);
-    let comparison = context.into_comparison().expect("the facts include the comparison");
-    Ok(Readiness { findings, report: comparison.report, base: comparison.base, facts })
+    (findings, facts)
 }
 
 async fn gather_facts(context: &SwitchContext<'_>) -> Facts {
@@ -109,6 +116,9 @@ async fn gather_facts(context: &SwitchContext<'_>) -> Facts {
         Observer::situation(&context.pair, &config.scope)
     );
     let etcds = context.etcds().await;
+    // After a failed read, use the check `prefix`. It assumes Kubernetes data unless it has read that there is none.
+    let has_plain_prefixes = config.scope.plain_prefixes().next().is_some();
+    let is_plain = is_plain.unwrap_or(has_plain_prefixes && !compatibility.kubernetes.standby);
     Facts {
         purpose: context.purpose,
         limits: readiness.limits,

@@ -5,11 +5,12 @@ use std::time::Duration;
 use etcd_sync_compare::check::Report;
 use etcd_sync_planner::preflight::switch::{Compared, Comparison, FilteredFact, LastComparison};
 use etcd_sync_planner::preflight::{Check, Finding, Level, worst};
-use etcd_sync_planner::procedure::Run;
+use etcd_sync_planner::procedure::{HistoryCheck, Outage, Run, add_failover_findings};
 use etcd_sync_store::link::compare::Baseline;
 use etcd_sync_store::link::follow::FollowError;
 use serde_json::{Value, json};
 
+use super::context::SwitchContext;
 use super::facts::Facts;
 
 pub struct Readiness {
@@ -20,9 +21,21 @@ pub struct Readiness {
     /// The baseline for updating the comparison incrementally.
     pub base: Result<Baseline, FollowError>,
     pub facts: Facts,
+    /// Set if `etcd-sync preflight` finds the primary down, and the standby may be promoted.
+    pub outage: Option<Outage>,
 }
 
 impl Readiness {
+    pub(super) fn new(context: SwitchContext<'_>, findings: Vec<Finding>, facts: Facts) -> Readiness {
+        let comparison = context.into_comparison().expect("the facts include the comparison");
+        Readiness { findings, report: comparison.report, base: comparison.base, facts, outage: None }
+    }
+
+    /// The findings, and every other reason why a failover would refuse because keys may be missing.
+    pub fn failover_findings(&self, history: &HistoryCheck) -> Vec<Finding> {
+        add_failover_findings(self.findings.clone(), &self.facts.compared, self.facts.contact_ms(), history)
+    }
+
     /// Stores in a run the results that its final report needs.
     pub fn record_in(&self, run: &mut Run) {
         run.accepted.stale_clients = self.facts.stale_clients();

@@ -9,12 +9,13 @@ use crate::options::{CHECK_TIMEOUT, Purpose};
 use crate::reads::within;
 use crate::sources::prefixes::is_plain_pair;
 
-/// Whether this is a plain etcd pair. False if the standby does not answer.
-pub async fn is_plain(context: &SwitchContext<'_>) -> bool {
+/// Whether this is a plain etcd pair.
+pub async fn is_plain(context: &SwitchContext<'_>) -> Result<bool, String> {
     let (etcds, pair) = (context.etcds().await, &context.pair);
     let scope = &context.options.config.scope;
     let ask = || is_plain_pair(&pair.standby, scope);
-    etcds.standby.is_ok() && within(CHECK_TIMEOUT, retry_broken(ask)).await.unwrap_or(false)
+    etcds.standby.as_ref()?;
+    within(CHECK_TIMEOUT, retry_broken(ask)).await
 }
 
 /// Reports a standby revision that is too low. This fails only a switchover of Kubernetes clusters.

@@ -54,6 +54,8 @@ pub(super) struct Streaming {
     /// The standby's revision at the session's start. Nothing is deleted until the standby's watch reaches it.
     start_revision: Revision,
     is_after_copy: bool,
+    /// The driver has found that the checkpoint's `seen` is outdated.
+    pub(super) is_checkpoint_requested: bool,
     /// Time at which the pipeline was last empty.
     drained_ms: u64,
     /// Time at which the checkpoint's revision last advanced.
@@ -82,6 +84,7 @@ impl Streaming {
             witness_is_last: false,
             start_revision: shared.pipeline.last_commit_revision,
             is_after_copy: false,
+            is_checkpoint_requested: false,
             drained_ms: 0,
             moved_ms: 0,
             backlog: None,
@@ -149,6 +152,11 @@ impl Streaming {
         (standby.ledger.unwritten() < QUEUED_EVENTS_MAX && standby.edited.unwritten() < QUEUED_EVENTS_MAX)
             || !standby.ledger.is_settled(self.tracker.seen())
             || self.name_conflicts.is_clearing()
+    }
+
+    /// The revision up to which the standby's watch has delivered all events.
+    pub(super) fn watched_revision(&self) -> Revision {
+        self.tracker.seen()
     }
 
     /// Whether no batch is deferred.

@@ -136,6 +136,7 @@ impl Streaming {
             && shared.ctx.now.ms - self.moved_ms >= shared.ctx.config.checkpoint_interval_ms;
         // Ignore the synchronizer's own last write, or an idle pair would write forever.
         let standby_moved = (seen > shared.pipeline.last_commit_revision && idle_ms >= SEEN_INTERVAL_MS)
+            || (self.is_checkpoint_requested && seen > shared.standby.checkpoint.seen)
             || (self.is_seen_outdated(&shared.standby) && idle_ms >= shared.ctx.config.checkpoint_interval_ms);
         let unwritten = shared.standby.ledger.unwritten() + shared.standby.edited.unwritten();
         let is_idle = shared.is_idle() && self.is_idle() && unwritten == 0;
@@ -146,6 +147,7 @@ impl Streaming {
                 .feed
                 .adjust_for_filtered_changes(last_event.or(shared.standby.checkpoint.witness.as_ref()).cloned());
             self.moved_ms = shared.ctx.now.ms;
+            self.is_checkpoint_requested = false;
             let checkpoint = Checkpoint { revision, offset: 0, seen, witness, ..shared.standby.checkpoint.clone() };
             shared.committer().commit_checkpoint(checkpoint, Changes::default());
         } else if is_idle && let Some(ops) = shared.history.take_due_ops(&shared.ctx, &shared.standby.checkpoint) {

@@ -97,6 +97,7 @@ impl World {
             TrackerBaseline {
                 ledger_revision: checkpoint.seen,
                 classified_until: checkpoint.seen,
+                last_commit: 0,
                 damaged,
                 position: checkpoint.revision,
             },

@@ -18,8 +18,8 @@ use etcd_sync_planner::preflight::Check;
 use etcd_sync_planner::procedure::account::{Account, Cause};
 use etcd_sync_planner::procedure::liveness::{Alive, Liveness, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{
-    AcceptedRisks, Command, Loss, MissingKeys, MissingKeysRefusal, Refusal, Run, UncheckedReason, WorkloadReachability,
-    decide, readiness_text,
+    AcceptedRisks, Command, HistoryCheck, Loss, MissingKeys, MissingKeysRefusal, Refusal, Run, UncheckedReason,
+    WorkloadReachability, decide, readiness_text,
 };
 use etcd_sync_preflight::{Purpose, Readiness};
 use etcd_sync_undo_log::Moment;
@@ -119,7 +119,7 @@ impl Guards<'_> {
             run.set_account(account);
             return refuse(refusal);
         }
-        let preflight = run_preflight(context, Purpose::Failover).await?;
+        let mut preflight = run_preflight(context, Purpose::Failover).await?;
         preflight.record_in(run);
         let mut accepted = context.procedure.accept.clone();
         if decide::accepts_mismatched(&preflight.facts.compared, flags.accept_mismatched) {
@@ -129,6 +129,7 @@ impl Guards<'_> {
         let mut state = link_state(&context.pair, executor.link, &mut account).await;
         let mut found = self.scan_history(scanner).await;
         found.damaged.retain(|one| !settled.contains(&printable(&one.before.key)));
+        preflight.findings = preflight.failover_findings(&HistoryCheck::of(&found.damaged, found.is_complete));
         add_repairs(&mut state.ledgers, scanner);
         account.add_history(&found.damaged, found.is_complete);
         add_preflight(&mut account, &state, &preflight);

@@ -6,12 +6,17 @@ use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_facts::situation::Observer;
 use etcd_sync_planner::preflight::{Level, text, worst};
-use etcd_sync_planner::situation::{Report as Advice, advise};
+use etcd_sync_planner::procedure::Outage;
+use etcd_sync_planner::procedure::liveness::Alive;
+use etcd_sync_planner::situation::{Report as Advice, Situation, advise};
 use etcd_sync_preflight::{NameServers, Readiness, SwitchOptions, before_switch};
+use etcd_sync_store::link::pair::Pair;
 use serde_json::{Value, json};
 
 use self::flags::PreflightConfig;
 use crate::executor::dns::Dns;
+use crate::executor::procedure::facts::await_final_position;
+use crate::executor::procedure::liveness::probe_primary;
 use crate::output::{Ending, Outcome, Report, palette, refuse};
 
 /// Reports the findings. The exit code is 1 for warnings and 2 for failures.
@@ -26,24 +31,35 @@ pub async fn run(config: Config, options: PreflightConfig) -> Result<Ending> {
         dns: dns.as_ref().map(|dns| dns as &dyn NameServers),
         is_emergency: false,
     };
-    let (advice, readiness) =
-        tokio::try_join!(advice_unless_promoted(&config), before_switch(&context, options.purpose))?;
+    let ((advice, primary), mut readiness) =
+        tokio::try_join!(Box::pin(observe(&config)), before_switch(&context, options.purpose))?;
     let outcome = match worst(&readiness.findings) {
         Level::Pass => Outcome::Success,
         Level::Warn => Outcome::Differences,
         Level::Fail => Outcome::Failed,
     };
-    Ok(Ending::new(PreflightReport { readiness, advice }, Ok(outcome)))
+    let outage = readiness.outage.take().zip(primary);
+    Ok(Ending::new(PreflightReport { readiness, advice, outage }, Ok(outcome)))
 }
 
 struct PreflightReport {
     readiness: Readiness,
     advice: Advice,
+    outage: Option<(Outage, SilentPrimary)>,
+}
+
+/// A primary that cannot be read.
+struct SilentPrimary {
+    /// The evidence that it is still up.
+    alive: Option<Alive>,
 }
 
 impl Report for PreflightReport {
     fn text(&self) -> String {
-        let findings = text(&self.readiness.findings, palette());
+        let findings = match &self.outage {
+            Some((outage, primary)) => outage.text(primary.alive.as_ref(), palette()),
+            None => text(&self.readiness.findings, palette()),
+        };
         match self.advice.situation.is_replicating() {
             true => findings,
             false => format!("{findings}\n{}", self.advice.text()),
@@ -53,8 +69,26 @@ impl Report for PreflightReport {
     fn json(&self) -> Value {
         let mut document = self.readiness.json();
         document["situation"] = json!(self.advice);
+        if let Some((outage, primary)) = &self.outage {
+            document["failover"] = outage.json(primary.alive.as_ref());
+        }
         document
     }
+}
+
+/// Returns the advice. If the primary does not answer, also makes a failover's checks that it is down.
+async fn observe(config: &Config) -> Result<(Advice, Option<SilentPrimary>)> {
+    let advice = advice_unless_promoted(config).await?;
+    if !matches!(advice.situation, Situation::PrimaryDown(_)) {
+        return Ok((advice, None));
+    }
+    let pair = Pair::new(config)?;
+    let primary = match tokio::join!(probe_primary(config, &pair), await_final_position(&pair)) {
+        (liveness, Ok(position)) => Some(SilentPrimary { alive: liveness.evidence(position.receiving) }),
+        // No failover can be predicted. The full report shows what is wrong with the standby.
+        (_, Err(_)) => None,
+    };
+    Ok((advice, primary))
 }
 
 /// Observes the pair. Refuses if the configured standby is the primary, because there is no switch to check then.

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use common_etcd::Error;
 use common_kms::Encryption;
 use etcd_sync_compare::check::{
-    ComparedKey, Difference, KeyComparison, Object, SurplusReason, UnrepairedChanges, ValueDetails, difference,
+    ComparedKey, Difference, KeyComparison, Object, OwnObjects, SurplusReason, UnrepairedChanges, ValueDetails,
+    difference,
 };
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Page, ReadRange};
@@ -43,6 +44,7 @@ pub(super) struct KeyMetadata {
     pub(super) kinds: Kinds,
     pub(super) local: HashSet<Bytes>,
     pub(super) namespaces: Namespaces,
+    own: OwnObjects,
     /// The standby's waiting objects at the compared revision.
     pub(super) waiting: Waiting,
     /// Keys whose values exceed the standby's request size limit.
@@ -64,7 +66,8 @@ impl KeyMetadata {
             Namespaces::read(standby, scope),
             waiting(standby, keys, revisions.standby)
         )?;
-        let mut metadata = KeyMetadata { local, namespaces, waiting, ..KeyMetadata::default() };
+        let own = OwnObjects::new(scope, &local);
+        let mut metadata = KeyMetadata { local, namespaces, own, waiting, ..KeyMetadata::default() };
         metadata.read_edited(pair).await?;
         Ok(metadata)
     }
@@ -212,6 +215,9 @@ impl<'a> KeyClassifier<'a> {
         };
         let keyring = &encryption.keyring;
         if content::is_filtered(scope, &self.metadata.kinds, keyring, kv) {
+            return KeyComparison::OutOfScope;
+        }
+        if primary.is_none() && self.metadata.own.contains(scope, keyring, key, &kv.value) {
             return KeyComparison::OutOfScope;
         }
         // A paused CRD is not a difference, because the report lists it separately.

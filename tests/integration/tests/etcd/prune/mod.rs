@@ -4,6 +4,7 @@ mod changes;
 mod families;
 mod guards;
 mod kill;
+mod own_objects;
 mod running_daemon;
 mod trust;
 

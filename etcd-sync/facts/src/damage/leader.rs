@@ -1,0 +1,88 @@
+//! Relies on the leader's record instead of the standby's history.
+//!
+//! A leader watches the standby all the time, and records the revision up to which it has examined the changes. It
+//! renews that record when it is outdated. A command therefore waits for the record, and reads only the few revisions
+//! after it.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use common_etcd::{Error, Etcd};
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_store::link::record::Record;
+use tokio::time::{Instant, sleep};
+
+use super::History;
+
+/// The number of revisions by which the record may lag.
+const LAG_MAX: Revision = 64;
+
+/// The longest wait for a leader whose record does not advance. A leader checks its record every second.
+const LEADER_WAIT: Duration = Duration::from_secs(8);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Whether the `recorded` revision is compacted, or lags too far behind `current`.
+pub async fn is_record_outdated(
+    standby: &Etcd,
+    keys: &StateKeys,
+    recorded: Revision,
+    current: Revision,
+) -> Result<bool, Error> {
+    if recorded >= current {
+        return Ok(false);
+    }
+    Ok(current - recorded > LAG_MAX || is_compacted(standby, keys, recorded).await?)
+}
+
+/// The revision up to which all damage is repaired or in the ledger.
+pub(super) fn examined_revision(record: &Record, checkpoint: &Checkpoint) -> Revision {
+    let last_commit = record.checkpoint.as_ref().map(|kv| kv.mod_revision);
+    let mut examined = checkpoint.seen.max(record.repaired_revision.unwrap_or(0));
+    // The synchronizer's own revisions contain no changes by other clients.
+    while checkpoint.own.contains(examined + 1) || last_commit == Some(examined + 1) {
+        examined += 1;
+    }
+    examined
+}
+
+pub(super) async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Result<bool, Error> {
+    match standby.read(ReadRange::single(keys.checkpoint.clone(), true, revision.max(1))).await {
+        Ok(_) => Ok(false),
+        Err(Error::Compacted { .. }) => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
+impl History<'_> {
+    /// Waits until the record is up to date. Returns false if no leader renews it.
+    pub(super) async fn await_leader(&self) -> Result<bool> {
+        let read_record = async || Record::read(self.standby, self.keys).await.context("the standby cannot be read");
+        let mut record = read_record().await?;
+        let target = record.revision;
+        let (mut newest, mut advanced_at) = (0, Instant::now());
+        loop {
+            let Some(checkpoint) = record.checkpoint()? else { return Ok(false) };
+            let is_examining = !record.candidates.is_empty()
+                && Role::of_key(record.role.as_ref()) == Role::Standby
+                && checkpoint.phase == Phase::Streaming;
+            if !is_examining {
+                return Ok(false);
+            }
+            let recorded = examined_revision(&record, &checkpoint);
+            let is_outdated = is_record_outdated(self.standby, self.keys, recorded, target).await;
+            if !is_outdated.context("the standby cannot be read")? {
+                return Ok(true);
+            }
+            if recorded > newest {
+                (newest, advanced_at) = (recorded, Instant::now());
+            } else if advanced_at.elapsed() > LEADER_WAIT {
+                return Ok(false);
+            }
+            sleep(POLL_INTERVAL).await;
+            record = read_record().await?;
+        }
+    }
+}
