@@ -1,7 +1,10 @@
 //! Sets and clears the primary's demotion mark.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result};
 use common_etcd::{Error, Etcd, WriteError};
+use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::Txn;
 use etcd_sync_core::link::role::{self, Role};
@@ -13,6 +16,9 @@ use crate::executor::procedure::journal::Journal;
 use crate::flags::procedure::WriterFlags;
 
 const TRIES: usize = 5;
+
+const READ_RETRIES: usize = 2;
+const READ_PAUSE: Duration = Duration::from_millis(200);
 
 /// A mark that an earlier release put on the primary, with the command that removes it.
 #[derive(Debug, thiserror::Error)]
@@ -136,8 +142,13 @@ pub async fn demoted_by(pair: &Pair) -> Result<Option<String>> {
     }
 }
 
+/// Reads the primary's role. Retries a brief failure, because this read also confirms a write that was just made.
 async fn read(pair: &Pair) -> Result<Option<KeyValue>> {
-    Ok(stored_roles(&pair.primary, 0).await.context("the primary's role cannot be read")?.role().cloned())
+    let stored = (|| stored_roles(&pair.primary, 0))
+        .retry(retry::constant(READ_PAUSE).with_max_times(READ_RETRIES))
+        .when(|error| matches!(error, Error::Broken { .. } | Error::LostQuorum { .. }))
+        .await;
+    Ok(stored.context("the primary's role cannot be read")?.role().cloned())
 }
 
 enum WriteResult {
