@@ -46,6 +46,7 @@ mod readiness;
 mod readme;
 mod rejoin;
 mod releases;
+mod request_faults;
 mod restored_primary;
 mod restored_standby;
 mod revisions;
