@@ -32,6 +32,7 @@ mod isolation;
 mod json_output;
 mod kill;
 mod leadership;
+mod life;
 mod links;
 mod members;
 mod monitor;

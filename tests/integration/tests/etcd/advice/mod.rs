@@ -12,6 +12,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::await_ready;
 
+pub use self::operator::shell_words;
 use self::operator::{Operator, advice_heading_for, commands, data};
 
 /// Kills the primary, and fails over as `status` advises.

@@ -191,7 +191,7 @@ pub fn commands(output: &str, premise: &str) -> Result<Vec<String>> {
 }
 
 /// Splits a command as a real shell does.
-fn shell_words(command: &str) -> Result<Vec<String>> {
+pub fn shell_words(command: &str) -> Result<Vec<String>> {
     let output = std::process::Command::new("sh").args(["-c", &format!("printf '%s\\n' {command}")]).output()?;
     ensure!(output.status.success(), "a shell cannot read {command}");
     Ok(String::from_utf8(output.stdout)?.lines().map(str::to_owned).collect())

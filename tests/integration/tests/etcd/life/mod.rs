@@ -1,0 +1,86 @@
+//! A pair's whole life. One pair of real etcds goes through a seeded random sequence of switches, rehearsals, mistakes
+//! and losses, with an operator who follows the advice of `status`. A model of its own checks after every step:
+//!
+//! - The cluster that serves users never loses a write or its role, unless the operator chose that.
+//! - The stated loss covers the real loss, and names no key that was not lost. What cannot be known is called unknown.
+//! - A healthy pair needs no `--accept…` flag, and the advice always ends in a healthy pair.
+
+mod advice;
+mod events;
+mod loss;
+mod model;
+mod operator;
+mod plan;
+mod sites;
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+use etcd_sync_harness::data::Random;
+use etcd_sync_harness::soak;
+
+use self::model::Model;
+use self::operator::{Operator, Setup};
+use self::sites::Sites;
+
+/// The switches of one life in the long form. Four lives make 200.
+const SWITCHES_LONG: usize = 50;
+
+/// A pair, its operator, and the model that says what both clusters must hold.
+struct Life {
+    sites: Sites,
+    operator: Operator,
+    model: Model,
+    /// Chooses the keys that are written.
+    random: Random,
+}
+
+/// Runs one life. `offset` is added to the seed, so that each setup gets another sequence. The offsets give the short
+/// forms the switches that their comments name, so choose them again if you change the plan.
+async fn live(setup: Setup, offset: u64, switches_short: usize) -> Result<()> {
+    let seed = soak::seed()?;
+    let steps = plan::steps(seed.wrapping_add(offset), soak::rounds(switches_short, SWITCHES_LONG));
+    let mut life = Life::begin(setup, seed.wrapping_add(offset)).await?;
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for (index, step) in steps.iter().enumerate() {
+        // The output of a failed test therefore lists the steps so far, each with its commands.
+        println!("{index:4} {step:?}");
+        let result = async {
+            life.take(*step).await?;
+            life.check_clusters().await
+        };
+        let result = Box::pin(result).await;
+        result.with_context(|| {
+            format!("{}\nETCD_SYNC_SEED={seed}, {setup:?}: step {index} failed, {step:?}", life.operator.logs())
+        })?;
+        *counts.entry(step.name()).or_default() += 1;
+    }
+    let switches = steps.iter().filter(|step| step.is_switch()).count();
+    println!("{setup:?}: {switches} switches in {} steps", steps.len());
+    println!("Steps: {counts:?}\nCommands: {:?}", life.operator.counts());
+    Ok(())
+}
+
+/// A rehearsed failover and its undo, and then a real failover.
+#[tokio::test]
+async fn on_a_host() -> Result<()> {
+    live(Setup { follows_roles: false, in_pods: false }, 31_383, 2).await
+}
+
+/// The failover of a neglected pair, and a switchover that is reclaimed.
+#[tokio::test]
+async fn on_a_host_with_follow_roles() -> Result<()> {
+    live(Setup { follows_roles: true, in_pods: false }, 26_722, 2).await
+}
+
+/// A switchover and back, a restore of the saved values, and a failover.
+#[tokio::test]
+async fn in_pods_on_both_clusters() -> Result<()> {
+    live(Setup { follows_roles: false, in_pods: true }, 18_988, 3).await
+}
+
+/// A mistake, a failover, and a rehearsed switchover that is discarded.
+#[tokio::test]
+async fn in_a_pod_with_follow_roles() -> Result<()> {
+    live(Setup { follows_roles: true, in_pods: true }, 87_821, 2).await
+}
