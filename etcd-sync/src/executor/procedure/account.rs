@@ -1,11 +1,12 @@
 //! Gathers the data for the loss report. An unreadable source marks the report as incomplete, and never stops a switch.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::Report;
-use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_core::etcd::kv::{KeyRange, Revision, from_printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_facts::damage::Scanner;
@@ -17,6 +18,7 @@ use etcd_sync_planner::verdict::CheckRecord;
 use etcd_sync_preflight::Readiness;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::reverted::saved_entries;
+use futures_util::TryStreamExt;
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -35,18 +37,25 @@ pub async fn link_state(pair: &Pair, link: &str, account: &mut Account) -> LinkS
         let links = async { Ok(links(&pair.standby).await?) };
         let (record, ledgers, links) = tokio::try_join!(record(pair), read_ledgers(pair), links)?;
         let other_links = links.into_iter().map(|other| other.name).filter(|name| name != link).collect();
-        Ok(LinkState {
+        let checkpoint = record.checkpoint()?;
+        let mut state = LinkState {
             is_paused: record.condition.is_some() || record.approval_request.is_some(),
             approval_request: record.approval_request().ok().flatten(),
             last_check: CheckRecord::decode_if_current(
                 record.verdict.as_ref(),
                 record.role.as_ref(),
-                record.checkpoint()?.as_ref(),
+                checkpoint.as_ref(),
             ),
+            unexamined: 0,
             paused_kinds: record.paused_kinds,
             other_links,
             ledgers,
-        })
+        };
+        if let Some((check, checkpoint)) = state.last_check.as_ref().zip(checkpoint) {
+            let present = present_keys(pair, check).await?;
+            state.remove_resolved(&checkpoint, &present);
+        }
+        Ok(state)
     };
     or_incomplete(Box::pin(read), account).await
 }
@@ -112,6 +121,29 @@ pub async fn add_live_revision(account: &mut Account, pair: &Pair, cluster: &str
     {
         account.add_primary_revision(identity.revision, now_ms());
     }
+}
+
+/// Reads the modification revision of each surplus or mismatched key of `check` that is on the standby, live or waiting.
+async fn present_keys(Pair { standby, keys, .. }: &Pair, check: &CheckRecord) -> Result<HashMap<String, Revision>> {
+    let mut names = Vec::new();
+    let mut requests = Vec::new();
+    for listed in check.surplus.first.iter().chain(&check.mismatched.first) {
+        let key = from_printable(&listed.key).context("the monitor's last result has an invalid key")?;
+        for entry in [keys.waiting_entry(&key), key] {
+            names.push(listed.key.clone());
+            requests.push(ReadRange::single(entry, true, 0));
+        }
+    }
+    let pages: Vec<_> = standby.read_many(requests).try_collect().await?;
+    let mut present = HashMap::new();
+    for (name, page) in names.into_iter().zip(pages) {
+        if let Some(kv) = page.kvs.first() {
+            // If a key is both live and waiting, it counts as changed only if both have changed.
+            let revision = present.entry(name).or_insert(kv.mod_revision);
+            *revision = kv.mod_revision.min(*revision);
+        }
+    }
+    Ok(present)
 }
 
 async fn read_ledgers(Pair { standby, keys, .. }: &Pair) -> Result<Ledgers> {

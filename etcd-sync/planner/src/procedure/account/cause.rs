@@ -30,7 +30,7 @@ pub enum Cause {
     Unapproved,
     /// Other clients' edits on the standby were reverted while the primary was silent. Their values are saved.
     Reverted,
-    /// The standby's values were deleted or overwritten, and are saved.
+    /// Values were saved before they were deleted or overwritten on the standby. Users may have replaced them on purpose.
     Saved,
     /// Only the standby has these keys, and the primary may have deleted them.
     UnknownOrigin,
@@ -110,7 +110,6 @@ impl Cause {
             | Cause::PausedKinds
             | Cause::Unapproved
             | Cause::Reverted
-            | Cause::Saved
             | Cause::UnknownOrigin
             | Cause::Leftover
             | Cause::Filtered { reviewed: false, .. }
@@ -122,6 +121,7 @@ impl Cause {
             | Cause::OutsideNotCounted => Effect::Excluded,
             Cause::SiblingLink { reviewed: false, .. }
             | Cause::EarlierValueUnknown
+            | Cause::Saved
             | Cause::LivePrimary
             | Cause::Paused
             | Cause::NotCompared

@@ -135,3 +135,42 @@ fn data_loss_is_reported_for_journals_of_older_and_newer_releases() {
     let newer = Run::decode(newer.to_string().as_bytes()).unwrap();
     assert!(!newer.nothing_lost() && !newer.account().is_complete());
 }
+
+#[test]
+fn stored_differences_count_only_until_replication_resolves_them() {
+    let keys =
+        |count: u64, names: [&str; 3]| json!({ "count": count, "first": names.map(|key| json!({ "key": key })) });
+    let causes = |basis: &str, compared_revision: i64| {
+        let check = json!({
+            "format": 1, "primary": "a", "endedMs": 0, "tookMs": 0, "basis": basis, "synchronizer": false,
+            "primaryRevision": compared_revision, "primaryHead": 0, "standbyRevision": 10, "keys": 9, "unproved": 0,
+            "undecryptable": 0, "missed": { "count": 0, "first": [] }, "surplus": { "count": 0, "first": [] },
+            "mismatched": keys(5, ["/deleted", "/rewritten", "/unchanged"]),
+        });
+        let mut state = LinkState { last_check: Some(serde_json::from_value(check).unwrap()), ..LinkState::default() };
+        state.remove_resolved(&checkpoint(), &[("/rewritten".to_owned(), 11), ("/unchanged".to_owned(), 10)].into());
+        let mut account = caught_up();
+        account.add_last_comparison(Some(&Comparison::default()), &state);
+        Vec::from_iter(account.entries.into_iter().map(|entry| (entry.cause, entry.count, entry.names.concat())))
+    };
+    let applied = checkpoint().applied();
+    let resolved = [(Cause::Mismatched, 1, "/unchanged".to_owned()), (Cause::Unexamined, 2, String::new())];
+    assert_eq!(causes("head", applied), resolved);
+    let unresolved = [(Cause::Mismatched, 5, "/deleted/rewritten/unchanged".to_owned())];
+    assert_eq!(causes("head", applied + 1), unresolved);
+    assert_eq!(causes("checkpoint", applied), unresolved);
+}
+
+#[test]
+fn value_saved_as_a_precaution_is_unknown_but_a_reverted_edit_is_lost() {
+    let mut ledgers = Ledgers::default();
+    ledgers.saved.insert(Bytes::from_static(b"/key"));
+    let mut account = caught_up();
+    account.add_ledgers(&ledgers);
+    assert!(account.is_empty() && !account.is_complete() && !account.brief().contains("LOSS"), "{account:?}");
+
+    ledgers.reverted.insert(Bytes::from_static(b"/key"));
+    let mut account = caught_up();
+    account.add_ledgers(&ledgers);
+    assert!(!account.is_empty() && account.is_complete(), "{account:?}");
+}

@@ -118,7 +118,9 @@ impl Entry {
                 "{} on the standby reverted while the primary was silent, and saved {saved}",
                 count(self.count, "edit")
             ),
-            Cause::Saved => format!("{values} deleted or overwritten on the standby, and saved {saved}"),
+            Cause::Saved => {
+                format!("{values} deleted or overwritten on the standby, perhaps on purpose, and saved {saved}")
+            }
             Cause::UnknownOrigin => format!("{keys} of unknown origin, which the primary may have deleted, still live"),
             Cause::Leftover => format!("{keys} only on the standby: deleted on the primary, or of unknown origin"),
             Cause::Filtered { reason, .. } => {

@@ -158,3 +158,29 @@ async fn failover_lists_both_reverted_and_unreverted_edits_made_on_standby() -> 
     ensure!(loss_entry(&report, "edited-by-others")?["names"] == json!([left]), "{report:#}");
     Ok(())
 }
+
+#[tokio::test]
+async fn failover_names_no_difference_that_replication_resolved_after_the_last_check() -> Result<()> {
+    let (link, daemon) = start_caught_up_link().await?;
+    let folder = tempfile::tempdir()?;
+    link.await_contact(WAIT_TIMEOUT).await?;
+    kill_leader(&link, &daemon).await?;
+    let keys = config_keys(2);
+    link.primary.put(&keys[0], "second").await?;
+    link.primary.delete(&keys[1]).await?;
+    let monitor = link.monitor(&["--check-interval=1s"])?;
+    await_until("both differences are on record", WAIT_TIMEOUT, || async {
+        let stored = link.standby.get(&link.keys.verdict).await?.context("no result is stored")?;
+        let verdict: Value = serde_json::from_slice(&stored.value)?;
+        let has_both = verdict["mismatched"]["count"] == 1 && verdict["surplus"]["count"] == 1;
+        Ok((!has_both).then(|| format!("{verdict}\n{}", monitor.tail())))
+    })
+    .await?;
+    monitor.kill()?;
+    let _daemon = link.daemon(&[])?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    link.primary.kill_all()?;
+    let report = json(&run(&link, "failover", folder.path(), &["--yes", "-o", "json"]).await?)?;
+    ensure!(report["account"]["entries"] == json!([]), "{report:#}");
+    Ok(())
+}
