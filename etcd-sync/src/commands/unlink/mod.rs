@@ -110,7 +110,14 @@ async fn clear(standby: &Etcd, range: KeyRange, kept: &[u8]) -> Result<()> {
     let mut failures = 0;
     loop {
         let request = ReadRange { range: range.clone(), limit: ENTRIES_AT_ONCE, keys_only: true, revision: 0 };
-        let mut page = standby.read(request).await?;
+        let mut page = match standby.read(request).await {
+            // The last read only confirms the removal, after which a repeated command would find no link.
+            Err(error) if error.is_transient() && failures < FAILURES_MAX => {
+                failures += 1;
+                continue;
+            }
+            page => page?,
+        };
         page.kvs.retain(|kv| kv.key != kept);
         if page.kvs.is_empty() {
             return Ok(());
