@@ -24,7 +24,9 @@ fn has_replaced(cluster: &ClusterRecord, other: &ClusterRecord) -> bool {
     // A standby that began with a first sync replaces nothing. Users may have been switched to it by hand.
     let is_new_standby =
         other.role == Role::Standby && other.checkpoint.is_some() && !other.has_rejoined && !follows(cluster, other);
-    cluster.role == Role::Primary && !is_new_standby
+    // A role alone, as set by hand, does not show that the other cluster has stopped serving.
+    let is_recorded = cluster.promotion.is_some() || other.has_rejoined;
+    cluster.role == Role::Primary && is_recorded && !is_new_standby
 }
 
 /// Whether a switchover to `cluster` can start or continue, whatever the state of the other cluster is.

@@ -156,7 +156,8 @@ fn rejoin_never_targets_the_cluster_that_was_promoted_last() {
     let purpose = Purpose::Rejoin { switched_back: false };
     for clusters in every_pair() {
         let (Some(primary), Some(standby)) = (&clusters.primary, &clusters.standby) else { continue };
-        if primary.id == standby.id || primary.role != Role::Primary || standby.role != Role::Primary {
+        let is_promoted = |cluster: &ClusterRecord| cluster.role == Role::Primary && cluster.promotion.is_some();
+        if primary.id == standby.id || !is_promoted(primary) || !is_promoted(standby) {
             continue;
         }
         for direction in [without_follow_roles(&clusters, purpose).unwrap(), decide(&clusters).for_command(purpose)] {
