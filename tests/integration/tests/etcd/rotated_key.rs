@@ -122,6 +122,11 @@ async fn unknown_encryption_key_pauses_whole_link_with_state_format_2() -> Resul
     })
     .await?;
     daemon.wait_line("Replication is paused.", WAIT_TIMEOUT).await?;
+    await_until("repair has started", WAIT_TIMEOUT, || async {
+        Ok(link.standby.get(&link.keys.repaired).await?.is_none().then(|| "no recorded position".to_owned()))
+    })
+    .await?;
+    daemon.wait_line("repairing changes made on the standby", WAIT_TIMEOUT).await?;
     // Retries log nothing, write nothing and never report readiness.
     let (lines, revision) = (daemon.mark(), link.standby.revision().await?);
     let quiet = async {

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 /// Only requests that contain one of these key fragments are counted. This excludes polling of the link's state,
 /// because the number of polls depends on the machine's load.
 const COUNTED_KEY_FRAGMENTS: &[&[u8]] =
-    &[b"/registry/", b"/folder-", b"/journal/", b"/local/", b"/saved/", b"/waiting/"];
+    &[b"/registry/", b"/folder-", b"/journal/", b"/local/", b"/saved", b"/waiting/"];
 
 /// The sequential round trips of each command.
 type RoundTripCounts = Vec<(&'static str, usize)>;

@@ -365,7 +365,8 @@ impl Life {
         if self.operator.setup.is_installed_twice() {
             self.operator.console = demoted;
         }
-        let step = self.await_advice(&format!("If {} is lost for good", self.sites[lost].endpoint())).await?;
+        let premise = format!("If the cluster that took over from {} is lost for good", self.sites[demoted].endpoint());
+        let step = self.await_advice(&premise).await?;
         let document = self.complete(self.arguments(&step)?, false).await?;
         check_reclaim(&document)?;
         self.model.serving = demoted;
