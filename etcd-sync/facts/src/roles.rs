@@ -71,7 +71,7 @@ impl Observation {
 /// # Errors
 /// An endpoint or a file cannot be used. A cluster that does not answer is no error.
 pub async fn observe(config: &Config, limit: Duration) -> Result<Observation, Error> {
-    Ok(PairReader::new(config)?.read(limit).await)
+    Ok(PairReader::new(config, Logging::Unchanged)?.read(limit).await)
 }
 
 /// Why the direction of a command is not known.
@@ -149,7 +149,7 @@ pub async fn follow(
 
 /// Reads the roles now, and then again until the last receiver is dropped.
 async fn poll(config: &Config) -> Result<watch::Receiver<Observation>, Error> {
-    let mut reader = PairReader::new(config)?;
+    let mut reader = PairReader::new(config, Logging::Off)?;
     let (sender, receiver) = watch::channel(reader.read(FIRST_TIMEOUT).await);
     tokio::spawn(async move {
         while !sender.is_closed() {
@@ -160,14 +160,24 @@ async fn poll(config: &Config) -> Result<watch::Receiver<Observation>, Error> {
     Ok(receiver)
 }
 
+/// Whether the clients log while they read.
+#[derive(Clone, Copy)]
+enum Logging {
+    /// For commands, which log no failed endpoints anyway. A second subscriber would slow all their later requests.
+    Unchanged,
+    /// For polling, because every new client would repeat the error that the caller reports.
+    Off,
+}
+
 struct PairReader {
     clusters: Sides<ClusterReader>,
     keys: StateKeys,
 }
 
 impl PairReader {
-    fn new(config: &Config) -> Result<Self, Error> {
-        let (primary, standby) = (ClusterReader::new(&config.primary)?, ClusterReader::new(&config.standby)?);
+    fn new(config: &Config, logging: Logging) -> Result<Self, Error> {
+        let primary = ClusterReader::new(&config.primary, logging)?;
+        let standby = ClusterReader::new(&config.standby, logging)?;
         Ok(PairReader { clusters: Sides { primary, standby }, keys: StateKeys::new(&config.link) })
     }
 
@@ -186,12 +196,13 @@ struct ClusterReader {
     options: Options,
     /// The client that answered last.
     client: Option<Etcd>,
+    logging: Logging,
 }
 
 impl ClusterReader {
-    fn new(connection: &Connection) -> Result<Self, Error> {
+    fn new(connection: &Connection, logging: Logging) -> Result<Self, Error> {
         connection.etcd()?;
-        Ok(ClusterReader { options: connection.options(), client: None })
+        Ok(ClusterReader { options: connection.options(), client: None, logging })
     }
 
     /// Reads with the client that answered last. If that fails, tries all endpoints concurrently, so that one
@@ -199,7 +210,7 @@ impl ClusterReader {
     /// same endpoints.
     async fn read(&mut self, keys: &StateKeys, limit: Duration) -> Result<ClusterRecord, String> {
         if let Some(client) = self.client.take()
-            && let Ok((client, record)) = read_in_time(client, keys.clone(), FIRST_TIMEOUT).await
+            && let Ok((client, record)) = read_in_time(client, keys.clone(), FIRST_TIMEOUT, self.logging).await
         {
             self.client = Some(client);
             return Ok(record);
@@ -207,7 +218,7 @@ impl ClusterReader {
         let mut reads = JoinSet::new();
         for endpoint in &self.options.endpoints {
             let client = Etcd::new(Options { endpoints: vec![endpoint.clone()], ..self.options.clone() });
-            reads.spawn(read_in_time(client.map_err(|error| error.to_string())?, keys.clone(), limit));
+            reads.spawn(read_in_time(client.map_err(|error| error.to_string())?, keys.clone(), limit, self.logging));
         }
         let mut last_error = String::new();
         while let Some(read) = reads.join_next().await {
@@ -223,9 +234,18 @@ impl ClusterReader {
     }
 }
 
-async fn read_in_time(client: Etcd, keys: StateKeys, limit: Duration) -> Result<(Etcd, ClusterRecord), String> {
-    // Disable logging, because every new client would repeat the error that the caller reports.
-    match timeout(limit, read_record(&client, &keys).with_subscriber(NoSubscriber::new())).await {
+async fn read_in_time(
+    client: Etcd,
+    keys: StateKeys,
+    limit: Duration,
+    logging: Logging,
+) -> Result<(Etcd, ClusterRecord), String> {
+    let read = timeout(limit, read_record(&client, &keys));
+    let read = match logging {
+        Logging::Unchanged => read.await,
+        Logging::Off => read.with_subscriber(NoSubscriber::new()).await,
+    };
+    match read {
         Ok(Ok(record)) => Ok((client, record)),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err(format!("no answer within {limit:?}")),
