@@ -53,8 +53,15 @@ async fn make_space(cluster: &Cluster) -> Result<()> {
 
 /// Waits until a new write is replicated. The checkpoint alone may have been current before the fault.
 async fn await_recovered(link: &Link) -> Result<()> {
-    link.primary.put(&config_keys(1)[0], "after the fault").await?;
-    link.await_caught_up(WAIT_TIMEOUT).await
+    let head = link.standby.revision().await?;
+    // Until the standby's watch has caught up too, it may still find a compaction and cause a resync.
+    await_until("the standby's watch has caught up", WAIT_TIMEOUT, || async {
+        link.primary.put(&config_keys(1)[0], "after the fault").await?;
+        link.await_caught_up(WAIT_TIMEOUT).await?;
+        let seen = link.checkpoint().await?.map_or(0, |checkpoint| checkpoint.seen);
+        Ok((seen < head).then(|| format!("it is at revision {seen} of {head}")))
+    })
+    .await
 }
 
 /// Checks that the message names the problem and the fix.
