@@ -231,12 +231,12 @@ impl Streaming {
         complete: bool,
     ) -> Result<(), Ended> {
         let keys = &shared.ctx.fence.keys;
-        for event in events.iter().filter(|event| *event.key() == keys.role) {
+        // Ignore an old change of the role. The session's start or a later commit has checked the role since, so it was
+        // set again.
+        let is_recent = |event: &&Event| event.revision() >= shared.pipeline.last_commit_revision;
+        for event in events.iter().filter(|event| *event.key() == keys.role).filter(is_recent) {
             let role = match event {
                 Event::Put(kv) => Some(&kv.value[..]),
-                // Ignore an old deletion of the role. The session's start or a later commit has checked the role since,
-                // so it was set again.
-                Event::Delete { revision, .. } if *revision < shared.pipeline.last_commit_revision => continue,
                 Event::Delete { .. } => None,
             };
             if let Some(found) = other_role(role) {
