@@ -70,11 +70,11 @@ pub enum Outage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     Intact,
-    /// It has no data, and the same cluster ID.
+    /// The cluster has no data, and the same cluster ID.
     Emptied,
-    /// It is lost for good, and a new cluster has its address.
+    /// The cluster is lost for good, and a new cluster has its address.
     Replaced,
-    /// It was restored from the last backup.
+    /// The cluster was restored from the last backup.
     Restored,
 }
 

@@ -57,7 +57,7 @@ pub struct Settings {
 pub enum Synchronizer {
     None,
     Replicating,
-    /// It follows the roles, and takes over when the command ends.
+    /// The synchronizer follows the roles, and takes over when the command ends.
     Waiting,
 }
 
