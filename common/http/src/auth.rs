@@ -7,7 +7,7 @@ use std::time::Duration;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::extract::{DefaultBodyLimit, Request, State};
-use axum::http::header::{ACCEPT, AUTHORIZATION, COOKIE, SET_COOKIE, WWW_AUTHENTICATE};
+use axum::http::header::{AUTHORIZATION, COOKIE, SET_COOKIE, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::{Next, from_fn};
 use axum::response::{Html, IntoResponse, Redirect, Response};
@@ -86,8 +86,7 @@ impl TokenAuth {
 
     /// The 401 response: the login page for a browser, and a hint for other clients.
     pub fn challenge(&self, headers: &HeaderMap) -> Response {
-        let accept = headers.get(ACCEPT).and_then(|accept| accept.to_str().ok());
-        if accept.is_some_and(|accept| accept.contains("text/html")) {
+        if crate::accept::prefers(headers, "text/html", "text/plain") {
             return self.login_page("");
         }
         let hint = "a token is required: send the header 'Authorization: Bearer TOKEN'\n";

@@ -4,9 +4,10 @@
 use std::net::IpAddr;
 
 use axum::extract::Request;
-use axum::http::HeaderMap;
 use axum::http::header::HOST;
 use axum::http::uri::Authority;
+use axum::http::{HeaderMap, Uri};
+use tracing::warn;
 
 use crate::server::Peer;
 
@@ -25,10 +26,17 @@ pub fn check_host(request: &Request, configured: &[String]) -> Result<(), Unknow
         return Ok(());
     };
     let authority = Authority::try_from(given).ok();
-    let name = authority.as_ref().map(|authority| authority.host().trim_end_matches('.').to_ascii_lowercase());
+    let name = authority.as_ref().map(|authority| normalize(authority.host()));
     match name {
         Some(name) if is_allowed(&name, configured) => Ok(()),
         _ => Err(UnknownHost(name.unwrap_or_else(|| given.escape_ascii().to_string()))),
+    }
+}
+
+/// Logs a warning for each entry of `--allowed-host` that no request can match.
+pub fn warn_about_unusable_hosts(configured: &[String]) {
+    for entry in configured.iter().filter(|entry| configured_name(entry).is_none()) {
+        warn!("--allowed-host {entry:?} is ignored. List whole host names, such as dr.example.com");
     }
 }
 
@@ -38,7 +46,17 @@ fn is_allowed(name: &str, configured: &[String]) -> bool {
     !name.contains('.')
         || address.parse::<IpAddr>().is_ok()
         || INTERNAL.iter().any(|ending| name.ends_with(ending))
-        || configured.iter().any(|configured| configured.eq_ignore_ascii_case(name))
+        || configured.iter().any(|configured| configured_name(configured).as_deref() == Some(name))
+}
+
+/// The host name in a configured entry, which may have a port or be a URL. `None` if no request can match it.
+fn configured_name(entry: &str) -> Option<String> {
+    let uri: Uri = entry.trim().parse().ok()?;
+    uri.host().filter(|name| !name.contains('*') && !name.starts_with('.')).map(normalize)
+}
+
+fn normalize(name: &str) -> String {
+    name.trim_end_matches('.').to_ascii_lowercase()
 }
 
 /// Returns `https` if the connection uses TLS, or if a proxy reports TLS in `X-Forwarded-Proto`.
@@ -83,6 +101,17 @@ mod tests {
         assert_eq!(check_host(&Request::new(Body::empty()), &[]), Ok(()));
         let absolute = Request::get("http://evil.example/check").header(HOST, "localhost").body(Body::empty()).unwrap();
         assert!(check_host(&absolute, &[]).is_err());
+    }
+
+    #[test]
+    fn configured_names_are_normalized_like_those_of_requests() {
+        for entry in ["dr.example.com:8443", "DR.example.com.", " dr.example.com.:80", "https://dr.example.com/check"] {
+            assert!(is_allowed("dr.example.com", &[entry.into()]), "{entry}");
+            assert!(!is_allowed("example.com", &[entry.into()]), "{entry}");
+        }
+        for entry in ["*.example.com", ".example.com", "a b", "/check"] {
+            assert_eq!(configured_name(entry), None, "{entry}");
+        }
     }
 
     #[test]

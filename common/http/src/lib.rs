@@ -14,6 +14,7 @@
 //! # }
 //! ```
 
+pub mod accept;
 pub mod assets;
 pub mod auth;
 mod client_certificate;

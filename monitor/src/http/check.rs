@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::State;
-use axum::http::header::{ACCEPT, HOST};
+use axum::http::header::HOST;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use common_http::Peer;
@@ -110,9 +110,8 @@ pub async fn check(
 impl CheckRequest {
     fn new(parameters: QueryParameters, headers: &HeaderMap) -> Result<CheckRequest, String> {
         let mut query = QueryParser::new(parameters);
-        let accepted = headers.get(ACCEPT).and_then(|accepted| accepted.to_str().ok());
         let json = match query.text("format").as_str() {
-            "" => accepted.is_some_and(|accepted| accepted.contains("application/json")),
+            "" => common_http::accept::prefers(headers, "application/json", "text/plain"),
             "json" => true,
             "text" => false,
             _ => return Err("format: expected json or text".into()),
@@ -216,6 +215,7 @@ fn truncation_hint(request: &CheckRequest, report: &Report, url: &str) -> String
 mod tests {
     use axum::extract::Query;
     use axum::http::Uri;
+    use axum::http::header::ACCEPT;
 
     use super::*;
 
@@ -233,6 +233,7 @@ mod tests {
             CheckRequest { deep: false, full: false, last: false, json: false, fail: false, limit: Some(100) }
         );
         assert!(request("", "application/json, */*").unwrap().json);
+        assert!(!request("", "application/json;q=0").unwrap().json);
         assert!(!request("format=text", "application/json").unwrap().json);
         let all = request("format=json&deep=1&fail", "*/*").unwrap();
         assert_eq!(all, CheckRequest { deep: true, full: false, last: false, json: true, fail: true, limit: None });

@@ -49,6 +49,7 @@ struct Server {
 
 /// Serves requests until the shutdown.
 pub async fn serve(config: Arc<MonitorConfig>, board: Arc<StatusBoard>, checks: Checks, stop: Shutdown) -> Result<()> {
+    common_http::host::warn_about_unusable_hosts(&config.args.allowed_host);
     let listen = config.args.listen;
     let listener = common_http::bind(listen)
         .await

@@ -55,6 +55,7 @@ pub async fn serve(args: Args, hub: Hub, mut shutdown: Shutdown) -> Result<()> {
         .await
         .with_context(|| format!("cannot listen on {}: pass a free address with --listen ADDR:PORT", args.listen))?;
     info!(address = %listener.local_addr()?, "serving /, /metrics, /healthz and /readyz");
+    common_http::host::warn_about_unusable_hosts(&args.allowed_host);
     let server = Arc::new(Server {
         hub,
         auth,
