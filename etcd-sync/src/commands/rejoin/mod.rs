@@ -96,12 +96,13 @@ impl Command<'_> {
     }
 
     async fn begin(&self, state: &RejoinState, divergence: Divergence, report: &mut RejoinReport) -> Result<Outcome> {
-        if self.options.loser.is_none() && self.rejoin.read_order().await?.is_reclaimed() {
+        let order = self.rejoin.read_order().await?;
+        if self.options.loser.is_none() && order.is_reclaimed() {
             let writes = self.rejoin.writes_of_both(state, divergence).await?;
             show(&writes.text(self.options.limit));
             return refuse(Refusal::LoserNotNamed { endpoints: report.writes.insert(writes).endpoints.clone() });
         }
-        self.rejoin.checked_order().await?.or_else(refuse)?;
+        order.check(self.options.loser.is_some()).or_else(refuse)?;
         let open = self.executor.open().await?;
         let plan = self.rejoin.plan(state, divergence).await?;
         report.plan = Some(plan.clone());
