@@ -63,7 +63,13 @@ pub fn check_plan(model: &Model, document: &Value) -> Result<()> {
     let (lost_writes, lost_deletions): (Keys, Keys) = changed.partition(|key| other.data.contains_key(*key));
 
     let named = keys(&plan[written])?;
-    ensure!(named == lost_writes, "{command} names {named:?} as lost writes, instead of {lost_writes:?}");
+    // A discard keeps a local key with its last value. `record_health` checks that this value is still there.
+    let stays = |key: &&str| command == "discard" && model.was_local_at_promotion(key) && !kept.data.contains_key(*key);
+    let is_exact = named.is_subset(&lost_writes) && lost_writes.difference(&named).all(stays);
+    ensure!(is_exact, "{command} names {named:?} as lost writes, instead of {lost_writes:?}");
+    for key in lost_writes.difference(&named) {
+        println!("       {key} stays as a local key");
+    }
 
     let named = keys(&plan[deleted])?;
     ensure!(named.is_subset(&lost_deletions), "{command} names {named:?} as deleted, not only {lost_deletions:?}");

@@ -129,6 +129,11 @@ impl Model {
         }
     }
 
+    /// Whether the other cluster had this key as a local one when it was promoted.
+    pub fn was_local_at_promotion(&self, key: &str) -> bool {
+        self.clusters[self.other()].at_promotion.get(key).is_some_and(|value| self.local.contains(value))
+    }
+
     /// Describes how `found` differs from a complete standby. Such a standby may also have local keys.
     pub fn standby_difference(&self, found: &Data) -> Option<String> {
         let users = self.users_data();
