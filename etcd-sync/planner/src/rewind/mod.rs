@@ -1,5 +1,6 @@
 //! Plans a return to an earlier moment: `rewind list`, `rewind restore`, and the rewind of `failover --to`.
 
+pub mod brake;
 pub mod list;
 mod object;
 pub mod order;

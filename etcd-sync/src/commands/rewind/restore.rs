@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use common_text::{count, wrap};
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_planner::rejoin;
 use etcd_sync_planner::rewind::Selection;
+use etcd_sync_planner::rewind::brake::remove_unrelated_deletions;
 use etcd_sync_planner::rewind::list::before_deletions_since;
 use etcd_sync_planner::rewind::restore::{Options, Plan, PrimaryFacts, Section};
 use etcd_sync_planner::saved::{Location, SavedBy};
@@ -188,6 +189,20 @@ async fn make_plan(
             if options.to.is_some() { log.replay(moment.revision) } else { log.replay_deletions(moment.revision) };
         (logged, record) = (replayed.or_else(refuse)?, newer);
     }
+    let selection = &Selection::from(&options.selection);
+    if let (Some(brake), None) = (brake, &options.to)
+        && *selection == Selection::default()
+    {
+        let unrelated = remove_unrelated_deletions(scope, &brake.evidence, &mut logged);
+        notes.extend(unrelated.first().map(|first| {
+            format!(
+                "Not restored: {} deleted below other prefixes before the brake engaged, such as {}. If that was a \
+                 mistake too, restore them first, with --below PREFIX.",
+                count(unrelated.len() as u64, "key"),
+                printable(first)
+            )
+        }));
+    }
     let checkpoint = streaming_checkpoint(&record)?;
     let unapplied = clusters.unapplied_keys(checkpoint.applied(), request.is_none() || brake.is_some()).await?;
     if logged.values().all(|value| value.is_displaced) && !unapplied.is_empty() {
@@ -196,8 +211,8 @@ async fn make_plan(
         );
     }
     let candidates = clusters.candidates(logged, &unapplied, record.revision).await?;
-    let (selection, paused) = (&(&options.selection).into(), &record.paused_kinds);
-    let has_changes = candidates.iter().any(|candidate| Selection::matches(selection, scope, &candidate.key));
+    let paused = &record.paused_kinds;
+    let has_changes = candidates.iter().any(|candidate| selection.matches(scope, &candidate.key));
     if !has_changes && !paused.lacks_objects() {
         return refuse(Refusal::NoChanges);
     }

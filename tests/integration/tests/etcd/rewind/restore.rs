@@ -196,3 +196,33 @@ async fn restore_releases_the_brake_with_the_keys_that_it_stopped_and_those_that
     daemon.wait_line("the brake is released", WAIT_TIMEOUT).await?;
     link.await_equal(WAIT_TIMEOUT).await
 }
+
+#[tokio::test]
+async fn restore_after_the_brake_keeps_the_deletions_of_other_prefixes() -> Result<()> {
+    let scope = ["--prefix=none", "--plain-prefix=/routes/", "--plain-prefix=/tokens/"];
+    let tokens = ["/tokens/needed", "/tokens/revoked"];
+    let routes = (0..20).map(|number| format!("/routes/{number}"));
+    let keys: Vec<String> = routes.chain(tokens.map(str::to_owned)).collect();
+    let (link, daemon) = start_link(&keys, &scope).await?;
+    for key in tokens.into_iter().chain(["/routes/0"]) {
+        link.primary.delete(key).await?;
+    }
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    link.primary.etcdctl(&["del", "--prefix", "/routes/"]).await?;
+    await_until("the approval request is stored", WAIT_TIMEOUT, || async {
+        Ok(link.standby.get(&link.keys.approval_request).await?.is_none().then(|| daemon.tail()))
+    })
+    .await?;
+
+    let restore = async |flags: &[&str]| rewind(&link, "restore", &[&scope[..], flags].concat()).await;
+    let plan = restore(&["--dry-run"]).await?;
+    ensure!(plan.contains_text("Not restored: 2 keys") && plan.contains_text("--below PREFIX"), "{plan:?}");
+    for flags in [&["--yes", "--below=/tokens/needed"][..], &["--yes"]] {
+        let output = restore(flags).await?;
+        ensure!(output.code == Some(0), "{output:?}");
+    }
+    for key in &keys {
+        ensure!(link.primary.get(key).await?.is_some() == (key != "/tokens/revoked"), "{key}");
+    }
+    daemon.wait_line("the brake is released", WAIT_TIMEOUT).await.map(drop)
+}
