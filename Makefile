@@ -176,7 +176,7 @@ $(SOAK_TESTS): export ETCD_SYNC_SEED = $(SOAK_SEED)
 
 soak: soak-packages $(SOAK_TESTS) ## All three soak-* targets, with one random seed (hours, as root)
 
-soak-suite: require-tests ## The Rust tests in their long forms, with the real Kubernetes 1.34 and earlier releases (as root)
+soak-suite: require-tests name-servers ## The Rust tests in their long forms, with the real Kubernetes 1.34 and earlier releases (as root)
 	scripts/suite --soak
 
 soak-simulation: require-rust ## 50,000 seeds of the replication simulation
@@ -253,7 +253,11 @@ require-dist: require-rust
 
 .PHONY: net
 net: ## BIND and HAProxy, whose servers the tests run, and network tools
-	@scripts/require named nslookup nsupdate haproxy ip curl jq openssl envsubst
+	@scripts/require named nslookup nsupdate haproxy ip curl jq openssl envsubst faketime
+
+.PHONY: name-servers
+name-servers: net ## Also Knot, PowerDNS, Unbound and dnsmasq, for the long form of the DNS tests
+	@scripts/require knotd pdns_server unbound dnsmasq sqlite3
 
 .PHONY: web
 web: tests/e2e-web/node_modules/.package-lock.json ## Chromium and its driver, for the tests of the web pages

@@ -10,7 +10,7 @@ use etcd_sync_config::ApiServers;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_planner::dns::{Answer, Records, Target};
+use etcd_sync_planner::dns::{Survey, Target};
 use etcd_sync_store::link::pair::Pair;
 use futures_util::future::LocalBoxFuture;
 
@@ -115,9 +115,6 @@ pub struct Limits {
 pub trait NameServers: Sync {
     fn target(&self) -> &Target;
 
-    /// Queries the authoritative servers and the resolvers.
-    fn query_all(&self) -> LocalBoxFuture<'_, Vec<Answer>>;
-
-    /// Returns `Ok(None)` if no authoritative server answers.
-    fn query_authoritative(&self) -> LocalBoxFuture<'_, Result<Option<Records>, String>>;
+    /// Queries the name servers and rehearses the update, with the code of the switch. It changes no record.
+    fn survey(&self, purpose: Purpose) -> LocalBoxFuture<'_, Survey>;
 }

@@ -69,7 +69,7 @@ pub struct DnsArgs {
 
     /// Authoritative servers to query.
     ///
-    /// Default: --dns-server, or else the servers in the zone's NS records. Comma-separated or repeated.
+    /// Default: --dns-server and the servers in the zone's NS records. Comma-separated or repeated.
     #[arg(long, value_name = "HOST[:PORT],...", value_delimiter = ',', value_parser = name_server)]
     pub dns_authoritative: Vec<NameServer>,
 
@@ -93,7 +93,7 @@ pub struct DnsConfig {
     pub change: DnsChange,
     /// The domain's zone. Always set for [`DnsChange::Update`].
     pub zone: Option<String>,
-    /// Authoritative servers to query. If empty: the update server, or else the zone's NS records.
+    /// Authoritative servers to query. If empty: the update server and those in the zone's NS records.
     pub authoritative: Vec<NameServer>,
     /// Resolvers to query. If empty, those in `/etc/resolv.conf` are used.
     pub resolvers: Vec<NameServer>,

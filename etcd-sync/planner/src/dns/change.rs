@@ -1,12 +1,12 @@
 //! Describes a DNS change in enough detail to apply it by hand.
 
 use std::fmt::Write;
-use std::net::IpAddr;
 
 use common_text::wrap;
 use serde_json::{Value, json};
 
-use super::{Family, NameServer, Records, Target, Update, list, seconds};
+use super::update::record;
+use super::{Family, NameServer, Records, Target, Update, list, parents, seconds};
 use crate::redact::redacted_command;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,8 @@ impl Change<'_> {
         let Target { name, addresses, ttl_s } = self.target;
         let mut text = labelled("Change: ", &format!("{name} must point at {} and nothing else.", list(addresses)));
         if let Some(now) = self.current {
-            text.push_str(&labelled("Now:    ", &describe_records(now)));
+            let source = if now.is_wildcard { ", from a wildcard, which stays" } else { "" };
+            text.push_str(&labelled("Now:    ", &(describe_records(now) + source)));
         }
         text.push_str("Records afterwards:\n");
         for address in addresses {
@@ -80,20 +81,26 @@ impl Change<'_> {
                     key_file.as_ref().map_or(String::new(), |file| format!(" -k {}", common_text::quoted(file)));
                 let update = self.current.and_then(|now| Update::to_target(zone, self.target, now).ok().flatten());
                 let lines = update.map_or_else(
-                    || format!("server {} {}\nzone {zone}.\n{}", server.host, server.port, self.unconditional_update()),
+                    || format!("server {} {}\nzone {zone}.\n{}", server.host, server.port, self.replacing_update()),
                     |update| update.nsupdate(server),
                 );
                 (options, lines)
             }
-            _ => (" -k KEYFILE".to_owned(), self.unconditional_update()),
+            _ => (" -k KEYFILE".to_owned(), self.replacing_update()),
         };
         format!("nsupdate{options} <<'END'\n{lines}END\n")
     }
 
-    /// `nsupdate` input without prerequisites, for when the current records are unknown.
-    fn unconditional_update(&self) -> String {
+    /// `nsupdate` input that replaces any addresses, for when the current records are unknown. Servers report success
+    /// for an address beside an alias or below a delegation, but never return it, so prerequisites exclude both.
+    fn replacing_update(&self) -> String {
         let Target { name, addresses, ttl_s } = self.target;
-        let mut text = String::new();
+        let mut text = format!("prereq nxrrset {name}. CNAME\n");
+        if let ChangeMethod::Update { zone, .. } = self.method {
+            for below_zone in parents(name).take_while(|parent| parent != zone) {
+                let _ = writeln!(text, "prereq nxrrset {below_zone}. NS");
+            }
+        }
         for family in Family::ALL {
             let _ = writeln!(text, "update delete {name}. {}", family.record());
         }
@@ -128,10 +135,6 @@ fn labelled(label: &str, text: &str) -> String {
     wrap(text, label, "        ")
 }
 
-fn record(address: &IpAddr) -> &'static str {
-    if address.is_ipv4() { "A" } else { "AAAA" }
-}
-
 pub(super) fn describe_records(records: &Records) -> String {
     let addresses = list(&records.addresses);
     match &records.alias {
@@ -158,7 +161,12 @@ mod tests {
             key: Some("ddns".into()),
             key_file: Some("/etc/etcd-sync/ddns.key".into()),
         };
-        let now = Records { addresses: addresses(&["10.0.0.1"]), ttls_s: [300; 2], alias: None, authoritative: true };
+        let now = Records {
+            addresses: addresses(&["10.0.0.1"]),
+            ttls_s: [300; 2],
+            authoritative: true,
+            ..Records::default()
+        };
         let change = Change { target: &target, method: &change_method, current: Some(&now) };
         assert_eq!(
             change.text(),
@@ -202,6 +210,7 @@ How:    manually, at your DNS provider (neither --dns-server nor --dns-command
         return the new records.
 To do it by hand, if the zone accepts dynamic updates:
 nsupdate -k KEYFILE <<'END'
+prereq nxrrset global.example.com. CNAME
 update delete global.example.com. A
 update delete global.example.com. AAAA
 update add global.example.com. 60 A 10.0.0.2

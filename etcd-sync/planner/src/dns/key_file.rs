@@ -60,13 +60,13 @@ impl TsigKey {
     /// Parses a file with exactly one key.
     pub fn parse(text: &str) -> Result<TsigKey, KeyFileError> {
         let mut tokens = Tokens { rest: text, line: 1 };
-        tokens.expect_word("the word key", |word| word == "key")?;
+        tokens.expect_word("the word key", |word| word.eq_ignore_ascii_case("key"))?;
         let name_text = tokens.expect_token("the key's name")?;
         tokens.expect_word("{", |word| word == "{")?;
         let (mut algorithm, mut secret) = (None, None);
         loop {
             let field = tokens.expect_token("algorithm, secret or }")?;
-            let field_slot = match field {
+            let field_slot = match field.to_ascii_lowercase().as_str() {
                 "algorithm" => &mut algorithm,
                 "secret" => &mut secret,
                 "}" => break,
@@ -86,7 +86,9 @@ impl TsigKey {
         if tokens.next().is_some() {
             return Err(KeyFileError::SeveralKeys);
         }
-        let secret = STANDARD.decode(secret).map_err(|_| KeyFileError::Secret)?;
+        // Older key generators put a space into a long secret, and `base64` breaks its lines.
+        let secret = Zeroizing::new(secret.split_whitespace().collect::<Vec<_>>().concat());
+        let secret = STANDARD.decode(secret.as_bytes()).map_err(|_| KeyFileError::Secret)?;
         if secret.is_empty() {
             return Err(KeyFileError::Secret);
         }
@@ -205,6 +207,7 @@ mod tests {
         for text in [
             format!("key \"ddns-key\" {{\n\talgorithm hmac-sha256;\n\tsecret \"{SECRET}\";\n}};\n"),
             format!("/* two\nlines */ key DDNS-Key. {{ secret {SECRET}; # why\n algorithm \"HMAC-SHA256\"; }} // end"),
+            "Key ddns-key { Algorithm hmac-sha256; SECRET \"c2VjcmV0 IHNl\r\n\tY3JldA==\"; };".to_owned(),
         ] {
             let key = TsigKey::parse(&text).unwrap();
             assert_eq!((key.name.as_str(), key.algorithm), ("ddns-key", Algorithm::HmacSha256));

@@ -1,6 +1,7 @@
 //! Plans and verifies the DNS change that points the platform's domain at another cluster.
 
 mod change;
+mod dns64;
 mod key_file;
 mod name;
 mod propagation;
@@ -16,9 +17,10 @@ use std::net::IpAddr;
 use serde::Serialize;
 
 pub use change::{Change, ChangeMethod};
+pub use dns64::without_synthesized;
 pub use key_file::{Algorithm, KEY_FILE_MAX, KeyFileError, TsigKey};
 pub use name::{BadName, is_in_zone, name, parents};
-pub use propagation::{AnswerStatus, Propagation};
+pub use propagation::{AnswerStatus, Propagation, families_in_zone};
 pub use rejected::Rejected;
 pub use report::Report;
 pub use resolv_conf::nameservers;
@@ -65,6 +67,24 @@ pub struct Answer {
     pub server: String,
     pub kind: ServerKind,
     pub result: QueryResult,
+    /// The server was found beside `--dns-server`, and need not be reachable from this host.
+    pub is_optional: bool,
+}
+
+/// The state of a domain before a switch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Survey {
+    pub answers: Vec<Answer>,
+    pub obstacles: Vec<Obstacle>,
+}
+
+/// A reason why a DNS step of a switch would fail.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The rehearsal of the update failed with this error.
+    Update(String),
+    /// No resolver answers, so the change cannot be verified.
+    NoResolver,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,6 +106,8 @@ pub struct Records {
     pub alias: Option<String>,
     /// The answer is from an authoritative server, not from a cache.
     pub authoritative: bool,
+    /// The answer is known to come from a wildcard, so the name has no records of its own.
+    pub is_wildcard: bool,
 }
 
 impl fmt::Display for NameServer {
@@ -107,6 +129,11 @@ impl Family {
 
     pub fn has(self, address: &IpAddr) -> bool {
         address.is_ipv4() == (self == Family::V4)
+    }
+
+    /// The families of these addresses.
+    pub fn among(addresses: &BTreeSet<IpAddr>) -> Vec<Family> {
+        Family::ALL.into_iter().filter(|family| addresses.iter().any(|address| family.has(address))).collect()
     }
 
     /// Selects the addresses of this family.
@@ -131,7 +158,49 @@ impl fmt::Display for Target {
     }
 }
 
+impl Target {
+    /// Whether the zone has the target's addresses with the target's TTL. The TTL behind an alias is not ours to set.
+    pub fn is_set(&self, records: &Records) -> bool {
+        let has_ttl = records.families().into_iter().all(|family| records.ttl_of(family) == self.ttl_s);
+        let is_ttl_known = records.authoritative && records.alias.is_none();
+        records.addresses == self.addresses && !records.is_wildcard && (has_ttl || !is_ttl_known)
+    }
+}
+
+impl Answer {
+    /// The records, unless the query failed.
+    pub fn records(&self) -> Option<&Records> {
+        match &self.result {
+            QueryResult::Records(records) => Some(records),
+            QueryResult::Failed(_) => None,
+        }
+    }
+}
+
 impl Records {
+    /// Whether the name has neither an address nor an alias.
+    pub fn is_empty(&self) -> bool {
+        self.addresses.is_empty() && self.alias.is_none()
+    }
+
+    /// The records that are stored under the name itself.
+    pub fn without_wildcard(&self) -> Records {
+        if self.is_wildcard {
+            Records { authoritative: self.authoritative, ..Records::default() }
+        } else {
+            self.clone()
+        }
+    }
+
+    /// The families that have an address.
+    pub fn families(&self) -> Vec<Family> {
+        Family::among(&self.addresses)
+    }
+
+    pub fn ttl_of(&self, family: Family) -> u32 {
+        self.ttls_s[family as usize]
+    }
+
     /// The longest TTL of the addresses, or the negative-caching TTL if there are none.
     pub fn ttl_s(&self) -> u32 {
         let present = self.max_ttl_s(|family| !family.of(&self.addresses).is_empty());

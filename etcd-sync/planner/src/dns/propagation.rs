@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Answer, QueryResult, ServerKind, Target};
+use super::{Answer, Family, QueryResult, Records, ServerKind, Target, without_synthesized};
 
 /// The result of comparing one answer with the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -22,7 +22,7 @@ pub enum AnswerStatus {
 /// The combined result of all answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Propagation {
-    /// All servers return the target.
+    /// All servers return the target, except optional ones that cannot be reached.
     Complete,
     /// Some servers are silent, but at least one of each kind answers, and all answers match the target.
     SomeUnreachable,
@@ -30,11 +30,28 @@ pub enum Propagation {
     Incomplete,
 }
 
+/// The families that a resolver can be asked for without caching that they are missing: those that every answering
+/// server of the zone has.
+pub fn families_in_zone(zone: &[Answer]) -> Vec<Family> {
+    let has = |records: &Records, family: &Family| {
+        let is_alias_to_other_zone = records.alias.is_some() && records.addresses.is_empty();
+        is_alias_to_other_zone || records.families().contains(family)
+    };
+    let all_have = |family: &Family| zone.iter().filter_map(Answer::records).all(|records| has(records, family));
+    Family::ALL.into_iter().filter(all_have).collect()
+}
+
 impl Target {
     pub fn classify(&self, answer: &Answer) -> AnswerStatus {
         match &answer.result {
             QueryResult::Failed(_) => AnswerStatus::Silent,
             QueryResult::Records(records) if records.addresses == self.addresses => AnswerStatus::Target,
+            QueryResult::Records(records)
+                if answer.kind == ServerKind::Resolver
+                    && without_synthesized(&records.addresses, &self.addresses) == self.addresses =>
+            {
+                AnswerStatus::Target
+            }
             QueryResult::Records(records) if records.alias.is_some() && records.addresses.is_empty() => {
                 AnswerStatus::Alias
             }
@@ -50,7 +67,28 @@ impl Target {
         if has_any_status(AnswerStatus::Old) || !has_any_status(AnswerStatus::Target) || is_kind_silent {
             return Propagation::Incomplete;
         }
-        if has_any_status(AnswerStatus::Silent) { Propagation::SomeUnreachable } else { Propagation::Complete }
+        let lacks_answer = answers.iter().any(|answer| answer.records().is_none() && !answer.is_optional);
+        if lacks_answer { Propagation::SomeUnreachable } else { Propagation::Complete }
+    }
+
+    /// Whether a server of the zone answers, and none has other addresses. Until then, a resolver that is asked may
+    /// fetch the old answer and cache it.
+    pub fn has_reached_zone(&self, answers: &[Answer]) -> bool {
+        let zone = answers.iter().filter(|answer| answer.kind == ServerKind::Authoritative);
+        let mut answering = zone.filter(|answer| answer.records().is_some()).peekable();
+        answering.peek().is_some() && answering.all(|answer| self.classify(answer) != AnswerStatus::Old)
+    }
+
+    /// Whether the zone has the target, and only caches differ that are not worth waiting for: their answers are
+    /// negative, or expire in more than `seconds_left`.
+    pub fn is_hidden_by_caches(&self, answers: &[Answer], seconds_left: u64) -> bool {
+        let is_cached = |records: &Records| {
+            let expires_late = records.differing_ttl_s(self).is_some_and(|ttl_s| u64::from(ttl_s) > seconds_left);
+            !records.authoritative && (records.addresses.is_subset(&self.addresses) || expires_late)
+        };
+        let old = answers.iter().filter(|answer| self.classify(answer) == AnswerStatus::Old);
+        let mut old = old.filter_map(Answer::records).peekable();
+        self.has_reached_zone(answers) && old.peek().is_some() && old.all(is_cached)
     }
 
     /// Whether servers of this kind were queried, and none of them answered.
@@ -77,7 +115,6 @@ pub(super) mod tests {
 
     use proptest::prelude::*;
 
-    use super::super::Records;
     use super::*;
 
     pub fn addresses(texts: &[&str]) -> BTreeSet<IpAddr> {
@@ -90,17 +127,17 @@ pub(super) mod tests {
 
     pub fn answer(kind: ServerKind, server: &str, of: &[&str], ttl_s: u32) -> Answer {
         let authoritative = kind == ServerKind::Authoritative;
-        let records = Records { addresses: addresses(of), ttls_s: [ttl_s; 2], alias: None, authoritative };
-        Answer { server: server.into(), kind, result: QueryResult::Records(records) }
+        let records = Records { addresses: addresses(of), ttls_s: [ttl_s; 2], authoritative, ..Records::default() };
+        Answer { server: server.into(), kind, result: QueryResult::Records(records), is_optional: false }
     }
 
     pub fn failed(kind: ServerKind, server: &str, why: &str) -> Answer {
-        Answer { server: server.into(), kind, result: QueryResult::Failed(why.into()) }
+        Answer { server: server.into(), kind, result: QueryResult::Failed(why.into()), is_optional: false }
     }
 
     fn alias(kind: ServerKind) -> Answer {
         let records = Records { alias: Some("b.example.com".into()), ..Records::default() };
-        Answer { server: "s".into(), kind, result: QueryResult::Records(records) }
+        Answer { server: "s".into(), kind, result: QueryResult::Records(records), is_optional: false }
     }
 
     #[test]
@@ -131,6 +168,8 @@ pub(super) mod tests {
             (vec![good(owner), good(cache)], Propagation::Complete),
             (vec![good(owner), old(cache)], Propagation::Incomplete),
             (vec![good(owner), dead(owner), good(cache)], Propagation::SomeUnreachable),
+            (vec![good(owner), Answer { is_optional: true, ..dead(owner) }], Propagation::Complete),
+            (vec![good(owner), Answer { is_optional: true, ..old(owner) }], Propagation::Incomplete),
             (vec![dead(owner), good(cache)], Propagation::Incomplete),
             (vec![good(owner), dead(cache)], Propagation::Incomplete),
             (vec![dead(owner), dead(cache)], Propagation::Incomplete),
@@ -153,8 +192,36 @@ pub(super) mod tests {
         assert_eq!(target.longest_stale_ttl_s(&answers), Some(7));
         assert_eq!(target.longest_stale_ttl_s(&answers[..1]), None);
         let records = Records { addresses: addresses(&["10.0.0.1"]), ttls_s: [5, 900], ..Records::default() };
-        let half = Answer { server: "h".into(), kind: ServerKind::Resolver, result: QueryResult::Records(records) };
+        let half = Answer {
+            server: "h".into(),
+            kind: ServerKind::Resolver,
+            result: QueryResult::Records(records),
+            is_optional: false,
+        };
         assert_eq!(target.longest_stale_ttl_s(&[half]), Some(5), "that there is no AAAA record is right");
+    }
+
+    #[test]
+    fn resolvers_are_asked_only_for_families_that_every_server_of_the_zone_has() {
+        let zone = |of: &[&str]| answer(ServerKind::Authoritative, "a", of, 60);
+        let silent = failed(ServerKind::Authoritative, "b", "no answer");
+        assert_eq!(families_in_zone(&[zone(&["10.0.0.2", "fd00::2"]), zone(&["10.0.0.1"]), silent]), [Family::V4]);
+        assert_eq!(families_in_zone(&[zone(&["10.0.0.2"]), zone(&[])]), []);
+        assert_eq!(families_in_zone(&[alias(ServerKind::Authoritative)]), Family::ALL);
+    }
+
+    #[test]
+    fn only_negative_and_long_lived_cache_entries_hide_the_target() {
+        let target = target(&["10.0.0.2"]);
+        let is_hidden = |zone: &[&str], cache: &[&str], ttl_s| {
+            let zone = answer(ServerKind::Authoritative, "a", zone, 60);
+            target.is_hidden_by_caches(&[zone, answer(ServerKind::Resolver, "r", cache, ttl_s)], 100)
+        };
+        assert!(is_hidden(&["10.0.0.2"], &[], 0));
+        assert!(is_hidden(&["10.0.0.2"], &["10.0.0.1"], 101));
+        assert!(!is_hidden(&["10.0.0.2"], &["10.0.0.1"], 99));
+        assert!(!is_hidden(&["10.0.0.2"], &["10.0.0.2"], 101));
+        assert!(!is_hidden(&[], &[], 3600));
     }
 
     proptest! {

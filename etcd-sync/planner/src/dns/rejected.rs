@@ -6,7 +6,8 @@ pub enum Rejected {
     /// TSIG error BADKEY.
     #[error(
         "{server} does not know the TSIG key {key} with that algorithm (BADKEY). Compare the name and algorithm in \
-         --dns-tsig-key-file with the key statement in the server's configuration, and check --dns-server"
+         --dns-tsig-key-file with the key statement in the server's configuration, and check --dns-server. Knot gives \
+         this answer also if no ACL allows the key to change this name"
     )]
     UnknownKey { server: String, key: String },
     /// TSIG error BADSIG.
@@ -21,6 +22,18 @@ pub enum Rejected {
          clock (timedatectl, chronyc tracking), then run the command again"
     )]
     Clock { server: String },
+    /// The server rejects the key's signature on queries too, without a TSIG error.
+    #[error(
+        "{server} rejects the signature of the TSIG key {key}, and gives no reason. Compare the name, algorithm and \
+         secret in --dns-tsig-key-file with the server's, and compare the clocks of both machines"
+    )]
+    Signature { server: String, key: String },
+    /// NOTAUTH for an unsigned update, from a server that has the zone.
+    #[error(
+        "{server} has the zone {zone}, but rejects an update without a TSIG key (NOTAUTH). Set --dns-tsig-key-file to \
+         a key that may update the zone"
+    )]
+    KeyRequired { server: String, zone: String },
     /// NOTAUTH without a TSIG error, or NOTZONE.
     #[error(
         "{server} is not authoritative for the zone {zone} ({code}). --dns-server must be the zone's primary server \

@@ -45,6 +45,9 @@ impl Report<'_> {
             _ => format!(" {silent} of {all} did not answer."),
         };
         match self.propagation() {
+            Propagation::Complete if silent > 0 => {
+                format!("{name} points at the target on every server that answered.{silence}")
+            }
             Propagation::Complete => format!("{name} points at the target on every server queried ({all})."),
             Propagation::SomeUnreachable => {
                 format!(
@@ -78,6 +81,21 @@ impl Report<'_> {
                 }
             }
         }
+    }
+
+    /// The summary, and the names of the servers that do not return the target.
+    pub fn summary_with_servers(&self) -> String {
+        let mut text = self.summary();
+        for answer in self.answers {
+            let detail = match &answer.result {
+                QueryResult::Failed(reason) => reason.clone(),
+                QueryResult::Records(_) if self.target.classify(answer) != AnswerStatus::Old => continue,
+                QueryResult::Records(records) => list(&records.addresses),
+            };
+            let kind = if answer.kind == ServerKind::Resolver { "Resolver" } else { "Name server" };
+            text += &format!(" {kind} {}: {detail}.", answer.server);
+        }
+        text
     }
 
     pub fn json(&self) -> Value {

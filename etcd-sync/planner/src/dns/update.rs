@@ -16,6 +16,8 @@ pub struct Update {
     pub prerequisites: Vec<Prerequisite>,
     /// The families whose records are deleted.
     pub deletes: Vec<Family>,
+    /// The addresses whose single records are deleted.
+    pub deleted_addresses: BTreeSet<IpAddr>,
     pub adds: BTreeSet<IpAddr>,
     pub ttl_s: u32,
 }
@@ -58,19 +60,51 @@ impl Update {
     /// Builds the update from the current records to the target, or `None` if they match. Records that are already
     /// correct become prerequisites too, so that the result is exactly the target.
     pub fn to_target(zone: &str, target: &Target, current: &Records) -> Result<Option<Update>, RecordConflict> {
-        Update::to_addresses(zone, target, &target.addresses, current)
+        if target.is_set(current) {
+            return Ok(None);
+        }
+        Update::to_addresses(zone, target, &target.addresses, &current.without_wildcard()).map(Some)
+    }
+
+    /// Builds an update that changes nothing, but needs the same prerequisites and permissions as the one to the
+    /// target. Servers check permissions for each name and type, so it deletes an absent address of each type.
+    pub fn rehearsal(zone: &str, target: &Target, current: &Records) -> Result<Option<Update>, RecordConflict> {
+        let Some(update) = Update::to_target(zone, target, current)? else { return Ok(None) };
+        let changed = update.deletes.iter().copied().chain(Family::among(&update.adds));
+        let deleted_addresses = changed.filter_map(|family| absent_address(family, &current.addresses)).collect();
+        Ok(Some(Update { deletes: Vec::new(), deleted_addresses, adds: BTreeSet::new(), ..update }))
+    }
+
+    /// Builds an update without changes, which succeeds only if the name itself has exactly these addresses.
+    pub fn expecting(zone: &str, name: &str, addresses: &BTreeSet<IpAddr>) -> Update {
+        let of_families = Family::ALL.map(|family| match family.of(addresses) {
+            present if present.is_empty() => Prerequisite::None(family),
+            present => Prerequisite::Is(family, present),
+        });
+        Update {
+            zone: zone.to_owned(),
+            name: name.to_owned(),
+            prerequisites: [Prerequisite::NoAlias].into_iter().chain(of_families).collect(),
+            deletes: Vec::new(),
+            deleted_addresses: BTreeSet::new(),
+            adds: BTreeSet::new(),
+            ttl_s: 0,
+        }
     }
 
     /// Builds the update that deletes the name, or `None` if it is absent. Fails if it has addresses outside the
     /// target.
     pub fn removal(zone: &str, target: &Target, current: &Records) -> Result<Option<Update>, RecordConflict> {
+        if current.is_wildcard || current.addresses.is_empty() {
+            return Ok(None);
+        }
         if !current.addresses.is_subset(&target.addresses) {
             return Err(RecordConflict::UnexpectedAddresses {
                 name: target.name.clone(),
                 found: list(&current.addresses),
             });
         }
-        Update::to_addresses(zone, target, &BTreeSet::new(), current)
+        Update::to_addresses(zone, target, &BTreeSet::new(), current).map(Some)
     }
 
     fn to_addresses(
@@ -78,37 +112,24 @@ impl Update {
         target: &Target,
         wanted: &BTreeSet<IpAddr>,
         current: &Records,
-    ) -> Result<Option<Update>, RecordConflict> {
+    ) -> Result<Update, RecordConflict> {
         let name = &target.name;
-        if *wanted == current.addresses {
-            return Ok(None);
-        }
         if let Some(alias) = &current.alias {
             return Err(RecordConflict::Alias { name: name.clone(), alias: alias.clone() });
         }
-        let mut update = Update {
-            zone: zone.to_owned(),
-            name: name.clone(),
-            prerequisites: vec![Prerequisite::NoAlias],
-            deletes: Vec::new(),
-            adds: BTreeSet::new(),
-            ttl_s: target.ttl_s,
-        };
+        let mut update = Update { ttl_s: target.ttl_s, ..Update::expecting(zone, name, &current.addresses) };
         for family in Family::ALL {
-            let (old, new) = (family.of(&current.addresses), family.of(wanted));
-            if old != new {
-                if !old.is_empty() {
-                    update.deletes.push(family);
-                }
-                update.adds.extend(&new);
+            let old = family.of(&current.addresses);
+            let new = family.of(wanted);
+            if old == new && current.ttl_of(family) == target.ttl_s {
+                continue;
             }
-            update.prerequisites.push(if old.is_empty() {
-                Prerequisite::None(family)
-            } else {
-                Prerequisite::Is(family, old)
-            });
+            if !old.is_empty() {
+                update.deletes.push(family);
+            }
+            update.adds.extend(new);
         }
-        Ok(Some(update))
+        Ok(update)
     }
 
     /// Renders the update as `nsupdate` input.
@@ -127,9 +148,11 @@ impl Update {
         for family in &self.deletes {
             let _ = writeln!(text, "update delete {name}. {}", family.record());
         }
+        for address in &self.deleted_addresses {
+            let _ = writeln!(text, "update delete {name}. {} {address}", record(address));
+        }
         for address in &self.adds {
-            let record = if address.is_ipv4() { "A" } else { "AAAA" };
-            let _ = writeln!(text, "update add {name}. {ttl_s} {record} {address}");
+            let _ = writeln!(text, "update add {name}. {ttl_s} {} {address}", record(address));
         }
         text.push_str("send\n");
         text
@@ -145,6 +168,20 @@ impl Target {
     }
 }
 
+/// The type of an address's record.
+pub(super) fn record(address: &IpAddr) -> &'static str {
+    if address.is_ipv4() { "A" } else { "AAAA" }
+}
+
+/// An address from the ranges for documentation that is not `present`.
+fn absent_address(family: Family, present: &BTreeSet<IpAddr>) -> Option<IpAddr> {
+    let mut candidates = (0..=u8::MAX).map(|last| match family {
+        Family::V4 => IpAddr::from([192, 0, 2, last]),
+        Family::V6 => IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, u16::from(last)]),
+    });
+    candidates.find(|address| !present.contains(address))
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -153,7 +190,7 @@ mod tests {
     use super::*;
 
     fn current(of: &[&str]) -> Records {
-        Records { addresses: addresses(of), ttls_s: [30; 2], alias: None, authoritative: true }
+        Records { addresses: addresses(of), ttls_s: [60; 2], authoritative: true, ..Records::default() }
     }
 
     #[test]
@@ -212,6 +249,17 @@ mod tests {
         let error =
             Update::removal("example.com", &target, &current(&["10.0.0.2", "10.0.0.9"])).unwrap_err().to_string();
         assert!(error.contains("10.0.0.2, 10.0.0.9"), "{error}");
+    }
+
+    #[test]
+    fn rehearsal_touches_the_same_types_and_no_present_address() {
+        let target = target(&["10.0.0.2"]);
+        let current = current(&["192.0.2.0", "fd00::1"]);
+        let real = Update::to_target("example.com", &target, &current).unwrap().unwrap();
+        let rehearsal = Update::rehearsal("example.com", &target, &current).unwrap().unwrap();
+        assert_eq!(rehearsal.prerequisites, real.prerequisites);
+        assert_eq!(rehearsal.deleted_addresses, addresses(&["192.0.2.1", "2001:db8::"]));
+        assert!(rehearsal.deletes.is_empty() && rehearsal.adds.is_empty());
     }
 
     fn address_sets() -> impl Strategy<Value = BTreeSet<IpAddr>> {

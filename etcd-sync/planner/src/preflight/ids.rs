@@ -144,6 +144,9 @@ named_enum! {
         NoAddress = "no-address",
         AlreadySwitched = "already-switched",
         LongTtl = "long-ttl",
+        OtherAddress = "other-address",
+        UpdateFails = "update-fails",
+        NoResolver = "no-resolver",
         PortClosed = "port-closed",
     }
 }

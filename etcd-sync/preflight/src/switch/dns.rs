@@ -1,11 +1,13 @@
-//! Checks the addresses and the TTL of the platform's domain.
+//! Checks the addresses and the TTL of the platform's domain, and whether a switch can change them.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use axum::http::Uri;
-use etcd_sync_planner::dns::{Answer, QueryResult, Records, ServerKind, Target, list};
+use etcd_sync_planner::dns::{
+    Answer, Obstacle, QueryResult, Records, ServerKind, Survey, Target, list, without_synthesized,
+};
 use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
 
 use super::context::SwitchContext;
@@ -13,8 +15,10 @@ use super::facts::Facts;
 use crate::options::{Purpose, SwitchOptions};
 use crate::reads::within;
 
-/// The timeout for querying all name servers concurrently.
-const LIMIT: Duration = Duration::from_secs(15);
+/// The time limit for finding and querying the name servers.
+const LIMIT: Duration = Duration::from_secs(45);
+/// The same limit while users wait for a failover.
+const FAILOVER_LIMIT: Duration = Duration::from_secs(8);
 /// The largest TTL that causes no warning.
 const TTL_WARN_S: u32 = 300;
 
@@ -25,69 +29,88 @@ pub struct DnsFact {
     /// The primary's addresses. Empty if they are not configured.
     pub from: BTreeSet<IpAddr>,
     pub answers: Vec<Answer>,
+    pub obstacles: Vec<Obstacle>,
 }
 
-/// Queries the domain's records, if `--domain` is set. Skips resolvers before a switch, because they would cache the
-/// old address.
+/// Queries the domain's records, if `--domain` is set.
 pub async fn gather(context: &SwitchContext<'_>) -> Option<DnsFact> {
     let dns = context.options.dns?;
-    let zone_answer = |result| vec![Answer { server: "of the zone".into(), kind: ServerKind::Authoritative, result }];
-    let query = async {
-        Ok::<_, anyhow::Error>(match context.purpose {
-            Purpose::Standalone | Purpose::Drill => dns.query_all().await,
-            Purpose::Switchover | Purpose::Failover => match dns.query_authoritative().await {
-                Ok(Some(records)) => zone_answer(QueryResult::Records(records)),
-                Ok(None) => zone_answer(QueryResult::Failed("no server of the zone answers".into())),
-                Err(error) => zone_answer(QueryResult::Failed(error)),
-            },
-        })
-    };
-    let answers = within(LIMIT, query).await.unwrap_or_else(|why| zone_answer(QueryResult::Failed(why)));
-    Some(DnsFact { target: dns.target().clone(), from: primary_addresses(context.options), answers })
+    let limit = if context.purpose == Purpose::Failover { FAILOVER_LIMIT } else { LIMIT };
+    let survey = within(limit, async { anyhow::Ok(dns.survey(context.purpose).await) }).await;
+    let Survey { answers, obstacles } = survey.unwrap_or_else(|why| {
+        let result = QueryResult::Failed(why);
+        let answer =
+            Answer { server: "of the zone".into(), kind: ServerKind::Authoritative, result, is_optional: false };
+        Survey { answers: vec![answer], obstacles: Vec::new() }
+    });
+    Some(DnsFact { target: dns.target().clone(), from: primary_addresses(context.options), answers, obstacles })
 }
 
 pub fn decide(facts: &Facts, dns: Option<DnsFact>) -> Vec<Finding> {
-    let check = Check::Dns;
     let Some(dns) = &dns else {
-        return vec![Finding::pass(check, "not checked: --domain is not set")];
+        return vec![Finding::pass(Check::Dns, "not checked: --domain is not set")];
     };
-    let (mut findings, mut good) = (Vec::new(), None);
+    // DNS never blocks a failover: the operator can change the record by hand after the promotion.
+    let blocking = if facts.purpose == Purpose::Failover { Level::Warn } else { Level::Fail };
+    let mut findings: Vec<Finding> =
+        dns.obstacles.iter().map(|obstacle| describe_obstacle(dns, obstacle).with_level(blocking)).collect();
     for answer in &dns.answers {
         match &answer.result {
-            QueryResult::Failed(why) => findings.push(query_failure(facts.purpose, dns, answer, why)),
-            QueryResult::Records(records) => {
-                findings.extend(validate_records(dns, answer, records));
-                good = good.or_else(|| (!records.addresses.is_empty()).then_some(records));
-            }
+            QueryResult::Failed(_) if answer.is_optional => {}
+            QueryResult::Failed(why) => findings.push(query_failure(dns, answer, why, blocking)),
+            QueryResult::Records(records) => findings.extend(validate_records(dns, answer, records, blocking)),
         }
     }
-    match good {
-        _ if !findings.is_empty() => {}
-        Some(records) => {
-            let (name, at) = (&dns.target.name, list(&records.addresses));
-            let evidence = format!("{name} points at {at}, with a TTL of {} s", records.ttl_s());
-            findings.push(Finding::pass(check, evidence));
-        }
-        None => {
-            let evidence = format!("no name server returns an address of {}", dns.target.name);
-            let warning = WarningId::NoAddress.about(&[&dns.target.name]);
-            findings.push(Finding::warn(check, warning, evidence, "set --dns-authoritative and --dns-resolver"));
-        }
+    if findings.is_empty() {
+        findings.push(summarize(dns));
     }
     findings
 }
 
-fn query_failure(purpose: Purpose, dns: &DnsFact, answer: &Answer, why: &str) -> Finding {
+/// The finding for answers without a fault.
+fn summarize(dns: &DnsFact) -> Finding {
+    let name = &dns.target.name;
+    let Some(records) = dns.answers.iter().filter_map(Answer::records).find(|records| !records.addresses.is_empty())
+    else {
+        let evidence = format!("no name server returns an address of {name}");
+        let warning = WarningId::NoAddress.about(&[name]);
+        return Finding::warn(Check::Dns, warning, evidence, "set --dns-authoritative and --dns-resolver");
+    };
+    let mut evidence = format!("{name} points at {}, with a TTL of {} s", list(&records.addresses), records.ttl_s());
+    for answer in dns.answers.iter().filter(|answer| answer.records().is_none()) {
+        evidence += &format!("; {} cannot be queried from here", answer.server);
+    }
+    Finding::pass(Check::Dns, evidence)
+}
+
+fn describe_obstacle(dns: &DnsFact, obstacle: &Obstacle) -> Finding {
+    let name = &dns.target.name;
+    match obstacle {
+        Obstacle::Update(error) => Finding::warn(
+            Check::Dns,
+            WarningId::UpdateFails.about(&[name]),
+            format!("a switch cannot update {name}: {error}"),
+            "correct that, or omit --dns-server and its key to change the record by hand during the switch",
+        ),
+        Obstacle::NoResolver => Finding::warn(
+            Check::Dns,
+            WarningId::NoResolver.about(&[name]),
+            format!("no resolver answers, so a switch cannot verify {name}"),
+            "set --dns-resolver to a resolver that your users ask",
+        ),
+    }
+}
+
+/// A switch tolerates a silent server of the zone while another one answers.
+fn query_failure(dns: &DnsFact, answer: &Answer, why: &str, blocking: Level) -> Finding {
     let evidence = format!("{} {} did not resolve {} ({why})", server_kind(answer), answer.server, dns.target.name);
     let warning = WarningId::QueryFailed.about(&[&server_kind(answer), &answer.server, &dns.target.name, &why]);
     match answer.kind {
-        ServerKind::Authoritative => Finding::warn(
-            Check::Dns,
-            warning,
-            evidence,
-            "the DNS update is sent to this server. Check that it answers, or correct --dns-authoritative",
-        )
-        .with_level(if purpose == Purpose::Failover { Level::Warn } else { Level::Fail }),
+        ServerKind::Authoritative => {
+            let has_other = dns.answers.iter().any(|other| other.kind == answer.kind && other.records().is_some());
+            let fix = "check that it answers, or name the zone's servers with --dns-authoritative";
+            Finding::warn(Check::Dns, warning, evidence, fix).with_level(if has_other { Level::Warn } else { blocking })
+        }
         ServerKind::Resolver => Finding::warn(
             Check::Dns,
             warning,
@@ -97,15 +120,19 @@ fn query_failure(purpose: Purpose, dns: &DnsFact, answer: &Answer, why: &str) ->
     }
 }
 
-fn validate_records(dns: &DnsFact, answer: &Answer, records: &Records) -> Vec<Finding> {
+fn validate_records(dns: &DnsFact, answer: &Answer, records: &Records, blocking: Level) -> Vec<Finding> {
     let check = Check::Dns;
     let (by, name) = (format!("according to {} {}", server_kind(answer), answer.server), &dns.target.name);
-    let addresses = &records.addresses;
+    let addresses = &match answer.kind {
+        ServerKind::Authoritative => records.addresses.clone(),
+        ServerKind::Resolver => without_synthesized(&records.addresses, &dns.from),
+    };
     if addresses.is_empty() {
         // A CNAME without addresses is not a failure, because another server may resolve its target.
         let evidence = format!("{name} has no address, {by}");
         let fix = "check that --domain is the name that users connect to";
-        return if records.alias.is_some() { Vec::new() } else { vec![Finding::fail(check, evidence, fix)] };
+        let finding = Finding::warn(check, WarningId::NoAddress.about(&[name]), evidence, fix).with_level(blocking);
+        return if records.alias.is_some() { Vec::new() } else { vec![finding] };
     }
     let mut findings = Vec::new();
     let all_in = |known: &BTreeSet<IpAddr>| addresses.is_subset(known);
@@ -123,11 +150,9 @@ fn validate_records(dns: &DnsFact, answer: &Answer, records: &Records) -> Vec<Fi
             list(&dns.from),
             list(&dns.target.addresses)
         );
-        findings.push(Finding::fail(
-            check,
-            evidence,
-            "check --domain and --dns-from, and find out who changed the record",
-        ));
+        let warning = WarningId::OtherAddress.about(&[&name, &list(addresses), &answer.server]);
+        let fix = "check --domain and --dns-from, and find out who changed the record";
+        findings.push(Finding::warn(check, warning, evidence, fix).with_level(blocking));
     }
     let ttl_s = records.ttl_s();
     if ttl_s > TTL_WARN_S {

@@ -112,7 +112,7 @@ fn answer(kind: ServerKind, address: &str, ttl_s: u32) -> Answer {
     // There is no IPv6 record, and that negative answer may be cached for a day.
     let records = Records { addresses, ttls_s: [ttl_s, 86_400], ..Records::default() };
     let server = if kind == ServerKind::Authoritative { "10.0.0.53:53" } else { "10.0.9.53:53" };
-    Answer { server: server.into(), kind, result: QueryResult::Records(records) }
+    Answer { server: server.into(), kind, result: QueryResult::Records(records), is_optional: false }
 }
 
 /// A pair that passes every check.
@@ -201,6 +201,7 @@ fn healthy_scenario() -> Scenario {
                 answer(ServerKind::Authoritative, "10.0.0.10", 60),
                 answer(ServerKind::Resolver, "10.0.0.10", 41),
             ],
+            obstacles: Vec::new(),
         }),
         ports: vec![port(Side::Primary, "10.0.0.10:2379"), port(Side::Standby, "10.1.0.1:2379")],
     }

@@ -10,7 +10,7 @@ use common_text::style::Tone;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_planner::dns::{Answer as DnsAnswer, Propagation, Records, list};
+use etcd_sync_planner::dns::{Answer as DnsAnswer, Propagation, Records, ServerKind, Target, list};
 use etcd_sync_store::link::role::role;
 use serde_json::{Value, json};
 use tracing::{info, warn};
@@ -113,18 +113,51 @@ async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<O
     if dry_run {
         return Ok(Outcome::Success);
     }
-    let reached = report.before.as_ref().is_some_and(|before| before.addresses == dns.target().addresses);
-    if !reached && !dns.is_manual() {
-        let name = &dns.target().name;
-        let prompt = format!("Type the name ({name}) to change it, anything else to cancel: ");
-        confirm(&prompt, name, yes)?.or_refuse().on_refusal("nothing was changed")?;
-    }
-    let switched = report.switched.insert(dns.switch().await?);
+    let target = dns.target();
+    let has_addresses = report.before.as_ref().is_some_and(|before| before.addresses == target.addresses);
+    let is_set = report.before.as_ref().is_some_and(|before| target.is_set(before));
+    let switched = if is_set || dns.is_manual() && has_addresses {
+        Switched::AlreadyAtTarget
+    } else {
+        if !dns.is_manual() {
+            let prompt = format!("Type the name ({}) to change it, anything else to cancel: ", target.name);
+            confirm(&prompt, &target.name, yes)?.or_refuse().on_refusal("nothing was changed")?;
+        }
+        dns.replace(report.before.clone()).await?
+    };
+    let switched = report.switched.insert(switched);
     // The manual instructions were already shown.
     if !matches!(switched, Switched::Manual(_)) {
-        show(&format!("{}\n", wrap(switched.text(dns.target()).trim_end(), "", "")));
+        show(&format!("{}\n", wrap(switched.text(target).trim_end(), "", "")));
     }
-    Ok(outcome(dns, report.answers.insert(wait(dns).await)))
+    let changes_only_ttl = has_addresses && !matches!(switched, Switched::AlreadyAtTarget);
+    if changes_only_ttl {
+        info!("waiting until the zone's servers have the new TTL");
+        dns.await_zone(dns.verify_timeout(), |records| target.is_set(records)).await;
+    }
+    let answers = report.answers.insert(wait(dns).await);
+    let has_other_ttl = warn_about_other_ttls(target, answers);
+    Ok(if changes_only_ttl && has_other_ttl { Outcome::Differences } else { outcome(dns, answers) })
+}
+
+/// Names each server of the zone that has the target's addresses with another TTL. Returns whether there is one.
+fn warn_about_other_ttls(target: &Target, answers: &[DnsAnswer]) -> bool {
+    let mut has_warned = false;
+    for answer in answers.iter().filter(|answer| answer.kind == ServerKind::Authoritative) {
+        if let Some(records) = answer.records()
+            && records.addresses == target.addresses
+            && records.ttl_s() != target.ttl_s
+        {
+            warn!(
+                "{} returns a TTL of {} s, not {} s (--dns-ttl). Change it at your DNS provider",
+                answer.server,
+                records.ttl_s(),
+                target.ttl_s
+            );
+            has_warned = true;
+        }
+    }
+    has_warned
 }
 
 /// Waits until all servers return the target, and logs each change of their answers.
@@ -135,7 +168,7 @@ async fn wait(dns: &Dns) -> Vec<DnsAnswer> {
         let statuses: Vec<_> = answers.iter().map(|answer| dns.target().classify(answer)).collect();
         let mut last = last.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         if propagation != Propagation::Complete && last.as_ref() != Some(&statuses) {
-            info!("{}", dns.report(answers).summary());
+            info!("{}", dns.report(answers).summary_with_servers());
         }
         *last = Some(statuses);
     };

@@ -32,11 +32,15 @@ pub enum DnsError {
     )]
     Changed { name: String, found: String },
     #[error(
-        "nothing was changed: {server} returns {found} for {name}, but has no such record at that name. The answer \
-         comes from a wildcard record, or from a view of the zone that the key does not update. Create the record by \
-         hand once"
+        "nothing was changed: {server} returns {found} for {name}, but the zone that it updates has other records. \
+         Check that --dns-zone is the closest zone of that name, and that the key updates the view that is queried"
     )]
     NoSuchRecord { server: String, name: String, found: String },
+    #[error(
+        "{server} accepted the update, but returns {found} for {name}, with a TTL of {ttl_s} s. See the server's log \
+         and its update policy. If it is a secondary, set --dns-server to the zone's primary server"
+    )]
+    Ignored { server: String, name: String, found: String, ttl_s: u32 },
     #[error(
         "the update was lost ({why}): {server} is reachable, but does not return the new record. Run the command \
          again (it checks the record first)"

@@ -1,14 +1,16 @@
 //! Builds and parses DNS messages.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use common_runtime::clock::now_ms;
 use etcd_sync_planner::dns::{Algorithm, Family, Prerequisite, Records, TsigKey, Update};
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
-use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType, TSigner};
+use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType, TSigVerifier, TSigner};
 
 /// The clock skew that TSIG tolerates, in seconds (RFC 8945, 10).
-const FUDGE_S: u16 = 300;
+pub const FUDGE_S: u16 = 300;
 
 /// Parses a name as fully qualified.
 pub fn fqdn(name: &str) -> Result<Name, String> {
@@ -31,15 +33,20 @@ pub fn record_type(family: Family) -> RecordType {
     }
 }
 
-/// Extracts a name's addresses from the responses for [`Family::ALL`], following CNAMEs. Fails on any response code but
-/// NOERROR and NXDOMAIN.
-pub fn records(name: &Name, answers: &[Message; 2]) -> Result<Records, String> {
+/// Fails on any response code but NOERROR and NXDOMAIN.
+pub fn check_code(answer: &Message) -> Result<(), String> {
+    match answer.response_code {
+        ResponseCode::NoError | ResponseCode::NXDomain => Ok(()),
+        code => Err(format!("the server returned an error: {}", code_text(code))),
+    }
+}
+
+/// Extracts a name's addresses from the response for each of `families`, following CNAMEs.
+pub fn records(name: &Name, families: &[Family], answers: &[Message]) -> Result<Records, String> {
     let mut records =
         Records { authoritative: answers.iter().all(|answer| answer.authoritative), ..Records::default() };
-    for (at, answer) in answers.iter().enumerate() {
-        if !matches!(answer.response_code, ResponseCode::NoError | ResponseCode::NXDomain) {
-            return Err(format!("the server returned an error: {}", code_text(answer.response_code)));
-        }
+    for (family, answer) in families.iter().zip(answers) {
+        check_code(answer)?;
         let (owner, mut ttl_s) = follow_cnames(name, answer, &mut records);
         let mut found = false;
         for record in answer.answers.iter().filter(|record| record.name == owner) {
@@ -52,7 +59,7 @@ pub fn records(name: &Name, answers: &[Message; 2]) -> Result<Records, String> {
             ttl_s = ttl_s.min(record.ttl);
             records.addresses.insert(address);
         }
-        records.ttls_s[at] = match found {
+        records.ttls_s[*family as usize] = match found {
             true => ttl_s,
             false => negative_ttl_s(answer).min(ttl_s),
         };
@@ -87,9 +94,17 @@ fn negative_ttl_s(answer: &Message) -> u32 {
     soa.unwrap_or(0)
 }
 
-/// The targets of the NS records at `name`.
-pub fn name_servers(name: &Name, answer: &Message) -> Vec<String> {
-    let names = answer.answers.iter().filter(|record| record.name == *name).filter_map(|record| match &record.data {
+/// The zone to which a server refers the client instead of answering.
+pub fn referral(answer: &Message) -> Option<String> {
+    let of_type = |wanted| answer.authorities.iter().find(|record| record.record_type() == wanted);
+    let is_answer = answer.authoritative || !answer.answers.is_empty() || of_type(RecordType::SOA).is_some();
+    of_type(RecordType::NS).filter(|_| !is_answer).map(|record| name_text(&record.name))
+}
+
+/// The targets of the NS records at `name`, in an answer or in a referral.
+pub fn name_servers(name: &Name, answer: &Message) -> BTreeSet<String> {
+    let records = answer.answers.iter().chain(&answer.authorities);
+    let names = records.filter(|record| record.name == *name).filter_map(|record| match &record.data {
         RData::NS(server) => Some(name_text(&server.0)),
         _ => None,
     });
@@ -116,17 +131,25 @@ pub fn update(update: &Update) -> Result<Message, String> {
     for family in &update.deletes {
         message.add_authority(empty_record(&name, record_type(*family), DNSClass::ANY));
     }
+    for address in &update.deleted_addresses {
+        let mut deletion = record(&name, 0, *address);
+        deletion.dns_class = DNSClass::NONE;
+        message.add_authority(deletion);
+    }
     message.add_authorities(update.adds.iter().map(|address| record(&name, update.ttl_s, *address)));
     Ok(message)
 }
 
-pub fn signer(key: &TsigKey) -> Result<TSigner, String> {
+/// Signs a message, and returns the verifier of its response. The clocks may differ by `fudge_s` seconds.
+pub fn sign(message: &mut Message, key: &TsigKey, fudge_s: u16) -> Result<Option<TSigVerifier>, String> {
     let algorithm = match key.algorithm {
         Algorithm::HmacSha256 => TsigAlgorithm::HmacSha256,
         Algorithm::HmacSha384 => TsigAlgorithm::HmacSha384,
         Algorithm::HmacSha512 => TsigAlgorithm::HmacSha512,
     };
-    TSigner::new(key.secret.to_vec(), algorithm, fqdn(&key.name)?, FUDGE_S).map_err(|error| error.to_string())
+    let signer = TSigner::new(key.secret.to_vec(), algorithm, fqdn(&key.name)?, fudge_s);
+    let signer = signer.map_err(|error| error.to_string())?;
+    message.finalize(&signer, now_ms() / 1000).map_err(|error| error.to_string())
 }
 
 /// The response code, and the error of TSIG if there is one.
@@ -170,8 +193,6 @@ fn name_text(name: &Name) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use hickory_proto::rr::rdata::{CNAME, SOA};
 
     use super::*;
@@ -202,11 +223,11 @@ mod tests {
         let mut v6 = answer(vec![]);
         let soa = SOA::new(name("x"), name("x"), 1, 1, 1, 1, 7);
         v6.add_authority(Record::from_rdata(name("x"), 30, RData::SOA(soa)));
-        let parsed = records(&name("a.x"), &[v4, v6]).unwrap();
+        let parsed = records(&name("a.x"), &Family::ALL, &[v4, v6]).unwrap();
         assert_eq!(parsed.addresses, BTreeSet::from(["10.0.0.1".parse().unwrap()]));
         assert_eq!((parsed.alias.as_deref(), parsed.ttls_s), (Some("b.x"), [20, 7]));
         let cname_loop = answer(vec![alias("a.x", "b.x"), alias("b.x", "a.x")]);
-        assert!(records(&name("a.x"), &[cname_loop.clone(), cname_loop]).unwrap().addresses.is_empty());
+        assert!(records(&name("a.x"), &Family::ALL, &[cname_loop.clone(), cname_loop]).unwrap().addresses.is_empty());
     }
 
     #[test]
@@ -218,12 +239,14 @@ mod tests {
         };
         let error = records(
             &name("a.x"),
+            &Family::ALL,
             &[response_with_code(ResponseCode::NoError), response_with_code(ResponseCode::ServFail)],
         )
         .unwrap_err();
         assert_eq!(error, "the server returned an error: SERVFAIL");
         let none = records(
             &name("a.x"),
+            &Family::ALL,
             &[response_with_code(ResponseCode::NXDomain), response_with_code(ResponseCode::NXDomain)],
         )
         .unwrap();

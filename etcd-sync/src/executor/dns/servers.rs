@@ -1,81 +1,132 @@
-//! Finds and queries the zone's authoritative servers and the resolvers.
+//! Queries one name server.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
-use etcd_sync_planner::dns::{
-    Answer, Family, NameServer, PORT, QueryResult, Records, ServerKind, nameservers, parents,
-};
-use futures_util::future::join_all;
+use etcd_sync_planner::dns::{Answer, Family, NameServer, QueryResult, Records, ServerKind, TsigKey};
+use futures_util::future::{select_ok, try_join_all};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use tokio::net::lookup_host;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::{message, wire};
 
-const RESOLV_CONF: &str = "/etc/resolv.conf";
+/// The time limit for resolving a server's name. The C library waits 5 s before it asks its second resolver.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(7);
+
+/// The head start of one address or server over the next.
+const STAGGER: Duration = Duration::from_millis(400);
 
 #[derive(Clone, Debug)]
 pub struct Server {
     pub label: String,
-    /// The addresses to try in order, or the error of resolving them.
+    pub kind: ServerKind,
+    /// The addresses to try in order, or the error of finding them.
     pub addresses: Result<Vec<SocketAddr>, String>,
+    /// The key that signs queries. A server may choose the view by the key, so queries are signed like updates.
+    pub key: Option<TsigKey>,
+    /// See [`Answer::is_optional`].
+    pub is_optional: bool,
 }
 
 impl Server {
+    pub fn new(label: &str, kind: ServerKind, addresses: Result<Vec<SocketAddr>, String>) -> Server {
+        Server { label: label.to_owned(), kind, addresses, key: None, is_optional: false }
+    }
+
     /// Resolves the addresses of a configured server.
-    pub async fn resolve(server: &NameServer) -> Server {
-        let found = timeout(wire::TIMEOUT, lookup_host((server.host.as_str(), server.port))).await;
+    pub async fn resolve(server: &NameServer, kind: ServerKind) -> Server {
+        let found = timeout(LOOKUP_TIMEOUT, lookup_host((server.host.as_str(), server.port))).await;
         let addresses = match found {
             Ok(Ok(addresses)) => Ok(addresses.collect()),
             Ok(Err(error)) => Err(format!("cannot resolve the server's name: {error}")),
             Err(_) => Err("cannot resolve the server's name: this machine's resolver does not answer".to_owned()),
         };
-        Server { label: server.to_string(), addresses }
+        Server::new(&server.to_string(), kind, addresses)
     }
 
-    /// Asks for a name's addresses.
-    pub async fn query(&self, kind: ServerKind, name: &str) -> Answer {
-        let (label, result) = match self.records(kind, name).await {
-            Ok((address, records)) => (self.label_with(address), QueryResult::Records(records)),
-            Err(why) => (self.label.clone(), QueryResult::Failed(why)),
+    /// Asks for a name's addresses of these families.
+    pub async fn query(&self, name: &str, families: &[Family]) -> Answer {
+        self.to_answer(self.records(name, families).await)
+    }
+
+    /// Asks for the records under the name itself, without those of a wildcard.
+    pub async fn query_own(&self, name: &str) -> Answer {
+        let own_records = async {
+            let (address, mut records) = self.records(name, &Family::ALL).await?;
+            records.is_wildcard = self.is_wildcard(name, &records).await?;
+            Ok((address, records.without_wildcard()))
         };
-        Answer { server: label, kind, result }
+        self.to_answer(own_records.await)
     }
 
     /// Returns the server address that answered, and the records of `name`.
-    pub async fn records(&self, kind: ServerKind, name: &str) -> Result<(SocketAddr, Records), String> {
+    pub async fn records(&self, name: &str, families: &[Family]) -> Result<(SocketAddr, Records), String> {
         let name = message::fqdn(name)?;
-        let recursive = kind == ServerKind::Resolver;
-        let family_queries = Family::ALL.map(|family| message::query(&name, message::record_type(family), recursive));
-        let (address, answers) = self.answers(&family_queries).await?;
-        let records = message::records(&name, &answers)?;
-        if kind == ServerKind::Authoritative && !records.authoritative {
-            return Err("the server is not authoritative for the zone".to_owned());
+        let recursive = self.kind == ServerKind::Resolver;
+        let questions: Vec<Message> =
+            families.iter().map(|family| message::query(&name, message::record_type(*family), recursive)).collect();
+        let (address, answers) = first_success(self.addresses.clone()?, async |address| {
+            let answers = try_join_all(questions.iter().map(|question| self.ask_at(address, question))).await?;
+            Ok((address, answers))
+        })
+        .await?;
+        let records = message::records(&name, families, &answers)?;
+        match answers.iter().find_map(message::referral) {
+            Some(_) if recursive => Err("the server does not resolve names of other zones".to_owned()),
+            Some(zone) => Err(format!("the server is not authoritative for the name, and refers to the zone {zone}")),
+            None if !recursive && !records.authoritative => {
+                Err("the server is not authoritative for the zone".to_owned())
+            }
+            None => Ok((address, records)),
         }
-        Ok((address, records))
     }
 
-    /// Sends both queries to each address in turn, until one answers both.
-    async fn answers(&self, questions: &[Message; 2]) -> Result<(SocketAddr, [Message; 2]), String> {
-        let mut reason_text = "the server has no address".to_owned();
-        for address in self.addresses.as_ref().map_err(Clone::clone)? {
-            let [v4, v6] = questions;
-            match tokio::try_join!(wire::query(*address, v4), wire::query(*address, v6)) {
-                Ok((v4, v6)) => return Ok((*address, [v4, v6])),
-                Err(error) => reason_text = error.to_string(),
-            }
+    /// Whether a wildcard gave these records of `name`. A wildcard covers `x.*.NAME` only if neither `NAME` nor
+    /// `*.NAME` exists (RFC 4592, 3.3.1).
+    pub async fn is_wildcard(&self, name: &str, records: &Records) -> Result<bool, String> {
+        if records.is_empty() {
+            return Ok(false);
         }
-        Err(reason_text)
+        let (_, below) = self.records(&format!("x.*.{name}"), &Family::ALL).await?;
+        Ok(below.alias == records.alias && below.addresses == records.addresses)
     }
 
-    async fn answer(&self, question: &Message) -> Option<Message> {
-        for address in self.addresses.as_ref().ok()? {
-            if let Ok(answer) = wire::query(*address, question).await {
-                return Some(answer);
+    /// Whether `name` is the top of a zone for which the server is authoritative.
+    pub async fn has_zone(&self, name: &str) -> Result<bool, String> {
+        let answer = self.ask(&message::query(&message::fqdn(name)?, RecordType::SOA, false)).await?;
+        Ok(answer.authoritative && answer.answers.first().is_some_and(|record| record.record_type() == RecordType::SOA))
+    }
+
+    /// Sends one query. Fails on any response code but NOERROR and NXDOMAIN.
+    pub async fn ask(&self, question: &Message) -> Result<Message, String> {
+        first_success(self.addresses.clone()?, async |address| self.ask_at(address, question).await).await
+    }
+
+    pub fn to_answer(&self, result: Result<(SocketAddr, Records), String>) -> Answer {
+        let (server, result) = match result {
+            Ok((address, records)) => (self.label_with(address), QueryResult::Records(records)),
+            Err(why) => (self.label.clone(), QueryResult::Failed(why)),
+        };
+        Answer { server, kind: self.kind, result, is_optional: self.is_optional }
+    }
+
+    /// Repeats a rejected query without its signature, because a secondary may not know the key.
+    async fn ask_at(&self, address: SocketAddr, question: &Message) -> Result<Message, String> {
+        let send = async |question: &Message| {
+            Box::pin(wire::query(address, question)).await.map_err(|error| error.to_string())
+        };
+        if let Some(key) = &self.key {
+            let mut signed = question.clone();
+            message::sign(&mut signed, key, message::FUDGE_S)?;
+            let answer = send(&signed).await?;
+            if message::check_code(&answer).is_ok() {
+                return Ok(answer);
             }
         }
-        None
+        let answer = send(question).await?;
+        message::check_code(&answer).map(|()| answer)
     }
 
     /// Adds the address that answered, because a host name can have several.
@@ -85,55 +136,20 @@ impl Server {
     }
 }
 
-/// The configured resolvers, or else those of this host.
-pub async fn resolvers(given: &[NameServer]) -> Result<Vec<Server>, String> {
-    let found = match given {
-        [] => {
-            let text = std::fs::read_to_string(RESOLV_CONF)
-                .map_err(|error| format!("cannot read {RESOLV_CONF}: {error}; pass --dns-resolver"))?;
-            nameservers(&text).into_iter().map(|host| NameServer { host, port: PORT }).collect()
-        }
-        given => given.to_vec(),
+/// Starts an attempt for each candidate, each a little later than the one before, so that a silent candidate costs
+/// little time. Returns the first success, or else the last error.
+pub async fn first_success<C, T>(
+    candidates: impl IntoIterator<Item = C>,
+    attempt: impl AsyncFn(C) -> Result<T, String>,
+) -> Result<T, String> {
+    let delayed = async |position: u32, candidate: C| {
+        sleep(STAGGER * position).await;
+        attempt(candidate).await
     };
-    if found.is_empty() {
-        return Err(format!("{RESOLV_CONF} lists no name server; pass --dns-resolver"));
+    let attempts: Vec<_> =
+        (0..).zip(candidates).map(|(position, candidate)| Box::pin(delayed(position, candidate))).collect();
+    if attempts.is_empty() {
+        return Err("the server has no address".to_owned());
     }
-    Ok(join_all(found.iter().map(Server::resolve)).await)
-}
-
-/// Finds the zone's authoritative servers from its NS records. Without `zone`, tries `name` and each of its parents.
-pub async fn find_authoritative(name: &str, zone: Option<&str>, resolvers: &[Server]) -> Result<Vec<Server>, String> {
-    let mut zones: Vec<&str> = zone.into_iter().collect();
-    if zones.is_empty() {
-        zones.extend(parents(name));
-    }
-    for zone in zones {
-        let zone_name = message::fqdn(zone)?;
-        for resolver in resolvers {
-            let Some(answer) = resolver.answer(&message::query(&zone_name, RecordType::NS, true)).await else {
-                continue;
-            };
-            let servers = message::name_servers(&zone_name, &answer);
-            if !servers.is_empty() {
-                return Ok(join_all(servers.iter().map(|server| resolve_with(server, resolvers))).await);
-            }
-            // The name has no NS records. Skip the other resolvers, which would give the same answer.
-            break;
-        }
-    }
-    Err("the resolvers returned no NS records for the zone; pass --dns-authoritative".to_owned())
-}
-
-/// Resolves a server's addresses through `resolvers`.
-async fn resolve_with(server: &str, resolvers: &[Server]) -> Server {
-    let mut addresses = Err("the resolvers returned no address for this server".to_owned());
-    for resolver in resolvers {
-        if let Ok((_, records)) = resolver.records(ServerKind::Resolver, server).await
-            && !records.addresses.is_empty()
-        {
-            addresses = Ok(records.addresses.into_iter().map(|address| SocketAddr::new(address, PORT)).collect());
-            break;
-        }
-    }
-    Server { label: server.to_owned(), addresses }
+    select_ok(attempts).await.map(|(success, _)| success)
 }

@@ -1,4 +1,4 @@
-//! DNS transport. Queries use UDP, and TCP after a truncated response. Updates prefer TCP.
+//! DNS transport. Queries use UDP, and TCP if that fails or the response is truncated. Updates prefer TCP.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -10,10 +10,13 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 /// How long one try may take.
-pub const TIMEOUT: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The number of attempts per UDP query.
 const TRIES: usize = 2;
+
+/// How long a query waits for UDP before it also tries TCP.
+const TCP_DELAY: Duration = Duration::from_millis(500);
 
 /// The update timeout, which allows for the server's disk write.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,10 +42,23 @@ pub enum Sent {
 
 pub async fn query(server: SocketAddr, request: &Message) -> Result<Message, WireError> {
     let bytes = request.to_vec().map_err(|_| WireError::InvalidMessage)?;
+    let mut udp = Box::pin(query_over_udp(server, request, &bytes));
+    let tcp = retry_over_tcp(server, request, &bytes);
+    match timeout(TCP_DELAY, &mut udp).await {
+        Ok(Ok(answer)) => Ok(answer),
+        Ok(Err(error)) => tcp.await.or(Err(error)),
+        Err(_) => tokio::select! {
+            result = udp => result,
+            Ok(answer) = tcp => Ok(answer),
+        },
+    }
+}
+
+async fn query_over_udp(server: SocketAddr, request: &Message, bytes: &[u8]) -> Result<Message, WireError> {
     let mut last = WireError::Timeout(TIMEOUT);
     for _ in 0..TRIES {
-        match timeout(TIMEOUT, by_udp(server, request, &bytes)).await {
-            Ok(Ok(answer)) if answer.truncation => return retry_over_tcp(server, request, &bytes).await,
+        match timeout(TIMEOUT, by_udp(server, request, bytes)).await {
+            Ok(Ok(answer)) if answer.truncation => return retry_over_tcp(server, request, bytes).await,
             Ok(Ok(answer)) => return Ok(answer),
             // Unlike a timeout, an explicit error is not retried.
             Ok(Err(error)) => return Err(error),

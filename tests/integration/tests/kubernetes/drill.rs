@@ -270,7 +270,7 @@ async fn check_broken_components(sites: &Sites<'_>, daemon: &Daemon) -> Result<(
     let other = sites.folder.join("other");
     Key::new("other")?.write(&other)?;
     let (text, report) = run_failing_drill(sites, &[&format!("--dns-tsig-key-file={}", other.display())]).await?;
-    ensure!(failures(&report) == [DRILL_DOMAIN], "{text}");
+    ensure!(failures(&report) == ["dns", DRILL_DOMAIN], "{text}");
     ensure!(text.contains("dns-verify") && text.contains("not rehearsed: the name could not be switched"), "{text}");
     println!("{text}");
     // A name that is in use must not be changed.

@@ -8,7 +8,8 @@ use common_text::count;
 use etcd_sync_cluster::lookup;
 use etcd_sync_cluster::lookup::LookupError;
 use etcd_sync_cluster::restart::restart_coredns;
-use etcd_sync_planner::nslookup::PodRef;
+use etcd_sync_planner::dns::{list, without_synthesized};
+use etcd_sync_planner::nslookup::{LookupFailure, PodRef};
 use etcd_sync_planner::procedure::{Action, Outcome, SkipReason};
 use etcd_sync_planner::redact::redacted_command;
 use serde_json::json;
@@ -66,7 +67,19 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
     {
         journal.note(json!({ "was": now.addresses })).await?;
     }
-    let switched = dns.switch().await?;
+    let switched = match dns.switch().await {
+        Ok(switched) => switched,
+        // The operator may have made the change elsewhere, after an earlier attempt failed.
+        Err(_) if dns.is_switched().await => Switched::AlreadyAtTarget,
+        Err(error) => {
+            instruct(&dns.describe(None).text());
+            return Ok(Outcome::Failed(format!(
+                "{error}. To send users to this cluster now, point {} at {} by hand",
+                target.name,
+                list(&target.addresses)
+            )));
+        }
+    };
     // The read above may have failed.
     if let Switched::Updated { before, .. } = &switched
         && journal.run().previous_addresses().is_none()
@@ -76,7 +89,6 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
     Ok(Outcome::Done(match switched {
         Switched::AlreadyAtTarget => format!("already set: {target}"),
         Switched::Updated { before, after } => {
-            let list = etcd_sync_planner::dns::list;
             format!("{} changed from {} to {}", target.name, list(&before.addresses), list(&after.addresses))
         }
         Switched::CommandSucceeded { command } => format!("{} succeeded", redacted_command(&command)),
@@ -95,14 +107,14 @@ pub async fn dns_verify(context: &Context<'_>) -> Result<Outcome> {
     };
     let progress = |answers: &[_]| {
         if !dns.points_at_target(answers) {
-            info!("{}", dns.report(answers).summary());
+            info!("{}", dns.report(answers).summary_with_servers());
         }
     };
     Ok(match dns.verify(&progress).await {
         Ok(answers) if dns.target().propagation(&answers) == etcd_sync_planner::dns::Propagation::Complete => {
-            Outcome::Done(dns.report(&answers).summary())
+            Outcome::Done(dns.report(&answers).summary_with_servers())
         }
-        Ok(answers) => Outcome::Warned(dns.report(&answers).summary()),
+        Ok(answers) => Outcome::Warned(dns.report(&answers).summary_with_servers()),
         Err(stale) => Outcome::Failed(stale.to_string()),
     })
 }
@@ -110,20 +122,20 @@ pub async fn dns_verify(context: &Context<'_>) -> Result<Outcome> {
 /// Waits until a pod resolves the new addresses.
 pub async fn dns_inside(context: &Context<'_>) -> Result<Outcome> {
     match lookup_inputs(context) {
-        Ok((dns, cluster, pod)) => await_lookup_in_pod(dns, cluster, pod, true).await,
+        Ok((dns, cluster, pod)) => await_lookup_in_pod(dns, cluster, pod).await,
         Err(reason) => Ok(reason.into()),
     }
 }
 
-/// Repeats a lookup in a pod until it returns the new addresses. With `restart`, restarts CoreDNS in between.
-pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef, restart: bool) -> Result<Outcome> {
+/// Repeats a lookup in a pod until it returns the new addresses. Restarts CoreDNS in between, except in a drill.
+pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> Result<Outcome> {
     let target = dns.target();
     let (began, mut restarted_at, mut restarts) = (Instant::now(), Instant::now(), 0);
     loop {
         let resolved = match lookup::nslookup(cluster, pod, &target.name).await {
             Ok(lookup) => {
-                let addresses = lookup.response.addresses.iter().copied().collect();
-                if target.addresses == addresses {
+                let addresses = &lookup.response.addresses;
+                if without_synthesized(addresses, &target.addresses) == target.addresses {
                     let again = if restarts > 0 {
                         format!(", after restarting CoreDNS {}", count(restarts, "time"))
                     } else {
@@ -131,7 +143,16 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef, res
                     };
                     return Ok(Outcome::Done(format!("{} in {} has the new address{again}", target.name, lookup.pod)));
                 }
-                etcd_sync_planner::dns::list(&addresses)
+                let is_negative = addresses.is_empty()
+                    && matches!(lookup.response.trouble, Some(LookupFailure::NoSuchName | LookupFailure::NoAnswer));
+                if dns.is_drill() && is_negative {
+                    return Ok(Outcome::Warned(format!(
+                        "{} does not find this name. Its resolver may have cached that the name is missing, which does \
+                         not affect the domain. To check, repeat the drill with another --drill-name",
+                        lookup.pod
+                    )));
+                }
+                list(addresses)
             }
             Err(LookupError::NoPod { .. }) => {
                 return Ok(Outcome::Warned(format!(
@@ -150,7 +171,7 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef, res
                 count(restarts, "restart")
             )));
         }
-        if restart && restarted_at.elapsed() >= COREDNS_RESTART_INTERVAL {
+        if !dns.is_drill() && restarted_at.elapsed() >= COREDNS_RESTART_INTERVAL {
             info!("inside the cluster {} is {resolved}: restarting CoreDNS", target.name);
             let (plan, report) = restart_coredns(cluster, COREDNS_TIMEOUT, &|line| info!("{line}")).await?;
             restarted_at = Instant::now();

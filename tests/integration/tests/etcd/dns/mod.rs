@@ -1,5 +1,12 @@
 //! `dns switch` and `dns verify` against BIND, as authoritative server and as caching resolver.
 
+mod authoritative;
+mod prediction;
+mod program;
+mod reports;
+mod resolver;
+mod setup;
+
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
@@ -188,9 +195,6 @@ async fn switch_reports_conflicting_records() -> Result<()> {
         2,
         &["global.example.test is an alias (CNAME) of other.example.test", "--domain other.example.test"],
     );
-    let wildcard = Fixture::start("* IN A 10.0.0.1\n").await?;
-    let output = dns("switch", &with_extra_flags(wildcard.update_flags(), &["--yes"]), &[]).await?;
-    assert_exit(&output, 2, &["nothing was changed", "returns 10.0.0.1 for global.example.test", "a wildcard record"]);
     Ok(())
 }
 
@@ -410,7 +414,10 @@ impl DnsProxy {
         let updated = tokio::spawn(async move {
             loop {
                 let (mut front, _) = updates.accept().await?;
-                let update = read_dns_message(&mut front).await?;
+                // A slow query is repeated over TCP. Its answer still comes over UDP.
+                let Some(update) = read_dns_message(&mut front).await.ok().filter(|message| is_update(message)) else {
+                    continue;
+                };
                 if let Fault::Late(flags) = &fault {
                     assert_exit(&dns("switch", flags, &[]).await?, 0, &[]);
                 }
@@ -432,6 +439,11 @@ impl Drop for DnsProxy {
     fn drop(&mut self) {
         self.tasks.iter().for_each(JoinHandle::abort);
     }
+}
+
+/// Whether a message with its length prefix has the opcode UPDATE.
+fn is_update(message: &[u8]) -> bool {
+    message[4] >> 3 == 5
 }
 
 /// Reads one DNS message, including its length prefix.

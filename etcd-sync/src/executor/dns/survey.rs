@@ -1,0 +1,56 @@
+//! Finds out whether the DNS steps of a switch will work. The preflight of every command uses this.
+
+use etcd_sync_planner::dns::{Answer, Obstacle, Survey, Target, families_in_zone, parents};
+use etcd_sync_preflight::{NameServers, Purpose};
+use futures_util::future::{LocalBoxFuture, join_all};
+use hickory_proto::rr::RecordType;
+
+use super::servers::Server;
+use super::{Dns, Updater, message};
+
+impl NameServers for Dns {
+    fn target(&self) -> &Target {
+        Dns::target(self)
+    }
+
+    fn survey(&self, purpose: Purpose) -> LocalBoxFuture<'_, Survey> {
+        Box::pin(async move {
+            let (mut survey, obstacle) = tokio::join!(self.query_before_switch(purpose), self.rehearse_update());
+            survey.obstacles.extend(obstacle);
+            survey
+        })
+    }
+}
+
+impl Dns {
+    async fn rehearse_update(&self) -> Option<Obstacle> {
+        let Updater::Update(primary) = &self.updater else { return None };
+        Box::pin(primary.rehearse(&self.target)).await.err().map(|error| Obstacle::Update(error.to_string()))
+    }
+
+    async fn query_before_switch(&self, purpose: Purpose) -> Survey {
+        let servers = self.find_servers().await;
+        let mut answers = self.query_zone(&servers).await;
+        let families = families_in_zone(&answers);
+        let from_resolvers = match purpose {
+            Purpose::Standalone | Purpose::Drill => self.query_resolvers(&servers, &families).await,
+            Purpose::Switchover if !families.is_empty() => self.failing_resolvers(&servers.resolvers, &answers).await,
+            Purpose::Switchover | Purpose::Failover => Vec::new(),
+        };
+        let failures = from_resolvers.iter().filter(|answer| answer.records().is_none()).count();
+        let obstacles = Vec::from_iter((failures == servers.resolvers.len()).then_some(Obstacle::NoResolver));
+        answers.extend(from_resolvers);
+        Survey { answers, obstacles }
+    }
+
+    /// Tests the resolvers with a query that leaves neither the old address nor an alias in their caches.
+    async fn failing_resolvers(&self, resolvers: &[Server], zone: &[Answer]) -> Vec<Answer> {
+        let is_alias = zone.iter().filter_map(Answer::records).any(|records| records.alias.is_some());
+        let name = parents(&self.target.name).nth(usize::from(is_alias)).unwrap_or(&self.target.name);
+        let ask =
+            async |resolver: &Server| resolver.ask(&message::query(&message::fqdn(name)?, RecordType::SOA, true)).await;
+        let results = join_all(resolvers.iter().map(ask)).await;
+        let results = resolvers.iter().zip(results);
+        results.filter_map(|(resolver, result)| Some(resolver.to_answer(Err(result.err()?)))).collect()
+    }
+}
