@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use common_text::{count, wrap};
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::{KeyValue, printable};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_planner::rejoin;
 use etcd_sync_planner::rewind::Selection;
-use etcd_sync_planner::rewind::brake::remove_unrelated_deletions;
+use etcd_sync_planner::rewind::brake::UnrelatedDeletions;
 use etcd_sync_planner::rewind::list::before_deletions_since;
 use etcd_sync_planner::rewind::restore::{Options, Plan, PrimaryFacts, Section};
 use etcd_sync_planner::saved::{Location, SavedBy};
@@ -79,7 +79,7 @@ impl Report for RestoreReport {
 struct Planned {
     moment: Moment,
     plan: Plan,
-    /// Warnings about objects that the plan may lack.
+    /// Warnings about objects that the plan may lack, or should not have.
     notes: Vec<String>,
 }
 
@@ -192,16 +192,13 @@ async fn make_plan(
     let selection = &Selection::from(&options.selection);
     if let (Some(brake), None) = (brake, &options.to)
         && *selection == Selection::default()
+        && let Some(unrelated) = UnrelatedDeletions::find(scope, &brake.evidence, &logged)
     {
-        let unrelated = remove_unrelated_deletions(scope, &brake.evidence, &mut logged);
-        notes.extend(unrelated.first().map(|first| {
-            format!(
-                "Not restored: {} deleted below other prefixes before the brake engaged, such as {}. If that was a \
-                 mistake too, restore them first, with --below PREFIX.",
-                count(unrelated.len() as u64, "key"),
-                printable(first)
-            )
-        }));
+        // `--yes` does not answer for the operator.
+        if options.confirm.yes && !options.confirm.dry_run {
+            return refuse(unrelated);
+        }
+        notes.push(format!("{unrelated}."));
     }
     let checkpoint = streaming_checkpoint(&record)?;
     let unapplied = clusters.unapplied_keys(checkpoint.applied(), request.is_none() || brake.is_some()).await?;

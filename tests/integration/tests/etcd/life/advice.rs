@@ -143,6 +143,12 @@ impl Life {
             let flag = advised_flag(&output.stderr, &arguments).or(missing);
             match flag.filter(|_| may_accept && output.code == Some(1)) {
                 Some(flag) => arguments.extend(flag),
+                // The users' own deletions are intended, so the operator takes the narrower of two selections.
+                None if output.contains_text("may be intended") => {
+                    let selection = output.stderr.split('`').find(|text| text.starts_with("--below="));
+                    arguments.push(selection.context("the refusal names no selection")?.to_owned());
+                    continue;
+                }
                 // On an overloaded machine, a command can lose its lock. It then advises to run it again.
                 None if output.contains_text("could not reach the journal") => {
                     if first_plan.is_null() && document.is_object() {

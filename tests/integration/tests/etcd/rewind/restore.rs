@@ -198,9 +198,9 @@ async fn restore_releases_the_brake_with_the_keys_that_it_stopped_and_those_that
 }
 
 #[tokio::test]
-async fn restore_after_the_brake_keeps_the_deletions_of_other_prefixes() -> Result<()> {
+async fn restore_after_the_brake_asks_about_the_deletions_of_other_prefixes() -> Result<()> {
     let scope = ["--prefix=none", "--plain-prefix=/routes/", "--plain-prefix=/tokens/"];
-    let tokens = ["/tokens/needed", "/tokens/revoked"];
+    let tokens = ["/tokens/revoked"];
     let routes = (0..20).map(|number| format!("/routes/{number}"));
     let keys: Vec<String> = routes.chain(tokens.map(str::to_owned)).collect();
     let (link, daemon) = start_link(&keys, &scope).await?;
@@ -215,12 +215,15 @@ async fn restore_after_the_brake_keeps_the_deletions_of_other_prefixes() -> Resu
     .await?;
 
     let restore = async |flags: &[&str]| rewind(&link, "restore", &[&scope[..], flags].concat()).await;
-    let plan = restore(&["--dry-run"]).await?;
-    ensure!(plan.contains_text("Not restored: 2 keys") && plan.contains_text("--below PREFIX"), "{plan:?}");
-    for flags in [&["--yes", "--below=/tokens/needed"][..], &["--yes"]] {
-        let output = restore(flags).await?;
-        ensure!(output.code == Some(0), "{output:?}");
+    for (flag, code) in [("--dry-run", 0), ("--yes", 1)] {
+        let output = restore(&[flag]).await?;
+        let advice = "pass `--below=/routes/`. To restore everything, pass `--below=/routes/ --below=/tokens/`";
+        ensure!(output.code == Some(code) && output.contains_text(advice), "{output:?}");
     }
+    let everything = restore(&["--dry-run", "--below=/routes/", "--below=/tokens/", "--limit=30"]).await?;
+    ensure!(keys.iter().all(|key| everything.stdout.contains(key)), "{everything:?}");
+    let output = restore(&["--yes", "--below=/routes/"]).await?;
+    ensure!(output.code == Some(0), "{output:?}");
     for key in &keys {
         ensure!(link.primary.get(key).await?.is_some() == (key != "/tokens/revoked"), "{key}");
     }
