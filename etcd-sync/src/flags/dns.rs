@@ -12,6 +12,8 @@ use etcd_sync_planner::dns::{NameServer, Target};
 
 use crate::flags::values::{domain, name_server, ttl};
 
+const DEFAULT_TTL_S: u32 = 60;
+
 /// Flags for switching and verifying the domain.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "DNS")]
@@ -29,9 +31,10 @@ pub struct DnsArgs {
 
     /// TTL of the new records.
     ///
-    /// In seconds or as a duration, from 1s to 1d.
-    #[arg(long, value_name = "TTL", default_value = "60s", value_parser = ttl)]
-    pub dns_ttl: u32,
+    /// In seconds or as a duration, from 1s to 1d. Default: 60s. If it is set, `dns switch` also changes the TTL of
+    /// addresses that are correct.
+    #[arg(long, value_name = "TTL", value_parser = ttl)]
+    pub dns_ttl: Option<u32>,
 
     /// Name server that accepts updates (RFC 2136).
     ///
@@ -90,6 +93,8 @@ pub struct DnsArgs {
 pub struct DnsConfig {
     /// The domain and its new addresses; `None` skips all DNS steps.
     pub target: Option<Target>,
+    /// The target's TTL is the operator's choice, and not the default.
+    pub is_ttl_set: bool,
     pub change: DnsChange,
     /// The domain's zone. Always set for [`DnsChange::Update`].
     pub zone: Option<String>,
@@ -124,7 +129,7 @@ impl DnsConfig {
         let target = args.domain.map(|name| Target {
             name,
             addresses: args.dns_address.into_iter().collect(),
-            ttl_s: args.dns_ttl,
+            ttl_s: args.dns_ttl.unwrap_or(DEFAULT_TTL_S),
         });
         if let (Some(target), Some(zone)) = (&target, &args.dns_zone) {
             let wrong = |error: etcd_sync_planner::dns::NotInZone| ConfigError::Value {
@@ -150,6 +155,7 @@ impl DnsConfig {
         };
         Ok(DnsConfig {
             target,
+            is_ttl_set: args.dns_ttl.is_some(),
             change,
             zone: args.dns_zone,
             authoritative: args.dns_authoritative,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::http::Uri;
 use etcd_sync_planner::dns::{
-    Answer, Obstacle, QueryResult, Records, ServerKind, Survey, Target, list, without_synthesized,
+    Answer, Family, Obstacle, QueryResult, Records, ServerKind, Survey, Target, list, without_synthesized,
 };
 use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
 
@@ -162,7 +162,23 @@ fn validate_records(dns: &DnsFact, answer: &Answer, records: &Records, blocking:
         let warning = WarningId::LongTtl.about(&[&name, &ttl_s, &server_kind(answer), &answer.server]);
         findings.push(Finding::warn(check, warning, evidence, fix));
     }
+    findings.extend(long_negative_ttl(dns, answer, records));
     findings
+}
+
+/// Warns if the switch adds an address family whose absence resolvers may cache for a long time.
+fn long_negative_ttl(dns: &DnsFact, answer: &Answer, records: &Records) -> Option<Finding> {
+    let added = Family::among(&dns.target.addresses).into_iter().find(|family| !records.families().contains(family))?;
+    let ttl_s = records.ttl_of(added);
+    let name = &dns.target.name;
+    (ttl_s > TTL_WARN_S).then(|| {
+        Finding::warn(
+            Check::Dns,
+            WarningId::LongTtl.about(&[&name, &ttl_s, &server_kind(answer), &answer.server]),
+            format!("resolvers may cache for {ttl_s} s that {name} has no {} record", added.record()),
+            "the switch adds one, and waits for them. Lower the last number of the zone's SOA record to 60",
+        )
+    })
 }
 
 fn server_kind(answer: &Answer) -> &'static str {

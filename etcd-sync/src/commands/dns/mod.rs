@@ -105,8 +105,11 @@ async fn is_standby(config: &Config) -> bool {
 }
 
 async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<Outcome> {
+    let before = report.dns.current_records().await;
+    if let Ok(Some(before)) = &before {
+        report.dns.keep_ttl_unless_set(before);
+    }
     let dns = &report.dns;
-    let before = dns.current_records().await;
     // Show the change even if the records cannot be read, so that it can be applied by hand.
     show(&format!("{}\n", dns.describe(before.as_ref().ok().and_then(Option::as_ref)).text()));
     report.before = before?;
@@ -116,7 +119,7 @@ async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<O
     let target = dns.target();
     let has_addresses = report.before.as_ref().is_some_and(|before| before.addresses == target.addresses);
     let is_set = report.before.as_ref().is_some_and(|before| target.is_set(before));
-    let switched = if is_set || dns.is_manual() && has_addresses {
+    let switched = if is_set || (has_addresses && !dns.is_ttl_set()) {
         Switched::AlreadyAtTarget
     } else {
         if !dns.is_manual() {
@@ -130,8 +133,8 @@ async fn switch(report: &mut SwitchReport, dry_run: bool, yes: bool) -> Result<O
     if !matches!(switched, Switched::Manual(_)) {
         show(&format!("{}\n", wrap(switched.text(target).trim_end(), "", "")));
     }
-    let changes_only_ttl = has_addresses && !matches!(switched, Switched::AlreadyAtTarget);
-    if changes_only_ttl {
+    let changes_only_ttl = has_addresses && dns.is_ttl_set();
+    if changes_only_ttl && !is_set {
         info!("waiting until the zone's servers have the new TTL");
         dns.await_zone(dns.verify_timeout(), |records| target.is_set(records)).await;
     }

@@ -19,7 +19,7 @@ pub enum UnusableName {
     Exists(String),
     #[error(
         "{0} gets its address from a wildcard, and would have none while this name exists. Set --drill-name to a name \
-         beside the domain"
+         directly below the zone, such as drill.example.com"
     )]
     HidesWildcard(String),
     #[error("it is not known whether this name is in use, so the drill did not change it: {0}")]

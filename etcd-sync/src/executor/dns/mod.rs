@@ -101,6 +101,22 @@ impl Dns {
         &self.target
     }
 
+    pub fn domain(&self) -> &str {
+        &self.domain
+    }
+
+    /// Makes the present TTL the target's, if the addresses are correct and `--dns-ttl` is not set.
+    pub fn keep_ttl_unless_set(&mut self, now: &Records) {
+        if !self.config.is_ttl_set && now.addresses == self.target.addresses {
+            self.target.ttl_s = now.ttl_s();
+        }
+    }
+
+    /// Whether `--dns-ttl` is set.
+    pub fn is_ttl_set(&self) -> bool {
+        self.config.is_ttl_set
+    }
+
     /// Whether the operator must change the records by hand.
     pub fn is_manual(&self) -> bool {
         matches!(self.updater, Updater::Manual)

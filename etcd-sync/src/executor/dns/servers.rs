@@ -12,6 +12,9 @@ use tokio::time::{sleep, timeout};
 
 use super::{message, wire};
 
+/// The error of a resolver that returns a referral.
+pub const NOT_RECURSIVE: &str = "the server does not resolve names of other zones";
+
 /// The time limit for resolving a server's name. The C library waits 5 s before it asks its second resolver.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(7);
 
@@ -74,7 +77,7 @@ impl Server {
         .await?;
         let records = message::records(&name, families, &answers)?;
         match answers.iter().find_map(message::referral) {
-            Some(_) if recursive => Err("the server does not resolve names of other zones".to_owned()),
+            Some(_) if recursive => Err(NOT_RECURSIVE.to_owned()),
             Some(zone) => Err(format!("the server is not authoritative for the name, and refers to the zone {zone}")),
             None if !recursive && !records.authoritative => {
                 Err("the server is not authoritative for the zone".to_owned())
@@ -90,7 +93,7 @@ impl Server {
             return Ok(false);
         }
         let (_, below) = self.records(&format!("x.*.{name}"), &Family::ALL).await?;
-        Ok(below.alias == records.alias && below.addresses == records.addresses)
+        Ok(below.alias == records.alias && below.addresses == records.addresses && below.ttl_s() == records.ttl_s())
     }
 
     /// Whether `name` is the top of a zone for which the server is authoritative.
@@ -104,7 +107,7 @@ impl Server {
         first_success(self.addresses.clone()?, async |address| self.ask_at(address, question).await).await
     }
 
-    pub fn to_answer(&self, result: Result<(SocketAddr, Records), String>) -> Answer {
+    fn to_answer(&self, result: Result<(SocketAddr, Records), String>) -> Answer {
         let (server, result) = match result {
             Ok((address, records)) => (self.label_with(address), QueryResult::Records(records)),
             Err(why) => (self.label.clone(), QueryResult::Failed(why)),

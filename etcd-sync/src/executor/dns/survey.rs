@@ -1,11 +1,14 @@
 //! Finds out whether the DNS steps of a switch will work. The preflight of every command uses this.
 
-use etcd_sync_planner::dns::{Answer, Obstacle, Survey, Target, families_in_zone, parents};
+use etcd_sync_planner::dns::{
+    Answer, Family, Obstacle, QueryResult, Records, Survey, Target, families_in_zone, parents,
+};
 use etcd_sync_preflight::{NameServers, Purpose};
 use futures_util::future::{LocalBoxFuture, join_all};
+use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 
-use super::servers::Server;
+use super::servers::{NOT_RECURSIVE, Server};
 use super::{Dns, Updater, message};
 
 impl NameServers for Dns {
@@ -29,7 +32,14 @@ impl Dns {
     }
 
     async fn query_before_switch(&self, purpose: Purpose) -> Survey {
-        let servers = self.find_servers().await;
+        let servers = match (&self.updater, purpose) {
+            // Users are waiting, and other servers may have failed with the primary's site.
+            (Updater::Update(primary), Purpose::Failover) => {
+                let answer = primary.resolve().await.query(&self.target.name, &Family::ALL).await;
+                return Survey { answers: vec![answer], obstacles: Vec::new() };
+            }
+            _ => self.find_servers().await,
+        };
         let mut answers = self.query_zone(&servers).await;
         let families = families_in_zone(&answers);
         let from_resolvers = match purpose {
@@ -47,10 +57,18 @@ impl Dns {
     async fn failing_resolvers(&self, resolvers: &[Server], zone: &[Answer]) -> Vec<Answer> {
         let is_alias = zone.iter().filter_map(Answer::records).any(|records| records.alias.is_some());
         let name = parents(&self.target.name).nth(usize::from(is_alias)).unwrap_or(&self.target.name);
-        let ask =
-            async |resolver: &Server| resolver.ask(&message::query(&message::fqdn(name)?, RecordType::SOA, true)).await;
-        let results = join_all(resolvers.iter().map(ask)).await;
-        let results = resolvers.iter().zip(results);
-        results.filter_map(|(resolver, result)| Some(resolver.to_answer(Err(result.err()?)))).collect()
+        join_all(resolvers.iter().map(|resolver| test_resolver(resolver, name))).await.into_iter().flatten().collect()
     }
+}
+
+/// Returns the resolver's answer, unless that shows that it knows `name`.
+async fn test_resolver(resolver: &Server, name: &str) -> Option<Answer> {
+    let response = async { resolver.ask(&message::query(&message::fqdn(name)?, RecordType::SOA, true)).await };
+    let result = match response.await {
+        Ok(response) if response.response_code == ResponseCode::NXDomain => QueryResult::Records(Records::default()),
+        Ok(response) if message::referral(&response).is_some() => QueryResult::Failed(NOT_RECURSIVE.to_owned()),
+        Ok(_) => return None,
+        Err(why) => QueryResult::Failed(why),
+    };
+    Some(Answer { server: resolver.label.clone(), kind: resolver.kind, result, is_optional: false })
 }

@@ -89,7 +89,8 @@ impl Primary {
         let name = &update.name;
         let deadline = Instant::now() + self.apply_timeout;
         let mut after = self.query(server, name).await;
-        while matches!(outcome, Outcome::Done) && after.as_ref() == Ok(before) && Instant::now() < deadline {
+        let is_pending = |records: &Records| !wanted(records) && records.addresses == before.addresses;
+        while matches!(outcome, Outcome::Done) && after.as_ref().is_ok_and(is_pending) && Instant::now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             after = self.query(server, name).await;
         }

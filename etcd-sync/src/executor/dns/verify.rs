@@ -75,8 +75,7 @@ impl Dns {
     /// A resolver that is asked too early caches the old answer. Only the final report shows the resolvers regardless.
     fn families_to_resolve(&self, zone: &[Answer], is_last_poll: bool) -> Vec<Family> {
         match (self.target.has_reached_zone(zone), self.is_drill()) {
-            (true, false) => Family::ALL.to_vec(),
-            (true, true) => families_in_zone(zone),
+            (true, _) => Family::ALL.to_vec(),
             (false, false) if is_last_poll => families_in_zone(zone),
             (false, _) => Vec::new(),
         }

@@ -15,7 +15,7 @@ use etcd_sync_planner::redact::redacted_command;
 use serde_json::json;
 use tracing::info;
 
-use crate::executor::dns::{Dns, Switched};
+use crate::executor::dns::{Dns, DnsError, Switched};
 use crate::executor::procedure::Context;
 use crate::executor::procedure::journal::Journal;
 use crate::flags::dns::DnsChange;
@@ -69,8 +69,9 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
     }
     let switched = match dns.switch().await {
         Ok(switched) => switched,
-        // The operator may have made the change elsewhere, after an earlier attempt failed.
-        Err(_) if dns.is_switched().await => Switched::AlreadyAtTarget,
+        // The operator may have made the change elsewhere, after an earlier attempt failed. A failed command may
+        // have more to do than the zone shows.
+        Err(error) if !matches!(error, DnsError::Command(_)) && dns.is_switched().await => Switched::AlreadyAtTarget,
         Err(error) => {
             instruct(&dns.describe(None).text());
             return Ok(Outcome::Failed(format!(
@@ -146,11 +147,7 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
                 let is_negative = addresses.is_empty()
                     && matches!(lookup.response.trouble, Some(LookupFailure::NoSuchName | LookupFailure::NoAnswer));
                 if dns.is_drill() && is_negative {
-                    return Ok(Outcome::Warned(format!(
-                        "{} does not find this name. Its resolver may have cached that the name is missing, which does \
-                         not affect the domain. To check, repeat the drill with another --drill-name",
-                        lookup.pod
-                    )));
+                    return explain_missing_drill_name(dns, cluster, pod).await;
                 }
                 list(addresses)
             }
@@ -179,6 +176,24 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
         }
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// A pod that lacks the drill's name has a cached answer only if it can resolve the domain.
+async fn explain_missing_drill_name(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> Result<Outcome> {
+    let domain = dns.domain();
+    let lookup = lookup::nslookup(cluster, pod, domain).await?;
+    Ok(match lookup.response.addresses.is_empty() {
+        true => Outcome::Failed(format!(
+            "{} resolves neither this name nor {domain}. Check the upstream servers of CoreDNS (kubectl -n kube-system \
+             get configmap coredns)",
+            lookup.pod
+        )),
+        false => Outcome::Warned(format!(
+            "{} resolves {domain}, but not this name. Its resolver may have cached that the name is missing, which \
+             does not affect the domain. To check, repeat the drill with another --drill-name",
+            lookup.pod
+        )),
+    })
 }
 
 /// The domain and its new addresses.

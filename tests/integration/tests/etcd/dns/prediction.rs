@@ -33,6 +33,7 @@ enum Expected {
 
 fn expected(case: Case) -> Expected {
     match (case.layout, case.method) {
+        (Layout::NewFamily, _) => Expected::Warning("has no AAAA record"),
         (Layout::CachedNegativeAnswer, _) => Expected::Warning("does not affect the domain"),
         (Layout::UnreachableSecondary, Method::Command) => Expected::Warning("ns2.example.test"),
         (Layout::Alias | Layout::WildcardAlias, Method::Command) => Expected::Warning("is an alias"),
@@ -43,6 +44,7 @@ fn expected(case: Case) -> Expected {
         (Layout::DelegationIgnored, _) => Expected::Refused("refers to the zone global.example.test"),
         (Layout::RestrictedKey, _) => Expected::Refused("a switch cannot update global.example.test"),
         (Layout::NoResolver, _) => Expected::Refused("no resolver answers"),
+        (Layout::PublicResolver, _) => Expected::Refused("has no address, according to the resolver"),
         (Layout::StuckSecondary, _) => Expected::Unverified("ns2.example.test"),
         (Layout::OtherView, Method::Update) => Expected::Unverified("one view of the zone"),
         (Layout::Views | Layout::OtherView, Method::Command) => Expected::Unverified("ns1.example.test"),
@@ -121,7 +123,8 @@ async fn check_drill_and_switch(setup: &Setup) -> Result<(String, BTreeSet<Strin
 async fn run(link: &Link, setup: &Setup, command: &str, more: &[&str]) -> Result<Output> {
     // These wait until the timeout.
     let waits = matches!(expected(setup.case), Expected::Unverified(_))
-        || command == "drill" && matches!(setup.case.layout, Layout::IgnoredRemoval | Layout::NoResolver);
+        || command == "drill"
+            && matches!(setup.case.layout, Layout::IgnoredRemoval | Layout::NoResolver | Layout::PublicResolver);
     let timeout = if waits { "--dns-verify-timeout=2s" } else { "--dns-verify-timeout=60s" };
     let flags = setup.flags(&[more, &["--output=json", timeout, &format!("--dns-from={OLD_ADDRESS}")]].concat());
     link.run(command, &flags.iter().map(String::as_str).collect::<Vec<_>>()).await
@@ -199,6 +202,7 @@ layouts! {
     restricted_key: RestrictedKey, [Update];
     silent_resolver: SilentResolver, [Command];
     failing_resolver: FailingResolver, [Command];
+    public_resolver: PublicResolver, [Update];
     no_resolver: NoResolver, [Update];
     dns64: Dns64, [Update];
     only_tcp: OnlyTcp, [Update];

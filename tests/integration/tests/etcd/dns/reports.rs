@@ -29,6 +29,8 @@ async fn switch_to_the_present_address_sets_the_ttl() -> Result<()> {
             setup.case.method = method;
             let output = dns("switch", &setup.flags(&["--yes", &address, &format!("--dns-ttl={ttl}")]), &[]).await?;
             assert_exit(&output, 0, &[]);
+            // Without the flag, the TTL stays.
+            assert_exit(&dns("switch", &setup.flags(&[&address]), &[]).await?, 0, &[]);
             ensure!(setup.records().await?.contains(&format!("{DOMAIN}. {ttl} IN A {OLD_ADDRESS}")), "{output:?}");
         }
         setup.case.method = Method::Command;

@@ -45,7 +45,7 @@ pub enum Layout {
     StuckSecondary,
     UnreachableSecondary,
     HiddenPrimary,
-    /// Updates are sent to a secondary.
+    /// Updates are sent to a secondary, which answers from a wildcard until its next transfer.
     ForwardedUpdates,
     /// The key selects the resolver's view, and this host sees another one without it.
     Views,
@@ -66,6 +66,8 @@ pub enum Layout {
     RestrictedKey,
     SilentResolver,
     FailingResolver,
+    /// The second resolver says that the zone does not exist.
+    PublicResolver,
     NoResolver,
     Dns64,
     OnlyTcp,
@@ -132,7 +134,7 @@ impl Case {
             _ => "@ NS ns1",
         };
         let domain = match self.layout {
-            Layout::OnlyWildcard => format!("* 1 A {OLD_ADDRESS}"),
+            Layout::OnlyWildcard | Layout::ForwardedUpdates => format!("* 1 A {OLD_ADDRESS}"),
             Layout::WildcardAlias => "* 1 CNAME lb".to_owned(),
             Layout::WildcardAtStandby => format!("* A {NEW_ADDRESS}\nglobal 1 A {OLD_ADDRESS}"),
             Layout::Alias => "global 1 CNAME lb".to_owned(),
@@ -171,7 +173,8 @@ impl Setup {
         setup.programs.extend(resolver.start(case.cache).await?);
         match case.layout {
             Layout::CachedNegativeAnswer => drop(dig(RESOLVER, case.drill_name()).await?),
-            Layout::FailingResolver => setup.programs.push(start_broken_resolver().await?),
+            Layout::FailingResolver => setup.programs.push(start_broken_resolver("localhost").await?),
+            Layout::PublicResolver => setup.programs.push(start_broken_resolver("test").await?),
             _ => {}
         }
         Ok(setup)
@@ -223,6 +226,7 @@ impl Setup {
         let resolvers = match self.case.layout {
             Layout::SilentResolver => format!("{FILTERED},{RESOLVER}"),
             Layout::FailingResolver => format!("{BROKEN_RESOLVER},{RESOLVER}"),
+            Layout::PublicResolver => format!("{RESOLVER},{BROKEN_RESOLVER}"),
             Layout::NoResolver => NOBODY.to_owned(),
             _ => RESOLVER.to_owned(),
         };
@@ -304,10 +308,10 @@ async fn key_signing_key() -> Result<String> {
     Ok(keys.iter().find_map(|key| key.strip_prefix("257 3 13 ")).context("no key-signing key")?.replace(' ', ""))
 }
 
-/// Starts a resolver whose forwarder is gone, so that it answers SERVFAIL.
-async fn start_broken_resolver() -> Result<Program> {
+/// Starts a resolver whose forwarder is gone, so that it answers SERVFAIL outside its own empty zone.
+async fn start_broken_resolver(zone: &str) -> Result<Program> {
     let program = Program::new(BROKEN_RESOLVER)?;
     program.write("zone", "$TTL 60\n@ SOA @ admin 1 60 60 60 60\n@ NS @\n@ A 127.0.0.1\n")?;
     let options = format!("dnssec-validation no; forward only; forwarders {{ {NOBODY}; }};");
-    program.start_bind(&options, r#"zone "localhost" { type primary; file "zone"; };"#, "localhost").await
+    program.start_bind(&options, &format!(r#"zone "{zone}" {{ type primary; file "zone"; }};"#), zone).await
 }
