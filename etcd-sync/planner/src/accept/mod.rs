@@ -8,7 +8,7 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
 use etcd_sync_core::link::approval::{
-    ALL_NAMESPACES, Approval, ApprovalRequest, EarlierApproval, GROUPS_MAX, Group, Topic,
+    ALL_NAMESPACES, Approval, ApprovalRequest, EarlierApproval, Evidence, GROUPS_MAX, Group, Topic,
 };
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
@@ -370,7 +370,14 @@ pub fn txn_outcome(
 
 /// Whether two requests are for the same incident. Their replica, time and counted losses may differ.
 pub fn is_same_request(one: &ApprovalRequest, other: &ApprovalRequest) -> bool {
-    one.topic == other.topic && one.evidence == other.evidence && one.primary == other.primary
+    // A cluster's Raft position advances with every write, including that of the request. A second restore of the
+    // primary is still noticed, because the approval has the position at which its losses were counted.
+    let has_same_evidence = match (&one.evidence, &other.evidence) {
+        (Evidence::PrimaryRaft { .. }, Evidence::PrimaryRaft { .. }) => true,
+        (Evidence::StandbyRaft { from: one, .. }, Evidence::StandbyRaft { from: other, .. }) => one == other,
+        (one, other) => one == other,
+    };
+    one.topic == other.topic && has_same_evidence && one.primary == other.primary
 }
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! The standby's etcd is restored or rebuilt while the programs run.
 
 use anyhow::{Context, Result, ensure};
-use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
+use etcd_sync_harness::terminal::Terminal;
 use tempfile::TempDir;
 
 async fn fill(cluster: &Cluster, range: std::ops::Range<usize>, value: &str) -> Result<()> {
@@ -36,6 +37,35 @@ async fn restored_standby_pauses_and_reports_checkpoint_time() -> Result<()> {
         .await?;
     ensure!(link.difference().await?.missed.len() == 10, "it streamed into it");
     Ok(())
+}
+
+#[tokio::test]
+async fn approval_stays_valid_while_the_restored_cluster_takes_writes() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let folder = tempfile::tempdir()?;
+    fill(&link.primary, 0..3, "first").await?;
+    // The restored Raft log stays shorter than this one until the end of the test.
+    for _ in 0..200 {
+        link.standby.put("/heartbeat", "").await?;
+    }
+    let daemon = link.daemon(&[])?;
+    link.await_equal(WAIT_TIMEOUT).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    let snapshot = folder.path().join("snapshot.db");
+    link.standby.snapshot_save(&snapshot).await?;
+    link.standby.restore_in_place(&snapshot).await?;
+    let daemon = link.daemon(&[])?;
+    let request = async || anyhow::Ok(link.standby.get(&link.keys.approval_request).await?.map(|kv| kv.value));
+    await_true("an approval is requested", WAIT_TIMEOUT, || async { Ok(request().await?.is_some()) }).await?;
+
+    let mut terminal = Terminal::start(&[vec!["accept".to_owned()], link.flags(&[])].concat())?;
+    terminal.wait_for("to approve this", WAIT_TIMEOUT).await?;
+    let shown = request().await?;
+    await_true("the request is renewed", WAIT_TIMEOUT, || async { Ok(request().await? != shown) }).await?;
+    terminal.type_line("standby-restored")?;
+    let (status, printed) = terminal.wait(WAIT_TIMEOUT).await?;
+    ensure!(status.success(), "{printed}");
+    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await.map(drop)
 }
 
 /// Flags for a cluster rebuilt at the same endpoints. etcd's cluster ID is a hash of the members and the token.
