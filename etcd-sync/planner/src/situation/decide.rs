@@ -140,7 +140,12 @@ impl View<'_> {
             return Some(only(Situation::UnfinishedRun(command), [Task::Wait.on(other)]));
         }
         let rejoin = |how| choice(Premise::UsersOn(side), [Task::StopWriters.on(other), Action::Rejoin(how).on(other)]);
+        // A configured primary that replaced a third cluster may get a new standby. But a peer that has been a primary
+        // itself, for example one that was restored from an old backup, must rejoin.
+        let may_get_new_standby =
+            side == Side::Primary && !matches!(peer.role, ClusterRole::Primary(_) | ClusterRole::Demoted { .. });
         match (self.cluster.checkpoint, side) {
+            (Some((Source::Other, _)), _) if may_get_new_standby => None,
             (Some((Source::Peer, _)), _) if self.cluster.is_overridden => {
                 let keep = |kept: Side| {
                     let rejoin = Action::Rejoin(Switched::ByReclaim).on(kept.other());
@@ -153,7 +158,7 @@ impl View<'_> {
                 let revert = choice(Premise::UsersOn(other), [Task::StopWriters.on(side), revert.on(side)]);
                 Some(self.with_evidence(Situation::TwoPrimaries(side), vec![rejoin(Switched::ByPromotion), revert]))
             }
-            (Some((Source::Replaced, _)), _) | (Some((Source::Other, _)), Side::Standby) => {
+            (Some((Source::Replaced | Source::Other, _)), _) => {
                 // A reset erases the role, which is the only evidence that the link is reversed. For the configured
                 // primary, the advice is therefore to swap the endpoints instead.
                 let reset = match self.is_configured_primary() {
@@ -166,7 +171,7 @@ impl View<'_> {
                     vec![rejoin(Switched::OverReplacedCluster), reset, correct_endpoints()],
                 ))
             }
-            (_, Side::Primary) => None,
+            (None, Side::Primary) => None,
             (None, Side::Standby) => Some(wrong_clusters()),
         }
     }

@@ -21,6 +21,7 @@ use etcd_sync_harness::soak;
 
 use self::model::Model;
 use self::operator::{Operator, Setup};
+use self::plan::{Fate, Outage, Step, Users};
 use self::sites::Sites;
 
 /// The switches of one life in the long form. Four lives make 200.
@@ -40,7 +41,11 @@ struct Life {
 async fn live(setup: Setup, offset: u64, switches_short: usize) -> Result<()> {
     let seed = soak::seed()?;
     let steps = plan::steps(seed.wrapping_add(offset), soak::rounds(switches_short, SWITCHES_LONG));
-    let mut life = Life::begin(setup, seed.wrapping_add(offset)).await?;
+    take_steps(setup, seed.wrapping_add(offset), &steps).await.with_context(|| format!("ETCD_SYNC_SEED={seed}"))
+}
+
+async fn take_steps(setup: Setup, seed: u64, steps: &[Step]) -> Result<()> {
+    let mut life = Life::begin(setup, seed).await?;
     let mut counts = BTreeMap::<&str, usize>::new();
     for (index, step) in steps.iter().enumerate() {
         // The output of a failed test therefore lists the steps so far, each with its commands.
@@ -50,9 +55,7 @@ async fn live(setup: Setup, offset: u64, switches_short: usize) -> Result<()> {
             life.check_clusters().await
         };
         let result = Box::pin(result).await;
-        result.with_context(|| {
-            format!("{}\nETCD_SYNC_SEED={seed}, {setup:?}: step {index} failed, {step:?}", life.operator.logs())
-        })?;
+        result.with_context(|| format!("{}\n{setup:?}: step {index} failed, {step:?}", life.operator.logs()))?;
         *counts.entry(step.name()).or_default() += 1;
     }
     let switches = steps.iter().filter(|step| step.is_switch()).count();
@@ -83,4 +86,18 @@ async fn in_pods_on_both_clusters() -> Result<()> {
 #[tokio::test]
 async fn in_a_pod_with_follow_roles() -> Result<()> {
     live(Setup { follows_roles: true, in_pods: true }, 87_821, 2).await
+}
+
+/// The backup has the role of a primary, and the serving cluster's checkpoint names a cluster that no longer exists.
+#[tokio::test]
+async fn standby_restored_from_the_backup_of_a_replaced_primary_rejoins() -> Result<()> {
+    let switch = [Step::Switchover(Users::Move), Step::Reunite];
+    let loss = [
+        Step::Backup,
+        Step::Failover { outage: Outage::Crash, loses_writes: false },
+        Step::Return(Fate::Replaced),
+        Step::Reunite,
+        Step::LoseStandby(Fate::Restored),
+    ];
+    take_steps(Setup { follows_roles: false, in_pods: true }, 0, &[&switch[..], &loss].concat()).await
 }
