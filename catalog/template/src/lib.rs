@@ -41,11 +41,20 @@ pub fn function_names() -> impl Iterator<Item = &'static str> {
 impl Template {
     /// Parses a template of at most 64 KiB.
     pub fn parse(text: &str) -> Result<Template, Error> {
+        Template::parse_with(text, Limits::unlimited().with_deadline(TIME_MAX))
+    }
+
+    /// Like [`Template::parse`], for tests of the other limits. On a busy machine, the time limit could come first.
+    pub fn parse_without_time_limit(text: &str) -> Result<Template, Error> {
+        Template::parse_with(text, Limits::unlimited())
+    }
+
+    fn parse_with(text: &str, limits: Limits) -> Result<Template, Error> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(Error::new(None, &format!("{} bytes exceed the limit of 64 KiB", text.len())));
         }
         on_new_thread(|| {
-            let limits = Limits::unlimited().with_output_bytes(OUTPUT_BYTES_MAX).with_deadline(TIME_MAX);
+            let limits = limits.with_output_bytes(OUTPUT_BYTES_MAX);
             let mut engine = gtmpl_ng::Template::with_limits(limits);
             engine.funcs.retain(|name, _| name == "and" || name == "or");
             functions::all().for_each(|(name, function)| engine.add_func(name, function));

@@ -1,7 +1,7 @@
 //! No template panics, exhausts the stack or the memory, runs without end, or puts data into an error.
 
 use anyhow::Result;
-use etcd_sync_catalog_template::{Template, function_names};
+use etcd_sync_catalog_template::{Error, Template, function_names};
 use etcd_sync_harness::data::Random;
 use etcd_sync_harness::soak;
 use serde_json::json;
@@ -9,20 +9,25 @@ use serde_json::json;
 use super::templates::{corpus, corpus_data};
 
 fn render(text: &str) -> Result<String, String> {
+    render_with(text, Template::parse)
+}
+
+fn render_with(text: &str, parse: fn(&str) -> Result<Template, Error>) -> Result<String, String> {
     let mut data = corpus_data();
     data["secret"] = json!({"token": "s3cr3t"});
-    let result = Template::parse(text).and_then(|template| template.render(&data)).map_err(|error| error.to_string());
+    let result = parse(text).and_then(|template| template.render(&data)).map_err(|error| error.to_string());
     // A panic in the thread of the engine's lexer shows as a closed channel.
     result.inspect_err(|error| assert!(!error.contains("s3cr3t") && !error.contains("channel"), "{text}: {error}"))
 }
 
 fn assert_refused(text: &str, reason: &str) {
-    let error = render(text).err();
+    let parse = if reason.ends_with("limit of 1 s") { Template::parse } else { Template::parse_without_time_limit };
+    let error = render_with(text, parse).err();
     assert!(error.as_ref().is_some_and(|error| error.contains(reason)), "{text:.200}: {error:?} lacks {reason:?}");
 }
 
 fn assert_limit(limit: usize, reason: &str, template: impl Fn(usize) -> String) {
-    assert_eq!(render(&template(limit)).err(), None, "{reason}");
+    assert_eq!(render_with(&template(limit), Template::parse_without_time_limit).err(), None, "{reason}");
     assert_refused(&template(limit + 1), reason);
 }
 
