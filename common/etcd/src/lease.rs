@@ -35,6 +35,15 @@ enum Validity {
     Gone,
 }
 
+impl Etcd {
+    /// Creates a lease that nothing renews, and returns its ID. etcd deletes its keys after `seconds`.
+    pub async fn expiring_lease(&self, seconds: i64) -> Result<i64, Error> {
+        let request = LeaseGrantRequest { ttl: seconds, id: 0 };
+        let granted: LeaseGrantResponse = self.inner.call(GRANT, request, self.inner.request_timeout).await?;
+        Ok(granted.id)
+    }
+}
+
 impl Lease {
     /// Takes a lease of `ttl` (whole seconds, rounded up; etcd may grant more) and keeps it alive.
     pub(crate) async fn grant(etcd: &Etcd, ttl: Duration) -> Result<Self, Error> {

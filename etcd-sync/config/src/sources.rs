@@ -39,6 +39,9 @@ const CONFIRMATIONS: &[&str] = &[
     "abandon",
     // A stored time would make every failover a rewind.
     "to",
+    "until",
+    "from",
+    "other-values",
     "revert-edits",
     "credentials",
     "jobs",

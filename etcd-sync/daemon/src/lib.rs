@@ -317,6 +317,15 @@ impl Daemon {
     /// Runs sessions until the leadership ends.
     async fn lead(&mut self, leadership: &Leadership) -> TermEnd {
         let fence = Fence { keys: self.keys.clone(), leader_key: leadership.key().clone(), epoch: leadership.epoch() };
+        let undo_log = self.start_undo_log(&fence);
+        let end = self.run_sessions(leadership, fence).await;
+        if matches!(end, TermEnd::Stopped) {
+            self.flush_undo_log(undo_log).await;
+        }
+        end
+    }
+
+    async fn run_sessions(&mut self, leadership: &Leadership, fence: Fence) -> TermEnd {
         // Even with jitter, the back-off must exceed `RETRY_FIRST`, because only longer waits start the repair task
         // below.
         let (mut force_copy, mut backoff) = (false, Backoff::exponential(2 * RETRY_FIRST, RETRY_MAX));
@@ -324,7 +333,6 @@ impl Daemon {
         self.carry_over = CarryOver::first();
         self.consumed_flags = ConsumedFlags::default();
         let mut repair = JoinSet::new();
-        let _undo_log = self.start_undo_log(&fence);
         loop {
             let (triggers, began) = (ResumeTriggers::read(&self.standby, &self.keys).await, Instant::now());
             let (outcome, phase) = self.session(leadership, &fence, force_copy, &mut repair).await;

@@ -35,7 +35,7 @@ pub struct Observation {
     /// The direction and stage of the link.
     pub roles: Roles,
     /// `None` if the cluster could not be read.
-    clusters: Sides<Option<ClusterRecord>>,
+    pub clusters: Sides<Option<ClusterRecord>>,
     endpoints: Sides<String>,
     errors: Sides<Option<String>>,
 }

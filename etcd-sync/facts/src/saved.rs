@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
@@ -26,7 +26,18 @@ pub enum SaveOutcome {
     RoleChanged,
 }
 
-/// Saves the values of one run of a command, for `etcd-sync restore --saved`. The writes are conditional on `role`.
+impl SaveOutcome {
+    /// Fails unless the values of a run are saved.
+    pub fn ensure_done(self) -> Result<()> {
+        ensure!(
+            self == SaveOutcome::Done,
+            "another client changed this cluster's role, so this command changed nothing"
+        );
+        Ok(())
+    }
+}
+
+/// Saves the values of one run of a command, which limits their size. The writes are conditional on `role`.
 pub async fn save_for_run(
     pair: &Pair,
     role: &Compare,
@@ -35,17 +46,17 @@ pub async fn save_for_run(
 ) -> Result<SaveOutcome> {
     // A client can write a key several times during a run. Take the newest value.
     let mut newest: BTreeMap<&[u8], _> = values.iter().map(|value| (&value.0.key[..], *value)).collect();
-    if exceeds_limits(values.iter().map(|(kv, _)| *kv)) {
-        return Ok(SaveOutcome::TooMany);
-    }
     // An interrupted attempt may have saved the same values.
     let earlier = saved_by_runs(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
-    let mut last: HashMap<&[u8], &KeyValue> = HashMap::new();
-    for kv in earlier.iter().map(|saved| &saved.kv) {
-        let known = last.entry(&kv.key).or_insert(kv);
-        *known = std::cmp::max_by_key(*known, kv, |kv| kv.mod_revision);
+    let mut last = HashMap::new();
+    for saved in &earlier {
+        let known = last.entry(&saved.kv.key[..]).or_insert(saved);
+        *known = std::cmp::max_by_key(*known, saved, |saved| saved.kv.mod_revision);
     }
-    newest.retain(|key, (kv, _)| last.get(key).is_none_or(|saved| saved.value != kv.value));
+    newest.retain(|key, (kv, reason)| {
+        let has_reason = |origin: &Origin| origin.reason == *reason;
+        last.get(key).is_none_or(|saved| saved.kv.value != kv.value || !saved.origin.as_ref().is_some_and(has_reason))
+    });
     let put = |(kv, reason): (&KeyValue, Reason)| {
         let key = pair.keys.saved_run_entry(&Origin { run: run.to_owned(), reason }, &kv.key);
         Op::Put { key, value: kv.value.clone(), lease: 0 }
@@ -72,7 +83,8 @@ pub async fn save_in_etcd(pair: &Pair, role: &Compare, values: &[&KeyValue]) -> 
     write(&pair.standby, role, &values.iter().map(put).collect::<Vec<_>>()).await
 }
 
-fn exceeds_limits<'a>(values: impl ExactSizeIterator<Item = &'a KeyValue>) -> bool {
+/// Whether these values exceed the limits for one run. A rewind is limited by the quota instead.
+pub fn exceeds_limits<'a>(values: impl ExactSizeIterator<Item = &'a KeyValue>) -> bool {
     values.len() as u64 > SAVED_KEYS_MAX || values.map(|kv| kv.value.len() as u64).sum::<u64>() > SAVED_BYTES_MAX
 }
 

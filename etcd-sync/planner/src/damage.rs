@@ -225,8 +225,7 @@ pub struct Damaged {
 impl Damaged {
     /// Classifies a change. Returns `None` if it needs no repair.
     pub fn classify(scope: &Scope, keyring: &Keyring, before: KeyValue, now: Option<&KeyValue>) -> Option<Damaged> {
-        let touch =
-            foreign::classify_damage(scope.profiles(), keyring, &before.key, &before.value, now.map(|kv| &kv.value))?;
+        let touch = foreign::classify_damage(scope, keyring, &before.key, &before.value, now.map(|kv| &kv.value))?;
         // No repair is needed if the primary was also deleting the object.
         if now.is_none() && foreign::header(keyring, &before.key, &before.value).is_some_and(|header| header.deleting) {
             return None;

@@ -1,7 +1,7 @@
 //! The decision logic of the commands. It turns observed state into plans and reports, without I/O, clocks or async.
 //!
 //! Modules are named after their commands. `switchover`, `failover` and `journal` share `procedure`, and
-//! `restart-services` uses `restart`.
+//! `restart-services` uses `restart`. All commands that write earlier values share `write_back`.
 
 pub mod accept;
 pub mod activate;
@@ -38,3 +38,4 @@ mod text;
 pub mod undo;
 pub mod unlink;
 pub mod verdict;
+pub mod write_back;

@@ -52,7 +52,7 @@ pub fn copy_into_place(keys: &StateKeys, waiting: &[KeyValue]) -> Txn {
 pub fn is_in_place(scope: &Scope, keyring: &Keyring, waiting: &KeyValue, live: &KeyValue) -> bool {
     let uid = |kv: &KeyValue| content::header(keyring, kv).map(|header| header.uid);
     let differs_in_status =
-        || Drift::between(scope.profiles(), keyring, &waiting.key, &waiting.value, &live.value) == Drift::Status;
+        || Drift::between(scope, keyring, &waiting.key, &waiting.value, &live.value) == Drift::Status;
     scope.is_removable(&waiting.key)
         && uid(waiting).is_some_and(|waiting| Some(waiting) == uid(live))
         && (live.create_revision > waiting.mod_revision || differs_in_status())

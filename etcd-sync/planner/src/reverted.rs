@@ -4,9 +4,9 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use common_text::count;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
-use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_core::link::fence::{is_primary, is_standby};
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::reverted::RevertedEdits;
 use etcd_sync_core::link::state::StateKeys;
@@ -59,15 +59,6 @@ pub fn record_edits_txn(keys: &StateKeys, entries: &[(Bytes, Option<Damage>)]) -
         Op::Put { key: keys.edited_entry(key), value, lease: 0 }
     };
     Txn { compares: vec![is_standby(keys)], success: entries.iter().map(put).collect(), failure: vec![] }
-}
-
-/// A transaction that applies a reverted edit again on a promoted cluster, if its key is still at `revision`.
-pub fn reapply_txn(keys: &StateKeys, edit: &KeyValue, revision: Revision) -> Txn {
-    Txn {
-        compares: vec![is_primary(keys), Compare::ModRevision { key: edit.key.clone(), revision }],
-        success: vec![Op::Put { key: edit.key.clone(), value: edit.value.clone(), lease: 0 }],
-        failure: vec![],
-    }
 }
 
 /// The rows of `status`, each with its name.

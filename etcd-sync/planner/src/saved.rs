@@ -38,7 +38,8 @@ impl SavedBy {
     pub fn reason(self) -> Reason {
         match self {
             SavedBy::Prune => Reason::Pruned,
-            SavedBy::Rejoin | SavedBy::Discard => Reason::NotReplicated,
+            SavedBy::Rejoin => Reason::NotReplicated,
+            SavedBy::Discard => Reason::Discarded,
             SavedBy::Accept => Reason::Approved,
             SavedBy::Rewind => Reason::Rewound,
         }
@@ -74,6 +75,9 @@ struct Line {
     create_revision: Revision,
     mod_revision: Revision,
     value: String,
+    /// The name of a [`Reason`]. Earlier releases neither write nor read it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -118,7 +122,7 @@ impl Encoder {
         (encoder, line)
     }
 
-    pub fn key(&mut self, kv: &KeyValue) -> Vec<u8> {
+    pub fn key(&mut self, kv: &KeyValue, reason: Reason) -> Vec<u8> {
         self.keys += 1;
         let text = str::from_utf8(&kv.key).ok();
         self.line(&Line {
@@ -127,6 +131,7 @@ impl Encoder {
             create_revision: kv.create_revision,
             mod_revision: kv.mod_revision,
             value: STANDARD.encode(&kv.value),
+            reason: Some(reason.name().to_owned()),
         })
     }
 
@@ -161,8 +166,8 @@ pub struct Decoder {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DecodedLine {
     Head(FileHeader),
-    /// A key. Its lease is 0.
-    Key(KeyValue),
+    /// A key, whose lease is 0, and the reason why it was saved.
+    Key(KeyValue, Option<Reason>),
     Blank,
     /// The trailer, whose count and checksum match.
     End,
@@ -200,7 +205,7 @@ impl Decoder {
         }
         hash.add_line(line);
         self.keys += 1;
-        key(line).map(DecodedLine::Key).ok_or(BadFile::Damaged { line: number })
+        key(line).map(|(kv, reason)| DecodedLine::Key(kv, reason)).ok_or(BadFile::Damaged { line: number })
     }
 
     /// Checks that the trailer was read.
@@ -214,7 +219,7 @@ impl Decoder {
 }
 
 /// Decodes the line of a key. Returns `None` for any other line.
-pub fn key(line: &[u8]) -> Option<KeyValue> {
+pub fn key(line: &[u8]) -> Option<(KeyValue, Option<Reason>)> {
     let line: Line = serde_json::from_slice(line).ok()?;
     let key = match (line.key, line.key_base64) {
         (Some(text), None) => text.into(),
@@ -223,7 +228,8 @@ pub fn key(line: &[u8]) -> Option<KeyValue> {
     };
     let value = STANDARD.decode(line.value).ok()?.into();
     let (create_revision, mod_revision) = (line.create_revision, line.mod_revision);
-    (!key.is_empty()).then_some(KeyValue { key, value, create_revision, mod_revision, lease: 0 })
+    let reason = line.reason.map(|name| Reason::from_name(name.as_bytes()));
+    (!key.is_empty()).then_some((KeyValue { key, value, create_revision, mod_revision, lease: 0 }, reason))
 }
 
 /// The default file name. `at` is an RFC 3339 time in UTC.
@@ -351,7 +357,7 @@ mod tests {
             keys: keys.len() as u64,
         };
         let (mut encoder, mut whole) = Encoder::begin(&head);
-        keys.iter().for_each(|kv| whole.extend(encoder.key(kv)));
+        keys.iter().for_each(|kv| whole.extend(encoder.key(kv, Reason::Pruned)));
         assert_eq!(encoder.keys(), keys.len() as u64);
         whole.extend(encoder.end());
         whole
@@ -360,7 +366,7 @@ mod tests {
     fn read(file: &[u8]) -> Result<Vec<KeyValue>, BadFile> {
         let (mut decoder, mut keys) = (Decoder::default(), Vec::new());
         for line in file.split_inclusive(|byte| *byte == b'\n') {
-            if let DecodedLine::Key(kv) = decoder.line(line)? {
+            if let DecodedLine::Key(kv, _) = decoder.line(line)? {
                 keys.push(kv);
             }
         }
@@ -375,8 +381,8 @@ mod tests {
             lines[..3],
             [
                 r#"{"etcdSyncSavedKeys":1,"what":"prune","link":"default","cluster":"c1","revision":9,"at":"2026-01-02T03:04:05.678Z","keys":2}"#,
-                r#"{"key":"/registry/a","createRevision":3,"modRevision":7,"value":"AHY="}"#,
-                r#"{"keyBase64":"/w==","createRevision":3,"modRevision":7,"value":""}"#,
+                r#"{"key":"/registry/a","createRevision":3,"modRevision":7,"value":"AHY=","reason":"pruned"}"#,
+                r#"{"keyBase64":"/w==","createRevision":3,"modRevision":7,"value":"","reason":"pruned"}"#,
             ]
         );
         assert!(lines[3].starts_with(r#"{"end":2,"sha256":""#) && lines.len() == 4, "{}", lines[3]);

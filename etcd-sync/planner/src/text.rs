@@ -24,3 +24,16 @@ pub fn promotion_command(kind: PromotionKind) -> &'static str {
         PromotionKind::Failover => "failover",
     }
 }
+
+/// Renders a count, a heading and at most `limit` lines below it. Empty if there are no lines.
+pub fn section(heading: &str, lines: &[String], limit: usize) -> String {
+    if lines.is_empty() {
+        return String::new();
+    }
+    let mut text = common_text::wrap(heading, &format!("{:>7}  ", lines.len()), "         ");
+    text.extend(lines.iter().take(limit).map(|line| format!("           {line}\n")));
+    if lines.len() > limit {
+        text += &format!("           … and {} more\n", lines.len() - limit);
+    }
+    text
+}

@@ -5,7 +5,7 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::foreign::{DamageKind, classify_damage, manager};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::scope::profiles::Profiles;
+use etcd_sync_core::scope::Scope;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -127,7 +127,7 @@ pub fn may_serve(role: &Role) -> bool {
 
 /// Compares a key's value at the promotion, live or waiting, with its current value.
 pub fn classify_key(
-    profiles: &Profiles,
+    scope: &Scope,
     keyring: &Keyring,
     before: Option<&KeyValue>,
     now: Option<&KeyValue>,
@@ -136,7 +136,7 @@ pub fn classify_key(
     let (kind, kv) = match (before, now) {
         (None, now) => (ChangeKind::Created, now?),
         (Some(before), now) => {
-            match classify_damage(profiles, keyring, &before.key, &before.value, now.map(|now| &now.value))? {
+            match classify_damage(scope, keyring, &before.key, &before.value, now.map(|now| &now.value))? {
                 DamageKind::Deleted => (ChangeKind::Deleted, before),
                 _ => (ChangeKind::Changed, now?),
             }
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn changes_by_controllers_are_not_listed() {
         let classify = |before: Option<&KeyValue>, now: Option<&KeyValue>| {
-            classify_key(&Profiles::new(&[], false), &Keyring::none(), before, now)
+            classify_key(&Scope::new(&Default::default()).unwrap(), &Keyring::none(), before, now)
                 .map(|written| (written.kind, written.is_by_controller()))
         };
         let (old, person) = (map("1", "a", "kubectl"), map("2", "a", "kubectl"));
@@ -214,8 +214,10 @@ mod tests {
         for (before, now) in [(None, Some(&controller)), (Some(&old), Some(&status)), (None, None)] {
             assert_eq!(classify(before, now), None);
         }
-        let written = classify_key(&Profiles::new(&[], false), &Keyring::none(), Some(&old), Some(&person)).unwrap();
-        let gone = classify_key(&Profiles::new(&[], false), &Keyring::none(), Some(&old), None).unwrap();
+        let written =
+            classify_key(&Scope::new(&Default::default()).unwrap(), &Keyring::none(), Some(&old), Some(&person))
+                .unwrap();
+        let gone = classify_key(&Scope::new(&Default::default()).unwrap(), &Keyring::none(), Some(&old), None).unwrap();
         let text = text(&[written.clone(), written, gone], 1);
         assert!(
             text.contains("by kubectl") && text.contains("and 1 more") && text.contains("to be copied again: 1 key"),

@@ -102,7 +102,8 @@ pub enum CommandArgs {
     Prune(PruneArgs),
     /// Restore saved keys to the standby.
     ///
-    /// The keys come from a file that `prune` or `accept` wrote, or with --saved from the standby's etcd.
+    /// The keys come from a file, or with --saved from etcd. The command writes to the cluster at --standby-endpoints,
+    /// also after its promotion. To bring lost writes back on the primary, use `rewind restore --from`.
     Restore(RestoreArgs),
     /// Approve the change that paused replication.
     ///

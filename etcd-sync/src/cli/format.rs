@@ -20,8 +20,13 @@ const OUTPUT: &str = "output";
 
 impl CommandConfig {
     pub fn reporter(&self) -> Reporter {
-        let streams_data =
-            matches!(self, CommandConfig::Accept(accept) if accept.backup == Some(BackupDestination::Stdout));
+        let backup = match self {
+            CommandConfig::Accept(accept) => &accept.backup,
+            CommandConfig::Failover(failover) => &failover.rewind.backup,
+            CommandConfig::Rewind(RewindArgs::Restore(restore)) => &restore.backup,
+            _ => &None,
+        };
+        let streams_data = *backup == Some(BackupDestination::Stdout);
         Reporter { format: self.format(), streams_data }
     }
 
@@ -74,7 +79,8 @@ pub fn reporter_without_config(args: impl IntoIterator<Item = OsString>, environ
         let setting = |flag| flag_or_variable(matches, environment, flag);
         let format = setting(OUTPUT).or_else(|| format_in_file(Path::new(&setting("config")?)));
         let format = format.and_then(|format| TableOutput::from_str(format.to_str()?, false).ok());
-        let streams_data = name == "accept" && setting("backup").is_some_and(|backup| backup == "-");
+        let may_stream = ["accept", "failover", "restore"].contains(&name) && matches.try_get_raw("backup").is_ok();
+        let streams_data = may_stream && setting("backup").is_some_and(|backup| backup == "-");
         return Reporter { format: format.unwrap_or_default(), streams_data };
     }
     Reporter::default()

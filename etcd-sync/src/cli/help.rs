@@ -87,7 +87,7 @@ const PAGES: &[Page] = &[
         own_headings: &[],
         examples: [
             ("Restore a deleted namespace", "etcd-sync rewind restore --to 14:02:10 --namespace shop"),
-            ("Revert a bad edit", "etcd-sync rewind restore --to 10m --name web --revert-edits"),
+            ("Recover the writes that a failover lost", "etcd-sync rewind restore --from saved --revert-edits"),
         ],
         exit_codes: &[(0, "Success."), (1, "Refused, not confirmed, or some objects were not restored."), ERROR],
     },

@@ -11,6 +11,7 @@ use tracing::warn;
 
 use crate::executor::activate::{Activated, Activation};
 use crate::executor::procedure::liveness::probe_primary;
+use crate::executor::undo_log::expire_if_promoted;
 use crate::output::{Ending, Outcome, Report, refuse};
 
 /// Activates the waiting objects. Exits with code 1 if any remain.
@@ -25,6 +26,7 @@ pub async fn run(config: Config) -> Result<Ending> {
         ));
     }
     let done = Activation { etcd: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption }.run().await?;
+    expire_if_promoted(&config, &etcd).await;
     let outcome = Outcome::success_if(done.is_complete());
     Ok(Ending::new(done, Ok(outcome)))
 }

@@ -30,6 +30,7 @@ use crate::executor::procedure::facts::{FinalPosition, await_final_position};
 use crate::executor::procedure::liveness::probe_primary;
 use crate::executor::procedure::steps::commit_promotion;
 use crate::executor::removable::copy_autoscalers;
+use crate::executor::undo_log::expire_if_promoted;
 use crate::output::{Outcome, print, refuse};
 
 /// The time limit for reading the standby's etcd, which may be electing a leader.
@@ -68,6 +69,7 @@ pub async fn run(config: Config) -> Result<Outcome> {
     }
     let Pair { standby, keys, .. } = &pair;
     let done = Activation { etcd: standby, keys, scope: &config.scope, encryption: &encryption }.run().await?;
+    expire_if_promoted(&config, standby).await;
     match done.is_complete() {
         true => print(&format!("{done}. The synchronizer can be uninstalled.\n")),
         false => return refuse(Refusal::NotActivated { done: done.to_string() }),

@@ -10,7 +10,6 @@ use common_kms::Encryption;
 use common_text::count;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::{ReadRange, TxnReply};
-use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
 use etcd_sync_core::link::waiting::{WaitUntil, kind_of, volume_of};
@@ -21,13 +20,10 @@ use etcd_sync_planner::activate::{
     ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim,
 };
 use etcd_sync_planner::removable::is_in_place;
-use etcd_sync_planner::restore::{GENERATION_DELAY, Item, order};
-use etcd_sync_store::link::undo_log;
-use etcd_sync_undo_log::LogKeys;
+use etcd_sync_planner::write_back::families::{GENERATION_DELAY, Item, order};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use tracing::warn;
 
 /// Values read at once.
 const PAGE: i64 = 250;
@@ -121,18 +117,13 @@ impl Activation<'_> {
             }
         }
         self.move_by_generation(remaining, &mut done).await?;
-        // Nothing would expire the deleted values in the undo log of a primary.
-        if let Err(error) = undo_log::clear(self.etcd, &LogKeys::new(self.keys), &[is_primary(self.keys)], true).await {
-            warn!(%error, "the undo log was not deleted; `etcd-sync activate` deletes it");
-        }
         Ok(done)
     }
 
     /// Activates objects one ownership level at a time, because the garbage collector must see owners before their
     /// dependents.
     async fn move_by_generation(&self, waiting: Vec<KeyValue>, done: &mut Activated) -> Result<()> {
-        let header = |kv: &KeyValue| content::header(&self.encryption.keyring, kv);
-        let items: Vec<Item> = waiting.iter().map(|kv| Item::new(kv, header(kv).as_ref(), false)).collect();
+        let items: Vec<Item> = waiting.iter().map(|kv| Item::new(self.scope, &self.encryption.keyring, kv)).collect();
         let all: Vec<usize> = (0..waiting.len()).collect();
         let paused = self.live(&self.keys.paused_kinds).await?.and_then(|kv| serde_json::from_slice(&kv.value).ok());
         let paused: Paused = paused.unwrap_or_default();

@@ -7,7 +7,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_planner::removable::{UninstallAction, classify, copy_into_place};
-use etcd_sync_planner::restore::{Item, order};
+use etcd_sync_planner::write_back::families::{Item, order};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 
@@ -55,7 +55,7 @@ async fn autoscalers(
                 UninstallAction::NeedsPromotion => return Ok(None),
                 UninstallAction::Leave => {}
                 UninstallAction::Copy => {
-                    items.push(Item::new(&kv, header.as_ref(), false));
+                    items.push(Item::new(scope, &encryption.keyring, &kv));
                     values.push(kv);
                 }
             }

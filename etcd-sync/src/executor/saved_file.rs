@@ -10,6 +10,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail};
 use common_runtime::progress::Progress;
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_planner::saved::{self, DecodedLine, Decoder, Encoder, FileHeader};
 
 /// Only the owner may read values.
@@ -66,8 +67,8 @@ impl SavedFileWriter {
         self
     }
 
-    pub fn add(&mut self, kv: &KeyValue) -> Result<()> {
-        let line = self.encoder.key(kv);
+    pub fn add(&mut self, kv: &KeyValue, reason: Reason) -> Result<()> {
+        let line = self.encoder.key(kv, reason);
         self.write(&line)
     }
 
@@ -148,9 +149,12 @@ pub struct SavedFile {
 }
 
 impl SavedFile {
-    /// Reads and verifies a file, and passes every key and its position to `each`. The caller must not act on them
-    /// before this returns, because the checksum is at the end.
-    pub async fn open(path: &Path, mut each: impl AsyncFnMut(KeyValue, LineSpan)) -> Result<(SavedFile, FileHeader)> {
+    /// Reads and verifies a file, and passes every key, its reason and its position to `each`. The caller must not act
+    /// on them before this returns, because the checksum is at the end.
+    pub async fn open(
+        path: &Path,
+        mut each: impl AsyncFnMut(KeyValue, Option<Reason>, LineSpan),
+    ) -> Result<(SavedFile, FileHeader)> {
         let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
         if file.metadata().is_ok_and(|data| data.len() > FILE_MAX) {
             bail!("{} is larger than {} GiB: check that this is the right file", path.display(), FILE_MAX >> 30);
@@ -174,8 +178,8 @@ impl SavedFile {
             }
             match decoder.line(&line).with_context(unusable)? {
                 DecodedLine::Head(found) => head = Some(found),
-                DecodedLine::Key(kv) => {
-                    each(kv, LineSpan { start, length }).await;
+                DecodedLine::Key(kv, reason) => {
+                    each(kv, reason, LineSpan { start, length }).await;
                     keys += 1;
                 }
                 DecodedLine::Blank | DecodedLine::End => {}
@@ -198,7 +202,7 @@ impl SavedFile {
         let mut file = &self.file;
         file.seek(SeekFrom::Start(place.start)).and_then(|_| file.read_exact(&mut line))?;
         match saved::key(&line) {
-            Some(kv) => Ok(kv),
+            Some((kv, _)) => Ok(kv),
             None => bail!("{} was changed while it was read", self.path.display()),
         }
     }
@@ -233,13 +237,13 @@ mod tests {
         let folder = tempfile::tempdir()?;
         let path = folder.path().join("saved");
         let mut saving = SavedFileWriter::create(&path, &head())?;
-        saving.add(&kv("/a"))?;
-        saving.add(&kv("/b"))?;
+        saving.add(&kv("/a"), Reason::Pruned)?;
+        saving.add(&kv("/b"), Reason::Pruned)?;
         saving.finish()?;
         assert_eq!(std::fs::metadata(&path)?.permissions().mode() & 0o7777, 0o600);
         assert!(SavedFileWriter::create(&path, &head()).is_err(), "a file was overwritten");
         let mut places = Vec::new();
-        let (saved, found) = SavedFile::open(&path, async |kv, place| places.push((kv, place))).await?;
+        let (saved, found) = SavedFile::open(&path, async |kv, _, place| places.push((kv, place))).await?;
         assert_eq!((found, places.len()), (head(), 2));
         for (kv, place) in places {
             assert_eq!(saved.read(place)?, kv);
@@ -251,7 +255,7 @@ mod tests {
     fn unfinished_file_is_removed() -> Result<()> {
         let folder = tempfile::tempdir()?;
         let path = folder.path().join("saved");
-        SavedFileWriter::create(&path, &head())?.add(&kv("/a"))?;
+        SavedFileWriter::create(&path, &head())?.add(&kv("/a"), Reason::Pruned)?;
         assert!(!path.exists());
         Ok(())
     }
@@ -260,9 +264,9 @@ mod tests {
     async fn dropping_writer_with_keep_on_drop_leaves_a_complete_readable_file() -> Result<()> {
         let folder = tempfile::tempdir()?;
         let path = folder.path().join("saved");
-        SavedFileWriter::create(&path, &head())?.keep_on_drop().add(&kv("/a"))?;
+        SavedFileWriter::create(&path, &head())?.keep_on_drop().add(&kv("/a"), Reason::Pruned)?;
         let mut keys = Vec::new();
-        SavedFile::open(&path, async |kv, _| keys.push(kv)).await?;
+        SavedFile::open(&path, async |kv, _, _| keys.push(kv)).await?;
         assert_eq!(keys, [kv("/a")]);
         Ok(())
     }

@@ -17,6 +17,9 @@ pub struct Commit {
     pub at_ms: u64,
     #[prost(message, repeated, tag = "3")]
     pub entries: Vec<Entry>,
+    /// The commit is part of a resync, so its entries are stored without a revision.
+    #[prost(bool, tag = "4")]
+    pub is_resync: bool,
 }
 
 /// One change of a key, with the value that it replaced.

@@ -8,57 +8,46 @@ use serde::{Deserialize, Serialize};
 
 use crate::keys::{LogKeys, SegmentInfo};
 use crate::moment::Moment;
+use crate::span::{EndedSpan, GapReason, Span};
 
 /// The state of the undo log. It is written in the same transaction as each segment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Head {
     pub format: u32,
-    /// `None` while nothing is recorded.
+    /// The current span. `None` while nothing is recorded.
     pub span: Option<Span>,
     /// The last interruption of the log.
     pub gap: Option<Gap>,
     /// The time at which the log last reached its size limit, in Unix milliseconds. It is cleared after one window.
     pub full_ms: Option<u64>,
     pub window_ms: u64,
-    /// The size of the segments.
+    /// The size of the current span's segments.
     pub bytes: u64,
     pub limit_bytes: u64,
     /// Deleted segments that the standby has not compacted yet, as revisions of the standby and sizes.
     pub uncompacted: Vec<(Revision, u64)>,
+    /// The cluster ID of the current span's primary, in hexadecimal.
+    #[serde(default)]
+    pub primary: String,
+    /// The last moment that the current span's segments can reconstruct.
+    #[serde(default)]
+    pub latest: Option<Moment>,
+    /// The earlier spans, oldest first.
+    #[serde(default)]
+    pub ended: Vec<EndedSpan>,
+    /// The leader's `--standby-quota-reserve`, which `failover --to` respects too.
+    #[serde(default)]
+    pub reserve_percent: Option<u64>,
 }
 
-/// The part of the history that is recorded without interruption.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Span {
-    pub earliest: Moment,
-    /// The segments cover the standby's revisions after this one.
-    pub start: Revision,
-    /// The segments cover the standby's revisions up to this one. Later changes are only in the standby's history.
-    pub cursor: Revision,
-}
-
-/// An interruption of the log. No moment before it can be reached.
+/// An interruption of the log. The standby cannot be rewound to a moment before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Gap {
     pub reason: GapReason,
     /// In Unix milliseconds.
     pub at_ms: u64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[serde(rename_all = "kebab-case")]
-pub enum GapReason {
-    #[error("a first sync or a resync copied the primary")]
-    Copy,
-    #[error("the standby compacted changes that were not recorded yet")]
-    Compaction,
-    #[error("a synchronizer without an undo log applied changes")]
-    Unrecorded,
-    #[error("the standby had too little space")]
-    Space,
 }
 
 impl Head {
@@ -79,6 +68,11 @@ impl Head {
         Ok(head)
     }
 
+    /// The size of all segments.
+    pub fn total_bytes(&self) -> u64 {
+        self.bytes + self.ended.iter().map(|ended| ended.bytes).sum::<u64>()
+    }
+
     /// Extends the span up to the standby's revision `cursor`, with a segment if there were entries.
     pub fn extend(&mut self, cursor: Revision, segment: Option<&SegmentInfo>) {
         self.span.iter_mut().for_each(|span| span.cursor = span.cursor.max(cursor));
@@ -89,7 +83,7 @@ impl Head {
     /// has left. A segment counts only if its last part exists, because that is written together with the head.
     pub fn sort_keys(&self, keys: &LogKeys, stored: &[Bytes]) -> (Vec<SegmentInfo>, Vec<Bytes>) {
         let is_in_span = |segment: &SegmentInfo| {
-            self.span.is_some_and(|span| span.start < segment.cursor && segment.cursor <= span.cursor)
+            self.ended.iter().map(|ended| ended.span).chain(self.span).any(|span| span.contains(segment))
         };
         let last_parts =
             stored.iter().filter_map(|key| keys.parse(key)).filter(|(segment, part)| part + 1 == segment.parts);

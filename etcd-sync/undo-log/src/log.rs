@@ -1,4 +1,4 @@
-//! A complete undo log in memory, as a command reads it.
+//! One span of the undo log in memory, as a command reads it.
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Revision;
@@ -19,6 +19,8 @@ pub struct UndoLog {
     pub latest: Revision,
     /// The last time at which the primary is known to have had no later change, in Unix milliseconds.
     pub complete_ms: u64,
+    /// The revision of the changes that a resync has applied after `latest`. 0 if there are none.
+    pub resync_revision: Revision,
     /// The compressed segments, oldest first.
     pub segments: Vec<Bytes>,
 }
@@ -41,7 +43,12 @@ impl UndoLog {
     /// Passes each commit to `each`, oldest first. Only one segment is decompressed at a time.
     pub fn for_each_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Damaged> {
         for segment in &self.segments {
-            Segment::commits(segment).ok_or(Damaged)?.into_iter().for_each(&mut each);
+            for mut commit in Segment::commits(segment).ok_or(Damaged)? {
+                if commit.is_resync {
+                    commit.entries.iter_mut().for_each(|entry| entry.revision = self.resync_revision);
+                }
+                each(commit);
+            }
         }
         Ok(())
     }

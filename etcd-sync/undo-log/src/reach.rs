@@ -6,8 +6,9 @@ use std::time::Duration;
 use common_text::{age, moment};
 use serde::Serialize;
 
-use crate::head::{Gap, GapReason, Head};
+use crate::head::{Gap, Head};
 use crate::moment::Moment;
+use crate::span::GapReason;
 
 /// The moments that a command can reach now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -15,8 +16,10 @@ use crate::moment::Moment;
 pub struct Reach {
     /// Whether the link has an undo log.
     pub enabled: bool,
-    /// `None` if no moment can be reached.
+    /// The earliest moment for `failover --to`. `None` if there is none.
     pub earliest: Option<Moment>,
+    /// The earliest moment for `rewind restore`, if it precedes a gap.
+    pub oldest: Option<Moment>,
     /// The interruption that limits the reach, if any.
     pub gap: Option<Gap>,
     /// The resources whose changes are not recorded, because they are paused.
@@ -31,11 +34,14 @@ pub struct Reach {
 impl Reach {
     /// `interruption` is a gap that the leader has not recorded yet.
     pub fn new(head: &Head, interruption: Option<GapReason>, now_ms: u64) -> Reach {
-        let Head { span, gap, full_ms, window_ms, bytes, limit_bytes, .. } = *head;
+        let Head { span, gap, full_ms, window_ms, limit_bytes, .. } = *head;
+        let ended = head.ended.iter().find(|ended| !ended.has_expired(now_ms)).map(|ended| ended.span);
+        let oldest = ended.or(span.filter(|_| interruption.is_some())).map(|span| span.earliest);
+        let bytes = head.total_bytes();
         let limits_reach = |gap: &Gap| span.is_none() || now_ms.saturating_sub(gap.at_ms) < window_ms;
         let gap = interruption.map(|reason| Gap { reason, at_ms: now_ms }).or(gap.filter(limits_reach));
         let earliest = span.filter(|_| interruption.is_none()).map(|span| span.earliest);
-        Reach { enabled: true, earliest, gap, paused_kinds: Vec::new(), full_ms, window_ms, bytes, limit_bytes }
+        Reach { enabled: true, earliest, oldest, gap, paused_kinds: Vec::new(), full_ms, window_ms, bytes, limit_bytes }
     }
 
     /// The warning for a log that its size limit has shortened.
@@ -55,12 +61,19 @@ impl fmt::Display for Reach {
             [] => String::new(),
             kinds => format!(", except for the paused {}", kinds.join(", ")),
         };
-        match (self.earliest, self.gap) {
+        match (self.earliest, self.oldest, self.gap) {
             _ if !self.enabled => write!(f, "off: this link has no undo log. Set --rewind-window to start one"),
-            (Some(earliest), None) => write!(f, "back to {earliest}{except}"),
-            (Some(earliest), Some(gap)) => write!(f, "back to {earliest}{except}; before that, {}", gap.reason),
-            (None, Some(gap)) => write!(f, "no earlier moment can be reached, because {}", gap.reason),
-            (None, None) => write!(f, "no earlier moment can be reached, because recording has not begun"),
+            (Some(earliest), Some(oldest), _) => {
+                write!(f, "back to {earliest}{except}; for `rewind restore`, back to {oldest}")
+            }
+            (Some(earliest), None, None) => write!(f, "back to {earliest}{except}"),
+            (Some(earliest), None, Some(gap)) => write!(f, "back to {earliest}{except}; before that, {}", gap.reason),
+            (None, Some(oldest), None) => write!(f, "back to {oldest}{except}, only for `rewind restore`"),
+            (None, Some(oldest), Some(gap)) => {
+                write!(f, "back to {oldest}{except}, only for `rewind restore`, because {}", gap.reason)
+            }
+            (None, None, Some(gap)) => write!(f, "no earlier moment can be reached, because {}", gap.reason),
+            (None, None, None) => write!(f, "no earlier moment can be reached, because recording has not begun"),
         }
     }
 }

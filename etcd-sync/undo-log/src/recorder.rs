@@ -1,20 +1,24 @@
 //! Turns the standby's events into entries of the undo log.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
-use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, StateKeys};
+use etcd_sync_core::link::fence::is_command;
+use etcd_sync_core::link::format;
+use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::scope::Scope;
 use foldhash::{HashMap, HashSet};
 
 use crate::assembler::StandbyRevision;
 use crate::entry::{Commit, Entry, EntryKind, Version};
-use crate::head::GapReason;
 use crate::keys::LogKeys;
+use crate::log::UndoLog;
 use crate::manifest::{ChangeKind, Manifest};
 use crate::moment::Moment;
 use crate::segment::Segment;
+use crate::span::{Ending, GapReason};
 
 /// Records the standby's history from a revision on. Its state can be read from the standby at any revision, so a new
 /// leader or a command continues where the stored log ends.
@@ -29,6 +33,11 @@ pub struct Recorder {
     /// The keys whose live objects are not copies.
     local: HashSet<Bytes>,
     unwritten: Segment,
+    /// The last moment before the running resync, unless the recorder began during it.
+    before_resync: Option<Moment>,
+    /// A kind was paused before the running resync, so the values that it replaces may be outdated.
+    had_paused_kinds: bool,
+    end: Option<(Ending, Revision)>,
 }
 
 /// The events of one revision, by their meaning.
@@ -38,6 +47,8 @@ struct Parsed {
     manifest: Option<Manifest>,
     /// The revision has the marker of a synchronizer or a command.
     is_own: bool,
+    /// The marker is a command's.
+    is_command: bool,
     /// By the keys of the objects, in the order of the events.
     objects: Vec<(Bytes, Place, Write)>,
 }
@@ -63,9 +74,19 @@ impl Recorder {
         contact: Option<PrimaryContact>,
         local: impl IntoIterator<Item = Bytes>,
     ) -> Recorder {
-        let (manifest_key, local) = (LogKeys::new(keys).manifest, local.into_iter().collect());
-        let unwritten = Segment::default();
-        Recorder { scope, keys: keys.clone(), manifest_key, seen, checkpoint, contact, local, unwritten }
+        Recorder {
+            scope,
+            keys: keys.clone(),
+            manifest_key: LogKeys::new(keys).manifest,
+            seen,
+            had_paused_kinds: checkpoint.format > format::FIRST,
+            checkpoint,
+            contact,
+            local: local.into_iter().collect(),
+            unwritten: Segment::default(),
+            before_resync: None,
+            end: None,
+        }
     }
 
     /// The standby's revision up to which all events are recorded.
@@ -75,6 +96,30 @@ impl Recorder {
 
     pub fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint
+    }
+
+    pub fn is_in_resync(&self) -> bool {
+        self.checkpoint.phase != Phase::Streaming && !self.checkpoint.is_rewinding()
+    }
+
+    /// The last revision that the standby has matched, and the last time at which that was the primary's state.
+    /// `None` if the recorder began during a resync.
+    pub fn latest(&self) -> Option<Moment> {
+        if self.is_in_resync() {
+            return self.before_resync;
+        }
+        let applied = Moment { revision: self.checkpoint.applied(), at_ms: self.checkpoint.at_ms };
+        Some(Moment { at_ms: UndoLog::complete_until(applied, self.contact.as_ref()), ..applied })
+    }
+
+    /// The ending of the span and its revision on the standby, once the recorder has reached it.
+    pub fn end(&self) -> Option<(Ending, Revision)> {
+        self.end
+    }
+
+    /// Ends the span, because the standby's next revision cannot be read.
+    pub fn interrupt(&mut self, reason: GapReason) {
+        self.end.get_or_insert((reason.into(), self.seen + 1));
     }
 
     /// Whether the live object under a key belongs to the standby.
@@ -89,19 +134,25 @@ impl Recorder {
 
     /// Takes the entries up to [`Recorder::seen`], and returns them with the position after them.
     pub fn take_segment(&mut self) -> (Segment, Moment) {
-        (std::mem::take(&mut self.unwritten), Moment::of(&self.checkpoint))
+        let mut position = Moment::of(&self.checkpoint);
+        // The rest of a resync is not enough to reconstruct the revision before it.
+        position.revision += Revision::from(self.is_in_resync());
+        (std::mem::take(&mut self.unwritten), position)
     }
 
     /// Records a revision, unless it is already recorded. Returns false if earlier revisions are missing.
     ///
     /// # Errors
-    /// The log cannot continue past this revision.
-    pub fn observe(&mut self, revision: &StandbyRevision) -> Result<bool, GapReason> {
+    /// The span has ended. Its entries can still be taken.
+    pub fn observe(&mut self, revision: &StandbyRevision) -> Result<bool, Ending> {
+        if let Some((ending, _)) = self.end {
+            return Err(ending);
+        }
         if revision.after > self.seen {
             return Ok(false);
         }
         if revision.revision > self.seen {
-            self.record(revision)?;
+            self.record(revision).inspect_err(|ending| self.end = Some((*ending, revision.revision)))?;
             self.seen = revision.revision;
         }
         Ok(true)
@@ -135,13 +186,17 @@ impl Recorder {
         self.local.extend(listed.iter().map(|key| Bytes::copy_from_slice(key)));
     }
 
-    fn record(&mut self, revision: &StandbyRevision) -> Result<(), GapReason> {
+    fn record(&mut self, revision: &StandbyRevision) -> Result<(), Ending> {
         let parsed = self.parse(&revision.events)?;
+        if let Some(next) = &parsed.checkpoint {
+            self.follow_phase(next)?;
+        }
         let mut commit = Commit::default();
         match (&parsed.checkpoint, &parsed.manifest) {
+            _ if self.is_in_resync() && parsed.is_own && !parsed.is_command => commit = self.resynced(&parsed),
             (Some(checkpoint), Some(manifest)) => commit = self.applied(checkpoint, manifest, &parsed),
             (Some(checkpoint), None) if self.is_moved_by(checkpoint) && !parsed.objects.is_empty() => {
-                return Err(GapReason::Unrecorded);
+                return Err(GapReason::Unrecorded.into());
             }
             // A command has repaired or rewound these keys. The entries of the damage already have their values.
             (None, _) if parsed.is_own => {}
@@ -157,11 +212,36 @@ impl Recorder {
         Ok(())
     }
 
-    fn parse(&mut self, events: &[(Event, Option<KeyValue>)]) -> Result<Parsed, GapReason> {
+    /// Begins to record a resync, or ends the span.
+    fn follow_phase(&mut self, next: &Checkpoint) -> Result<(), Ending> {
+        let last = &self.checkpoint;
+        if next.is_rewinding() {
+            return Ok(());
+        }
+        // A resync that cannot compare the revisions begins at 0.
+        if next.primary != last.primary || next.revision == 0 {
+            return Err(Ending::NewHistory);
+        }
+        match next.phase {
+            Phase::Streaming if self.is_in_resync() => Err(Ending::Resync),
+            Phase::Streaming => Ok(()),
+            Phase::Resync if next.scope == last.scope && !last.is_rewinding() => {
+                self.had_paused_kinds |= last.format > format::FIRST;
+                self.before_resync = self.latest();
+                self.checkpoint = next.clone();
+                Ok(())
+            }
+            // The replaced values are not the primary's last ones.
+            Phase::FirstSync | Phase::Resync => Err(GapReason::Copy.into()),
+        }
+    }
+
+    fn parse(&mut self, events: &[(Event, Option<KeyValue>)]) -> Result<Parsed, Ending> {
         let mut parsed = Parsed::default();
         for (event, previous) in events {
             let key = event.key();
             parsed.is_own |= self.keys.marks_own_revision(key);
+            parsed.is_command |= *key == self.keys.copied && is_command(event);
             let object = match (self.keys.waiting_key(key), event) {
                 (Some(key), _) => (key, Place::Waiting),
                 _ if self.scope.in_scope(key) => (key.clone(), Place::Live),
@@ -173,7 +253,7 @@ impl Recorder {
             };
             let is_creation = matches!(event, Event::Put(kv) if kv.create_revision == kv.mod_revision);
             if previous.is_none() && !is_creation {
-                return Err(GapReason::Compaction);
+                return Err(GapReason::Compaction.into());
             }
             // A key with a lease is never a copy.
             let previous = previous.as_ref().filter(|kv| kv.lease == 0).map(|kv| kv.value.clone());
@@ -182,14 +262,12 @@ impl Recorder {
         Ok(parsed)
     }
 
-    fn parse_state(&mut self, kv: &KeyValue, parsed: &mut Parsed) -> Result<(), GapReason> {
+    fn parse_state(&mut self, kv: &KeyValue, parsed: &mut Parsed) -> Result<(), Ending> {
         if kv.key == self.keys.checkpoint {
-            let checkpoint = Checkpoint::decode(&kv.value).map_err(|_| GapReason::Unrecorded)?;
-            if checkpoint.phase != Phase::Streaming && !checkpoint.is_rewinding() {
-                return Err(GapReason::Copy);
-            }
-            parsed.checkpoint = Some(checkpoint);
+            parsed.checkpoint = Some(Checkpoint::decode(&kv.value).map_err(|_| GapReason::Unrecorded)?);
             parsed.manifest = parsed.manifest.take().or_else(|| Manifest::from_checkpoint(&kv.value));
+        } else if kv.key == self.keys.role && kv.value != ROLE_STANDBY {
+            return Err(Ending::Promotion);
         } else if kv.key == self.manifest_key {
             parsed.manifest = Manifest::from_bytes(kv.value.clone());
         } else if kv.key == self.keys.primary_contact {
@@ -202,9 +280,8 @@ impl Recorder {
         (checkpoint.revision, checkpoint.offset) != (self.checkpoint.revision, self.checkpoint.offset)
     }
 
-    /// The entries for a commit of the primary's changes.
-    fn applied(&self, checkpoint: &Checkpoint, manifest: &Manifest, parsed: &Parsed) -> Commit {
-        // The value of each key before its next change. While a value waits, the live object is not a copy.
+    /// The copies that a revision has replaced or deleted. While a value waits, the live object is not a copy.
+    fn previous_values<'a>(&self, parsed: &'a Parsed) -> HashMap<&'a Bytes, Option<Version>> {
         let mut values: HashMap<&Bytes, Option<Version>> = HashMap::default();
         for (key, place, write) in &parsed.objects {
             let is_waiting = *place == Place::Waiting;
@@ -214,6 +291,36 @@ impl Recorder {
                 values.insert(key, Some(Version { value, is_waiting }));
             }
         }
+        values
+    }
+
+    /// The entries for a transaction of a resync. A key without a copy counts as updated, because another client may
+    /// have deleted that copy.
+    fn resynced(&self, parsed: &Parsed) -> Commit {
+        let mut values = self.previous_values(parsed);
+        let mut has_put: BTreeMap<&Bytes, bool> = BTreeMap::new();
+        for (key, _, write) in &parsed.objects {
+            *has_put.entry(key).or_default() |= write.is_put;
+        }
+        let entries = has_put.into_iter().filter_map(|(key, has_put)| {
+            let previous = values.remove(key).flatten();
+            let kind = if has_put { EntryKind::Updated } else { previous.as_ref().map(|_| EntryKind::Deleted)? };
+            Some(Entry {
+                key: key.clone(),
+                kind: kind.into(),
+                revision: 0,
+                previous,
+                is_damaged: self.had_paused_kinds,
+            })
+        });
+        let after_ms = self.before_resync.map_or(0, |before| before.at_ms);
+        Commit { after_ms, at_ms: self.checkpoint.at_ms, entries: entries.collect(), is_resync: true }
+    }
+
+    /// The entries for a commit of the primary's changes.
+    fn applied(&self, checkpoint: &Checkpoint, manifest: &Manifest, parsed: &Parsed) -> Commit {
+        // The value of each key before its next change.
+        let mut values = self.previous_values(parsed);
         // If an object leaves the scope and no value of it waited, the commit has not touched its key.
         let mut untouched = HashSet::default();
         for change in &manifest.changes {
@@ -238,7 +345,7 @@ impl Recorder {
         let first = manifest.changes.first().map_or(0, |change| change.revision);
         let contact_ms = self.contact.as_ref().filter(|contact| contact.revision < first).map(|contact| contact.at_ms);
         let after_ms = manifest.after_ms.max(contact_ms.unwrap_or(0));
-        Commit { after_ms, at_ms: checkpoint.at_ms, entries: entries.collect() }
+        Commit { after_ms, at_ms: checkpoint.at_ms, entries: entries.collect(), is_resync: false }
     }
 
     /// The entry for a write that is not a change of the primary. Changes of local objects have none.

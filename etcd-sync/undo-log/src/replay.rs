@@ -20,12 +20,13 @@ pub struct EarlierValue {
     pub version: Option<Version>,
     /// Only other clients of the standby have changed the key since. Without a version, they have created it.
     pub is_displaced: bool,
-    /// The standby's copy was damaged before the log began, so the primary may have had another value.
+    /// The standby's copy was damaged before the log began, or the key was first recorded after a gap. So the primary
+    /// may have had another value.
     pub is_uncertain: bool,
 }
 
 #[derive(Default)]
-struct Replay {
+pub(crate) struct Replay {
     revision: Revision,
     /// Ignores creations and edits, so each key gets the value that it had before its deletion.
     only_deletions: bool,
@@ -35,40 +36,69 @@ struct Replay {
     /// The keys that the primary deleted up to `revision`, and has not written since.
     absent: HashSet<Bytes>,
     bytes: usize,
+    /// Changes are missing before the next entry.
+    is_after_gap: bool,
+    /// The keys that the primary has marked for deletion after `revision`, and has not deleted yet.
+    terminating: HashSet<Bytes>,
 }
 
 impl UndoLog {
     /// Returns the earlier value of each key that may have changed after `revision`. The standby still has the values of
     /// all other keys.
     pub fn replay(&self, revision: Revision) -> Result<BTreeMap<Bytes, EarlierValue>, Unreachable> {
-        self.run(Replay { revision, ..Replay::default() })
-    }
-
-    /// Like [`UndoLog::replay`], but returns the last value of each key that the primary deleted after `revision`.
-    pub fn replay_deletions(&self, revision: Revision) -> Result<BTreeMap<Bytes, EarlierValue>, Unreachable> {
-        self.run(Replay { revision, only_deletions: true, ..Replay::default() })
-    }
-
-    fn run(&self, mut replay: Replay) -> Result<BTreeMap<Bytes, EarlierValue>, Unreachable> {
-        self.for_each_commit(|commit| {
-            if replay.bytes <= REPLAY_BYTES_MAX {
-                commit.entries.into_iter().for_each(|entry| replay.apply(entry));
-            }
-        })?;
-        if replay.bytes > REPLAY_BYTES_MAX {
-            return Err(Unreachable::TooLarge);
-        }
-        let Replay { mut values, displaced, .. } = replay;
-        for (key, version) in displaced {
-            values.insert(key, EarlierValue { version, is_displaced: true, is_uncertain: false });
-        }
-        Ok(values)
+        let mut replay = Replay::new(revision, false);
+        replay.read(self)?;
+        Ok(replay.finish())
     }
 }
 
 impl Replay {
+    pub(crate) fn new(revision: Revision, only_deletions: bool) -> Replay {
+        Replay { revision, only_deletions, ..Replay::default() }
+    }
+
+    pub(crate) fn read(&mut self, log: &UndoLog) -> Result<(), Unreachable> {
+        log.for_each_commit(|commit| {
+            if self.bytes <= REPLAY_BYTES_MAX {
+                commit.entries.into_iter().for_each(|entry| self.apply(entry));
+            }
+        })?;
+        if self.bytes > REPLAY_BYTES_MAX { Err(Unreachable::TooLarge) } else { Ok(()) }
+    }
+
+    /// Passes changes that were not recorded one by one. If the primary has deleted a key whose copy was already gone,
+    /// no entry says so.
+    pub(crate) fn skip_changes(&mut self, is_gap: bool) {
+        if self.only_deletions {
+            return;
+        }
+        for (key, version) in self.displaced.extract_if(|_, version| version.is_some()) {
+            self.values.insert(key, EarlierValue { version, is_displaced: false, is_uncertain: false });
+        }
+        self.absent.clear();
+        self.is_after_gap |= is_gap;
+    }
+
+    /// Whether the standby's controllers may be deleting the contents or dependents of an object.
+    pub(crate) fn has_unfinished_deletion(&self) -> bool {
+        !self.terminating.is_empty()
+    }
+
+    pub(crate) fn finish(self) -> BTreeMap<Bytes, EarlierValue> {
+        let Replay { mut values, displaced, .. } = self;
+        for (key, version) in displaced {
+            values.insert(key, EarlierValue { version, is_displaced: true, is_uncertain: false });
+        }
+        values
+    }
+
     fn apply(&mut self, entry: Entry) {
         let kind = entry.kind();
+        match kind {
+            _ if entry.revision <= self.revision => {}
+            EntryKind::Marked => _ = self.terminating.insert(Bytes::copy_from_slice(&entry.key)),
+            _ => _ = self.terminating.remove(&entry.key),
+        }
         if self.only_deletions && kind == EntryKind::Created {
             self.values.remove(&entry.key);
         }
@@ -76,7 +106,7 @@ impl Replay {
             return;
         }
         if kind == EntryKind::Foreign {
-            if !self.displaced.contains_key(&entry.key) {
+            if !self.displaced.contains_key(&entry.key) && !self.is_after_gap {
                 // A recorder that has just started does not know the local objects that the ledger does not list yet.
                 let previous = entry.previous.filter(|_| !self.absent.contains(&entry.key));
                 let (key, previous) = self.copy(&entry.key, previous);
@@ -100,6 +130,7 @@ impl Replay {
         // Only the leader writes waiting values.
         let was_waiting = entry.previous.as_ref().is_some_and(|previous| previous.is_waiting);
         let (version, is_uncertain) = match displaced {
+            _ if self.is_after_gap => (None, kind != EntryKind::Created),
             _ if kind == EntryKind::Created || was_waiting => (entry.previous, false),
             Some(Some(displaced)) => (Some(displaced), false),
             Some(None) => (None, entry.is_damaged),

@@ -33,7 +33,7 @@ impl Segment {
         encoder.finish().expect("the frame has the stated size").into()
     }
 
-    pub(crate) fn push(&mut self, commit: &Commit) {
+    pub fn push(&mut self, commit: &Commit) {
         commit.encode_length_delimited(&mut self.0).expect("a vector grows as needed");
     }
 

@@ -8,6 +8,7 @@ use etcd_sync_core::etcd::kv::Revision;
 
 use crate::log::{Damaged, REPLAY_BYTES_MAX, UndoLog};
 use crate::moment::Moment;
+use crate::span::Ending;
 
 /// A time is refused if the next change may have been made more than this long before it. The leader reads the primary's
 /// revision every second.
@@ -51,6 +52,11 @@ pub enum Unreachable {
         REPLAY_BYTES_MAX >> 20
     )]
     TooLarge,
+    #[error(
+        "{asked} is not recorded, because {ending}. The last moment before that is --to revision:{} ({})",
+        before.revision, moment(before.at_ms)
+    )]
+    InGap { asked: Target, before: Moment, ending: Ending },
     #[error(transparent)]
     Damaged(#[from] Damaged),
 }
@@ -82,6 +88,10 @@ impl UndoLog {
         let (mut next, mut went_back) = (None, false);
         self.for_each_commit(|commit| {
             let Some(last) = commit.changes().next_back() else { return };
+            // No moment lies inside a resync.
+            if commit.is_resync {
+                return;
+            }
             if commit.at_ms > asked_ms {
                 next.get_or_insert((commit.after_ms, commit.at_ms));
             } else {

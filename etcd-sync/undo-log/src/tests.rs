@@ -15,12 +15,13 @@ fn log(commits: Vec<(u64, u64, Entry)>) -> UndoLog {
     let (mut segment, mut latest) = (Segment::default(), 10);
     for (after_ms, at_ms, entry) in commits {
         latest = entry.revision.max(latest);
-        segment.push(&Commit { after_ms, at_ms, entries: vec![entry] });
+        segment.push(&Commit { after_ms, at_ms, entries: vec![entry], is_resync: false });
     }
     UndoLog {
         earliest: Moment { revision: 10, at_ms: 1_000 },
         latest,
         complete_ms: 8_000,
+        resync_revision: 0,
         segments: vec![segment.compress()],
     }
 }
@@ -105,7 +106,7 @@ fn replay_of_deletions_returns_the_last_value_of_a_key_that_was_created_and_edit
         (0, 0, entry("a", EntryKind::Marked, 13, Some("edited"))),
         (0, 0, entry("a", EntryKind::Deleted, 14, Some("marked"))),
     ]);
-    let values = log.replay_deletions(10).unwrap();
+    let values = History::of(Part { log, primary: String::new(), ending: None }).replay_deletions(10).unwrap().values;
     assert_eq!(values[&b"a"[..]].version.as_ref().unwrap().value, "edited");
 }
 
@@ -209,4 +210,49 @@ fn parts_of_an_interrupted_write_are_not_part_of_the_log() {
     let mut retention = retention(&[whole]);
     retention.extend(3, None);
     assert_eq!(retention.head.sort_keys(&keys, &stored), (vec![whole], left));
+}
+
+#[test]
+fn segments_before_a_gap_stay_for_their_window_and_outside_the_span_of_earlier_releases() {
+    let segments = [segment(1, 0, 100), segment(5, 30 * MINUTE_MS, 50)];
+    let mut retention = retention(&segments[..1]);
+    retention.end_span(GapReason::Compaction.into(), 1, false, MINUTE_MS);
+    let after_gap = Moment { revision: 40, at_ms: 2 * MINUTE_MS };
+    retention.begin(after_gap, 4);
+    retention.extend(5, Some(segments[1]));
+    let keys = LogKeys::new(&StateKeys::new("default"));
+    let stored: Vec<Bytes> = segments.iter().flat_map(|segment| keys.parts(segment)).collect();
+    assert_eq!(retention.head.sort_keys(&keys, &stored).0, segments);
+    let as_released = Head { ended: Vec::new(), ..retention.head.clone() };
+    assert_eq!((as_released.sort_keys(&keys, &stored).0, as_released.bytes), (vec![segments[1]], 50));
+
+    assert!(retention.trim(59 * MINUTE_MS).is_empty());
+    assert_eq!(retention.trim(62 * MINUTE_MS), [segments[0]]);
+    assert_eq!((retention.head.span.map(|span| span.earliest), retention.head.ended.len()), (Some(after_gap), 0));
+}
+
+/// Two spans. The first changes `a` at revision 11, and the second deletes `b`.
+fn two_spans(ending: Ending, primary: &str, revision: i64) -> Vec<History> {
+    let first = Part { log: log(vec![(0, 0, update(11))]), primary: "one".into(), ending: Some(ending) };
+    let mut second = log(vec![(0, 0, entry("b", EntryKind::Deleted, revision + 1, Some("later")))]);
+    second.earliest = Moment { revision, at_ms: 20_000 };
+    History::split(vec![first, Part { log: second, primary: primary.into(), ending: None }])
+}
+
+#[test]
+fn revisions_of_another_or_a_restored_primary_form_another_history() {
+    let gap = Ending::Gap(GapReason::Compaction);
+    let cases = [(gap, "one", 20), (gap, "two", 20), (gap, "one", 5), (Ending::NewHistory, "one", 20)];
+    assert_eq!(cases.map(|(ending, primary, revision)| two_spans(ending, primary, revision).len()), [1, 2, 2, 2]);
+}
+
+#[test]
+fn value_from_after_a_gap_is_not_taken_for_the_one_before_it() {
+    let gap = Ending::Gap(GapReason::Compaction);
+    for (ending, revision, is_known) in [(gap, 20, false), (gap, 11, true), (Ending::Resync, 20, true)] {
+        let Replayed { values, gap } = two_spans(ending, "one", revision)[0].replay(10).unwrap();
+        assert!(values[&b"a"[..]].version.is_some());
+        assert_eq!([values[&b"b"[..]].version.is_some(), gap.is_none()], [is_known; 2]);
+    }
+    assert!(matches!(two_spans(gap, "one", 20)[0].resolve(Target::Revision(15)), Err(Unreachable::InGap { .. })));
 }

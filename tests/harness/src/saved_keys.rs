@@ -11,7 +11,7 @@ pub fn read_saved_entries(path: &Path) -> Vec<(Bytes, Bytes)> {
     let file = std::fs::read(path).unwrap_or_default();
     for line in file.split_inclusive(|byte| *byte == b'\n') {
         match decoder.line(line) {
-            Ok(DecodedLine::Key(kv)) => keys.push((kv.key, kv.value)),
+            Ok(DecodedLine::Key(kv, _)) => keys.push((kv.key, kv.value)),
             Ok(_) => {}
             Err(_) => return Vec::new(),
         }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use crate::object::encryption::Keyring;
 use crate::object::wire::{Field, fields};
 use crate::object::{Encoding, Header, Owner};
+use crate::scope::Scope;
 use crate::scope::profiles::Profiles;
 
 /// Field numbers in ObjectMeta. Source: k8s.io/apimachinery/pkg/apis/meta/v1/generated.proto.
@@ -45,7 +46,12 @@ pub enum Drift {
 
 impl Drift {
     /// How the values of `key` differ.
-    pub fn between(profiles: &Profiles, keyring: &Keyring, key: &[u8], primary: &Bytes, standby: &Bytes) -> Drift {
+    pub fn between(scope: &Scope, keyring: &Keyring, key: &[u8], primary: &Bytes, standby: &Bytes) -> Drift {
+        // No controller writes to a plain key, even if its value looks like an object.
+        if scope.split(key).is_none() {
+            return Drift::Content;
+        }
+        let profiles = scope.profiles();
         let (Ok(primary), Ok(standby)) = (keyring.decrypt(key, primary), keyring.decrypt(key, standby)) else {
             return Drift::Unknown;
         };
@@ -277,7 +283,7 @@ mod tests {
     fn drift(primary: &str, standby: &str) -> Drift {
         let value = |text: &str| Bytes::copy_from_slice(text.as_bytes());
         Drift::between(
-            &Profiles::new(&[], false),
+            &Scope::new(&Default::default()).unwrap(),
             &Keyring::none(),
             b"/registry/acme.io/widgets/apps/a",
             &value(primary),
@@ -329,7 +335,7 @@ mod tests {
     fn protobuf_status_field_depends_on_the_kind() {
         let drift_between = |primary: &Bytes, standby: &Bytes| {
             Drift::between(
-                &Profiles::new(&[], false),
+                &Scope::new(&Default::default()).unwrap(),
                 &Keyring::none(),
                 b"/registry/deployments/apps/a",
                 primary,
@@ -354,7 +360,7 @@ mod tests {
     #[test]
     fn injected_ca_certificates_are_status_drift() {
         let drift_between = |one: &Bytes, other: &Bytes| {
-            Drift::between(&Profiles::new(&[], false), &Keyring::none(), b"/registry/x/a", one, other)
+            Drift::between(&Scope::new(&Default::default()).unwrap(), &Keyring::none(), b"/registry/x/a", one, other)
         };
         let webhook = |ca: &[u8], service: &[u8]| {
             let client = message(&[(1, service), (2, ca)]);

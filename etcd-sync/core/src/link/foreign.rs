@@ -11,8 +11,8 @@ use crate::link::drift::Drift;
 use crate::object::definition::Definition;
 use crate::object::encryption::Keyring;
 use crate::object::{Header, managers};
+use crate::scope::Scope;
 use crate::scope::content::process_local_reason;
-use crate::scope::profiles::Profiles;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -111,7 +111,7 @@ impl Recreated {
 /// Classifies the change from `wanted` to `found`. Returns `None` if no repair is needed, as for a status change or an
 /// edit of an object that the primary is deleting, or if a value cannot be decrypted.
 pub fn classify_damage(
-    profiles: &Profiles,
+    scope: &Scope,
     keyring: &Keyring,
     key: &[u8],
     wanted: &Bytes,
@@ -121,9 +121,13 @@ pub fn classify_damage(
     if wanted == found {
         return None;
     }
+    if scope.split(key).is_none() {
+        return Some(DamageKind::Edited);
+    }
+    let profiles = scope.profiles();
     let is_marked = |value: &Bytes| header(keyring, key, value).is_some_and(|header| header.deleting);
     let is_local = || header(keyring, key, found).is_some_and(|found| process_local_reason(profiles, &found).is_some());
-    match Drift::between(profiles, keyring, key, wanted, found) {
+    match Drift::between(scope, keyring, key, wanted, found) {
         // A process on the standby now uses the copy as its election lock or for its pod addresses.
         Drift::OtherObject | Drift::Content if is_local() && !is_marked(found) => None,
         Drift::OtherObject => Some(DamageKind::Replaced),
@@ -190,7 +194,7 @@ mod tests {
         let wanted = widget("u", 1, "ready", false);
         let classify = |wanted: &Bytes, found: Option<Bytes>| {
             classify_damage(
-                &Profiles::new(&[], false),
+                &Scope::new(&Default::default()).unwrap(),
                 &Keyring::none(),
                 b"/registry/acme.io/widgets/apps/a",
                 wanted,
@@ -222,7 +226,7 @@ mod tests {
         };
         let classify = |wanted: Bytes, found: Bytes| {
             classify_damage(
-                &Profiles::new(&[], false),
+                &Scope::new(&Default::default()).unwrap(),
                 &Keyring::none(),
                 b"/registry/persistentvolumeclaims/apps/a",
                 &wanted,

@@ -23,12 +23,18 @@ pub enum Reason {
     /// `accept` approved its deletion or replacement.
     Approved,
     Rewound,
+    /// The value was not replicated, and the new primary has deleted its key since.
+    DeletedSince,
+    /// `discard` dropped it from a cluster that was promoted for a test.
+    Discarded,
+    /// `rewind restore --from` replaced it with a saved value.
+    Replaced,
     /// A newer release saved the value for a reason that this one does not know.
     Unknown,
 }
 
 impl Reason {
-    const KNOWN: [Reason; 7] = [
+    const KNOWN: [Reason; 10] = [
         Reason::NotReplicated,
         Reason::Unproved,
         Reason::NeverActivated,
@@ -36,7 +42,20 @@ impl Reason {
         Reason::Pruned,
         Reason::Approved,
         Reason::Rewound,
+        Reason::DeletedSince,
+        Reason::Discarded,
+        Reason::Replaced,
     ];
+
+    /// The inverse of [`Reason::name`].
+    pub fn from_name(name: &[u8]) -> Reason {
+        Reason::KNOWN.into_iter().find(|known| known.name().as_bytes() == name).unwrap_or(Reason::Unknown)
+    }
+
+    /// Whether users wrote the value, and lost it in a failover or a rewind.
+    pub fn is_lost_write(self) -> bool {
+        matches!(self, Reason::NotReplicated | Reason::WrittenMeanwhile | Reason::Rewound)
+    }
 
     /// The name in the entry's key and in JSON.
     pub fn name(self) -> &'static str {
@@ -48,6 +67,9 @@ impl Reason {
             Reason::Pruned => "pruned",
             Reason::Approved => "approved",
             Reason::Rewound => "rewound",
+            Reason::DeletedSince => "deleted-since",
+            Reason::Discarded => "discarded",
+            Reason::Replaced => "replaced",
             Reason::Unknown => "unknown",
         }
     }
@@ -75,8 +97,7 @@ impl StateKeys {
     pub fn saved_run_key(&self, entry: &Bytes) -> Option<(Origin, Bytes)> {
         let mut parts = entry.strip_prefix(&self.saved_runs_prefix()[..])?.splitn(3, |&byte| byte == b'/');
         let (run, reason, key) = (parts.next()?, parts.next()?, parts.next()?);
-        let reason = Reason::KNOWN.into_iter().find(|known| known.name().as_bytes() == reason);
-        Some((Origin { run: printable(run), reason: reason.unwrap_or(Reason::Unknown) }, entry.slice_ref(key)))
+        Some((Origin { run: printable(run), reason: Reason::from_name(reason) }, entry.slice_ref(key)))
     }
 }
 

@@ -1,18 +1,19 @@
 //! Writes repairs to the standby while no session runs.
 
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use common_etcd::{Error, WriteError};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::link::foreign::{self, Damage};
-use etcd_sync_core::scope::content;
 use etcd_sync_facts::damage::History;
 use etcd_sync_facts::saved::SavedStore;
 use etcd_sync_planner::damage::{Damaged, repair_txn};
-use etcd_sync_planner::restore::packing::pack;
-use etcd_sync_planner::restore::{GENERATION_DELAY, Item, order};
+use etcd_sync_planner::prune::ensure_standby;
 use etcd_sync_planner::reverted::{partition_by_backup_capacity, record_edits_txn};
-use tokio::time::sleep;
+use etcd_sync_planner::write_back::families::Item;
+use etcd_sync_write_back::{Fence, Outcome, Sent, Write, Writer};
 
 /// Repairs keys, and saves each edit in the transaction that reverts it. Edits that cannot be saved are left in place,
 /// recorded and returned. A key that has changed since it was read is skipped.
@@ -44,58 +45,65 @@ pub(super) async fn record(history: &History<'_>, mut entries: &[(Bytes, Option<
     Ok(())
 }
 
-/// Writes the earlier values, owners first. Returns the edits that the standby refuses to save because of their size.
+/// Writes the earlier values. Returns the edits that the standby refuses to save because of their size.
 async fn write(history: &History<'_>, damaged: &[Damaged]) -> Result<Vec<Damaged>> {
-    let keyring = &history.encryption.keyring;
-    let item = |one: &Damaged| Item::new(&one.before, content::header(keyring, &one.before).as_ref(), false);
-    let (items, all): (Vec<Item>, Vec<usize>) = (damaged.iter().map(item).collect(), (0..damaged.len()).collect());
-    let mut too_large = Vec::new();
-    for (stage, families) in order(&items, &all).into_iter().enumerate() {
-        if stage > 0 {
-            sleep(GENERATION_DELAY).await;
-        }
-        let members = |indices: &[usize]| -> Vec<&Damaged> { indices.iter().map(|&i| &damaged[i]).collect() };
-        for batch in pack(&items, families.clone()) {
-            if write_all(history, &members(&batch)).await {
-                continue;
-            }
-            // Retry each owner with its dependents separately, so that a changed or oversized key does not block the
-            // rest.
-            for family in families.iter().filter(|family| batch.contains(&family[0])) {
-                too_large.extend(write_family(history, &members(family)).await?);
-            }
-        }
-    }
-    Ok(too_large)
+    let History { standby, scope, encryption, .. } = *history;
+    let items: Vec<Item> = damaged.iter().map(|one| Item::new(scope, &encryption.keyring, &one.before)).collect();
+    let fence = Repair { history, damaged, skipped: Mutex::default() };
+    let writer = Writer { etcd: standby, scope, items: &items, fence: &fence };
+    writer.write(&Vec::from_iter(0..items.len())).await.context("some keys were not repaired")?;
+    let skipped = fence.skipped();
+    Ok(skipped.iter().filter(|(_, why)| **why == Skip::TooLarge).map(|(&index, _)| damaged[index].clone()).collect())
 }
 
-/// Writes the keys in few transactions, and returns whether all of them succeeded.
-async fn write_all(History { standby, keys, scope, .. }: &History<'_>, mut rest: &[&Damaged]) -> bool {
-    while !rest.is_empty() {
-        let (_, outcome) = standby.txn_batch(&mut rest, |batch| repair_txn(keys, scope.profiles(), batch)).await;
-        if !outcome.is_ok_and(|reply| reply.succeeded) {
-            return false;
-        }
-    }
-    true
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Skip {
+    Changed,
+    TooLarge,
 }
 
-/// Writes an owner with its dependents, and returns the edits that are too large.
-async fn write_family(
-    History { standby, keys, scope, .. }: &History<'_>,
-    mut rest: &[&Damaged],
-) -> Result<Vec<Damaged>> {
-    let mut too_large = Vec::new();
-    while !rest.is_empty() {
-        match standby.txn_batch(&mut rest, |batch| repair_txn(keys, scope.profiles(), batch)).await {
-            ([one], Err(WriteError::NotApplied(Error::RequestTooLarge { .. } | Error::TooManyOps { .. })))
-                if one.edit.is_some() =>
-            {
-                too_large.push((*one).clone());
-            }
-            (_, Err(WriteError::NotApplied(error))) => return Err(error).context("some keys were not repaired"),
-            _ => {}
+struct Repair<'a> {
+    history: &'a History<'a>,
+    damaged: &'a [Damaged],
+    skipped: Mutex<BTreeMap<usize, Skip>>,
+}
+
+impl Repair<'_> {
+    fn skipped(&self) -> MutexGuard<'_, BTreeMap<usize, Skip>> {
+        self.skipped.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Fence for Repair<'_> {
+    async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>> {
+        let write = |&index: &usize| {
+            let Damaged { before, current_revision, .. } = &self.damaged[index];
+            Write { index, key: before.key.clone(), value: before.value.clone(), expected: Some(*current_revision) }
+        };
+        Ok(batch.iter().filter(|index| !self.skipped().contains_key(index)).map(write).collect())
+    }
+
+    async fn send<'a>(&self, writes: &mut &'a [Write]) -> Sent<'a> {
+        let History { standby, keys, scope, .. } = self.history;
+        let txn = |some: &[Write]| {
+            repair_txn(keys, scope.profiles(), &Vec::from_iter(some.iter().map(|write| &self.damaged[write.index])))
+        };
+        standby.txn_batch(writes, txn).await
+    }
+
+    async fn ensure_intact(&self) -> Result<()> {
+        let role = self.history.standby.get(&self.history.keys.role).await?.0;
+        Ok(ensure_standby(role.as_ref().map(|role| &role.value[..]))?)
+    }
+
+    fn record(&self, index: usize, outcome: Outcome) {
+        if let Outcome::Changed(_) = outcome {
+            self.skipped().insert(index, Skip::Changed);
         }
     }
-    Ok(too_large)
+
+    fn skips_too_large(&self, index: usize) -> bool {
+        self.skipped().insert(index, Skip::TooLarge);
+        self.damaged[index].edit.is_some()
+    }
 }

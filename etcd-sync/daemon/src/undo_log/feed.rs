@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use common_etcd::WatchMessage;
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_undo_log::{Assembler, GapReason, Moment, Recorder, Segment};
+use etcd_sync_undo_log::{Assembler, Ending, GapReason, Moment, Recorder, Segment};
 use tokio::sync::Notify;
 
 /// The uncompressed size at which a segment is written at once.
@@ -29,12 +29,22 @@ pub struct Feed {
 #[derive(Debug, Default)]
 struct State {
     recorder: Option<Recorder>,
-    /// The reason why the recorder has stopped.
-    gap: Option<GapReason>,
+    /// The replica is stopping, and the log must first be stored up to this revision of the standby.
+    flush_until: Option<Revision>,
     /// The standby's revision at which a new span should begin.
     start: Option<Revision>,
     /// The last time at which the session's watch continued the recorded history.
     fed_at: Option<Instant>,
+}
+
+/// The entries that the recorder has collected.
+pub(super) struct Unwritten {
+    pub(super) segment: Segment,
+    /// The standby's revision after them.
+    pub(super) cursor: Revision,
+    pub(super) position: Moment,
+    /// See [`Recorder::latest`].
+    pub(super) latest: Option<Moment>,
 }
 
 impl Feed {
@@ -66,28 +76,40 @@ impl Feed {
             WatchMessage::Progress { revision } => vec![assembler.on_progress(*revision)],
         };
         let mut state = self.lock();
-        let Some(recorder) = state.recorder.as_mut().filter(|recorder| has_room(recorder)) else { return false };
-        let observed =
-            revisions.iter().try_fold(true, |is_whole, revision| Ok(is_whole && recorder.observe(revision)?));
-        if observed.is_err() || recorder.checkpoint().is_rewinding() || recorder.unwritten_bytes() >= SEGMENT_BYTES {
+        let is_flushing = state.flush_until.is_some();
+        let Some(recorder) = state.recorder.as_mut().filter(|recorder| takes_events(recorder)) else { return false };
+        let is_whole = revisions.iter().all(|revision| recorder.observe(revision) == Ok(true));
+        let has_stopped = recorder.end().is_some() || recorder.checkpoint().is_rewinding();
+        if is_flushing || has_stopped || recorder.unwritten_bytes() >= SEGMENT_BYTES {
             self.changed.notify_one();
         }
-        observed.unwrap_or_else(|reason| {
-            (state.recorder, state.gap) = (None, Some(reason));
-            false
-        })
+        is_whole
     }
 
-    pub(super) fn set_recorder(&self, recorder: Result<Recorder, GapReason>) {
+    /// Replaces the recorder, and drops its unwritten entries.
+    pub(super) fn set_recorder(&self, recorder: Option<Recorder>) {
         let mut state = self.lock();
-        (state.gap, state.fed_at) = (recorder.as_ref().err().copied(), None);
-        state.recorder = recorder.ok();
+        state.recorder = recorder;
+        state.fed_at = None;
     }
 
-    /// Drops the recorder and its unwritten entries.
-    pub(super) fn stop(&self) {
+    pub(super) fn interrupt(&self, reason: GapReason) {
+        self.lock().recorder.iter_mut().for_each(|recorder| recorder.interrupt(reason));
+        self.changed.notify_one();
+    }
+
+    /// Asks the writer to store the log up to this revision of the standby, and then to return.
+    pub(super) fn flush(&self, until: Revision) {
         let mut state = self.lock();
-        (state.recorder, state.gap) = (None, None);
+        state.flush_until = Some(until);
+        state.fed_at = None;
+        self.changed.notify_one();
+    }
+
+    /// Whether the recorder has all that [`Feed::flush`] has asked for.
+    pub(super) fn is_flush_due(&self) -> bool {
+        let state = self.lock();
+        state.flush_until.is_some_and(|until| state.recorder.as_ref().is_none_or(|recorder| recorder.seen() >= until))
     }
 
     /// Whether a rewind has stopped replication. It stores the rest of the log itself.
@@ -95,8 +117,9 @@ impl Feed {
         self.lock().recorder.as_ref().is_some_and(|recorder| recorder.checkpoint().is_rewinding())
     }
 
-    pub(super) fn take_gap(&self) -> Option<GapReason> {
-        self.lock().gap.take()
+    /// See [`Recorder::end`].
+    pub(super) fn end(&self) -> Option<(Ending, Revision)> {
+        self.lock().recorder.as_ref()?.end()
     }
 
     pub(super) fn take_start(&self) -> Option<Revision> {
@@ -107,19 +130,18 @@ impl Feed {
     pub(super) fn watch_needed_from(&self) -> Option<Revision> {
         let state = self.lock();
         let is_fed = state.fed_at.is_some_and(|at| at.elapsed() < SESSION_SILENCE);
-        state.recorder.as_ref().filter(|recorder| !is_fed && has_room(recorder)).map(|recorder| recorder.seen() + 1)
+        state.recorder.as_ref().filter(|recorder| !is_fed && takes_events(recorder)).map(|recorder| recorder.seen() + 1)
     }
 
     pub(super) fn unwritten_bytes(&self) -> usize {
         self.lock().recorder.as_ref().map_or(0, Recorder::unwritten_bytes)
     }
 
-    /// Takes the unwritten entries, with the standby's revision and the position after them.
-    pub(super) fn take_segment(&self) -> Option<(Segment, Revision, Moment)> {
+    pub(super) fn take_unwritten(&self) -> Option<Unwritten> {
         let mut state = self.lock();
         let recorder = state.recorder.as_mut()?;
-        let (segment, end) = recorder.take_segment();
-        Some((segment, recorder.seen(), end))
+        let (segment, position) = recorder.take_segment();
+        Some(Unwritten { segment, cursor: recorder.seen(), position, latest: recorder.latest() })
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -127,6 +149,6 @@ impl Feed {
     }
 }
 
-fn has_room(recorder: &Recorder) -> bool {
-    recorder.unwritten_bytes() < UNWRITTEN_BYTES_MAX
+fn takes_events(recorder: &Recorder) -> bool {
+    recorder.end().is_none() && recorder.unwritten_bytes() < UNWRITTEN_BYTES_MAX
 }

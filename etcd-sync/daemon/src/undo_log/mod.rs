@@ -9,6 +9,7 @@ mod space;
 mod writer;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use common_etcd::Error;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
@@ -22,6 +23,9 @@ use tracing::warn;
 pub use self::feed::Feed;
 use self::writer::Writer;
 use crate::Daemon;
+
+/// The time that a stopping leader has to store its last changes.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Daemon {
     /// Starts the writer for a term of leadership. It stops when the result is dropped.
@@ -38,6 +42,19 @@ impl Daemon {
             health: Arc::clone(&self.health),
         };
         JoinSet::from_iter([writer.run()])
+    }
+
+    /// Stores the last changes before this replica stops. The standby could compact them before another leader starts.
+    pub(crate) async fn flush_undo_log(&self, mut writer: JoinSet<()>) {
+        let flush = async {
+            let checkpoint = self.standby.get(&self.keys.checkpoint).await?.0;
+            self.undo_feed.flush(checkpoint.map_or(0, |kv| kv.mod_revision));
+            writer.join_next().await;
+            Ok::<_, Error>(())
+        };
+        if !matches!(tokio::time::timeout(FLUSH_TIMEOUT, flush).await, Ok(Ok(()))) {
+            warn!("the undo log's last changes are not stored; the next leader reads them from the standby's history");
+        }
     }
 
     /// Whether the link has an undo log, or gets one now. Without `--rewind-window`, only a new link gets one.

@@ -1,12 +1,10 @@
 //! The space that the standby can spare for the undo log.
 
 use common_etcd::MemberStatus;
+use etcd_sync_store::link::undo_log::DEFAULT_QUOTA_BYTES;
 
 /// The log's largest share of the quota, in percent.
 const QUOTA_PERCENT_MAX: u64 = 5;
-
-/// etcd's default quota. It is assumed for members before 3.6, which do not report theirs.
-const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Space {

@@ -14,11 +14,11 @@ use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::state::{Checkpoint, ROLE_STANDBY};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_store::link::undo_log::{self, NewSegment, StoredHead};
-use etcd_sync_undo_log::{Assembler, GapReason, LogKeys, Moment, Reach, Retention, SegmentInfo};
+use etcd_sync_undo_log::{Assembler, Ending, GapReason, LogKeys, Moment, Reach, Retention, SegmentInfo};
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{debug, info, warn};
 
-use super::feed::{Feed, SEGMENT_BYTES};
+use super::feed::{Feed, SEGMENT_BYTES, Unwritten};
 use super::space::Space;
 use crate::flags::RewindConfig;
 use crate::health::Health;
@@ -53,19 +53,21 @@ struct OpenLog {
     may_begin: bool,
     /// A segment that waits for room.
     waiting: Option<NewSegment>,
+    /// The last moment that the log reaches with that segment.
+    latest: Option<Moment>,
     /// Keys that are no longer part of the log. They are deleted after the next write of the head.
     obsolete: Vec<Bytes>,
     obsolete_bytes: u64,
 }
 
 impl Writer {
-    /// Runs until it is dropped, or until it has removed a log that is turned off.
+    /// Runs until it is dropped or flushed, or until it has removed a log that is turned off.
     pub(crate) async fn run(self) {
         let keys = LogKeys::new(&self.fence.keys);
         loop {
-            self.feed.stop();
+            self.feed.set_recorder(None);
             let ended = if self.config.window == Some(Duration::ZERO) {
-                match undo_log::clear(&self.standby, &keys, &self.guard(), false).await {
+                match undo_log::clear(&self.standby, &keys, &self.guard()).await {
                     Ok(()) => return,
                     Err(error) => Err(error.into()),
                 }
@@ -75,6 +77,9 @@ impl Writer {
                     () = self.watch() => Ok(()),
                 }
             };
+            if self.feed.is_flush_due() {
+                return;
+            }
             if let Err(error) = ended {
                 debug!(error = format!("{error:#}"), "the undo log was not written; reading it again");
                 sleep(retry::jitter(STATUS_TIMEOUT)).await;
@@ -89,7 +94,7 @@ impl Writer {
         vec![is_standby(&self.fence.keys), self.fence.is_leader()]
     }
 
-    /// Writes the log until something fails or a rewind begins. Returns at once if there is none to write.
+    /// Writes the log until something fails, a rewind begins or it is flushed. Returns at once if there is none.
     async fn write(&self, keys: &LogKeys) -> Result<()> {
         let Some(mut log) = self.open(keys).await? else { return Ok(()) };
         let mut due = Instant::now();
@@ -99,14 +104,19 @@ impl Writer {
                 due = Instant::now() + INTERVAL;
                 self.check_limits(&mut log).await?;
             }
-            if let Some(reason) = self.feed.take_gap() {
-                self.interrupt(&mut log, reason);
+            self.skip_expired(&mut log).await?;
+            if let Some((ending, end)) = self.feed.end() {
+                self.end_span(&mut log, ending, end).await?;
             }
             if log.retention.head.span.is_none() {
                 self.begin(&mut log).await?;
             }
-            let is_ready = is_due || self.feed.unwritten_bytes() >= SEGMENT_BYTES;
+            let is_last = self.feed.is_flush_due();
+            let is_ready = is_due || is_last || self.feed.unwritten_bytes() >= SEGMENT_BYTES;
             self.store(&mut log, is_ready).await?;
+            if is_last {
+                return Ok(());
+            }
             // Manifests stop only once the stored log has ended, because a commit without one can go unnoticed.
             self.feed.set_space_low(log.space.is_low);
             self.health.set_rewind(Some(Reach::new(&log.retention.head, None, now_ms())));
@@ -136,10 +146,20 @@ impl Writer {
         let Some(stored) = undo_log::read_head(&self.standby, keys, found.revision).await? else { return Ok(None) };
         let segment_keys = undo_log::segment_keys(&self.standby, keys, found.revision).await?;
         let (segments, obsolete) = stored.head.sort_keys(keys, &segment_keys);
-        if let Some(span) = stored.head.span {
-            self.feed.set_recorder(undo_log::recorder_at(&self.standby, state, &self.scope, span.cursor).await?);
-        }
         let mut retention = Retention::new(stored.head.clone(), segments);
+        if let Some(span) = stored.head.span {
+            match undo_log::recorder_at(&self.standby, state, &self.scope, span.cursor).await? {
+                Ok(recorder) => {
+                    retention.head.primary.clone_from(&recorder.checkpoint().primary);
+                    self.feed.set_recorder(Some(recorder));
+                }
+                Err(ending) => {
+                    log_ending(ending);
+                    retention.end_span(ending, span.cursor, false, now_ms());
+                }
+            }
+        }
+        retention.head.reserve_percent = Some(self.reserve_percent);
         retention.head.window_ms = self.config.window_or_default().as_millis() as u64;
         let space = Space::assumed(self.config.max_bytes);
         Ok(Some(OpenLog {
@@ -149,6 +169,7 @@ impl Writer {
             space,
             may_begin: false,
             waiting: None,
+            latest: None,
             obsolete,
             obsolete_bytes: 0,
         }))
@@ -170,17 +191,38 @@ impl Writer {
         {
             head.uncompacted.remove(0);
         }
-        let Some(span) = head.span else { return Ok(()) };
+        let span = head.span;
+        let has_ended_spans = !head.ended.is_empty();
+        if log.space.is_low && (span.is_some() || has_ended_spans) {
+            warn!("the undo log is deleted, because the standby has too little space");
+            self.feed.set_recorder(None);
+            log.waiting = None;
+            let removed = log.retention.give_way(now_ms());
+            log.discard(&removed);
+            return Ok(());
+        }
         // While a segment waits for room, commands read its changes from the history. That ends with a compaction.
-        let window_ms = head.window_ms;
-        let is_lost = match log.waiting.as_ref().filter(|segment| !log.retention.has_room_for(segment.info.bytes)) {
-            Some(segment) => now_ms() > segment.info.written_ms + window_ms || is_compacted(span.cursor).await?,
-            None => false,
-        };
-        if is_lost || log.space.is_low {
-            self.interrupt(log, GapReason::Space);
-        } else if !log.retention.is_empty() && !self.is_needed_for_decision().await? {
+        if let Some((span, _)) = span.zip(log.blocked_segment())
+            && is_compacted(span.cursor).await?
+        {
+            self.feed.interrupt(GapReason::Space);
+        }
+        if (has_ended_spans || !log.retention.is_empty()) && !self.is_needed_for_decision().await? {
             let removed = log.retention.trim(now_ms());
+            log.discard(&removed);
+        }
+        Ok(())
+    }
+
+    /// Drops a segment that has waited for room for the whole window. An etcd that never compacts frees no room, so the
+    /// log then only marks the part of its history that commands read.
+    async fn skip_expired(&self, log: &mut OpenLog) -> Result<()> {
+        let window_ms = log.retention.head.window_ms;
+        if let Some(expired) = log.blocked_segment().filter(|segment| segment.end.at_ms + window_ms < now_ms())
+            && !self.is_needed_for_decision().await?
+        {
+            log.waiting = None;
+            let removed = log.retention.skip(&expired);
             log.discard(&removed);
         }
         Ok(())
@@ -193,31 +235,45 @@ impl Writer {
         Ok(self.standby.get_all(keys).await?.gets.iter().any(Option::is_some))
     }
 
-    fn interrupt(&self, log: &mut OpenLog, reason: GapReason) {
-        warn!(%reason, "the undo log starts again, so earlier moments cannot be restored");
-        self.feed.stop();
-        log.waiting = None;
-        let removed = log.retention.interrupt(reason, now_ms());
-        log.discard(&removed);
+    /// Stores the last entries of the span, if they fit, and ends it.
+    async fn end_span(&self, log: &mut OpenLog, ending: Ending, end: Revision) -> Result<()> {
+        log_ending(ending);
+        // The first call stores a waiting segment, and the second one the entries after it.
+        self.store(log, false).await?;
+        self.store(log, true).await?;
+        self.feed.set_recorder(None);
+        let has_unstored = log.waiting.take().is_some();
+        log.retention.end_span(ending, end, has_unstored, now_ms());
+        Ok(())
     }
 
-    /// Begins a new span, unless a copy is running or there is no space.
+    /// Begins a new span as early as possible, unless a copy is running or there is no space.
     async fn begin(&self, log: &mut OpenLog) -> Result<()> {
-        let wanted = self.feed.take_start();
-        if !log.may_begin || !log.retention.has_room_for(log.space.limit_bytes / 4) {
+        let after_copy = self.feed.take_start();
+        if !log.may_begin {
             return Ok(());
         }
-        // After a gap, a start from before it would only lead to the same gap.
-        let wanted = wanted.filter(|start| log.stored.head.span.is_none_or(|span| *start > span.cursor));
         let newest = self.standby.identity().await?.revision;
-        for start in wanted.into_iter().chain([newest]) {
+        let last = log.retention.head.ended.last();
+        // A start from before the last ending would only lead to the same ending.
+        let after_copy = after_copy.filter(|start| last.is_none_or(|last| *start >= last.end));
+        // Each further commit of a release without an undo log would end the span again.
+        let after_last = match last.filter(|last| last.ending != GapReason::Unrecorded.into()) {
+            Some(last) => Some(undo_log::first_readable(&self.standby, &self.fence.keys, last.end, newest).await?),
+            None => None,
+        };
+        for start in after_last.into_iter().chain(after_copy).chain([newest]) {
             let found = undo_log::recorder_at(&self.standby, &self.fence.keys, &self.scope, start).await;
             // After an error, the next attempt must not skip the changes since this revision.
-            if let Ok(recorder) = found.inspect_err(|_| self.feed.begin_at(start))? {
+            if let Ok(recorder) = found.inspect_err(|_| self.feed.begin_at(after_copy.unwrap_or(start)))?
+                && !recorder.is_in_resync()
+            {
                 let earliest = Moment::of(recorder.checkpoint());
                 info!(revision = earliest.revision, "the undo log records the changes after this revision");
                 log.retention.begin(earliest, start);
-                self.feed.set_recorder(Ok(recorder));
+                log.latest = None;
+                log.retention.head.primary.clone_from(&recorder.checkpoint().primary);
+                self.feed.set_recorder(Some(recorder));
                 break;
             }
         }
@@ -228,13 +284,14 @@ impl Writer {
     async fn store(&self, log: &mut OpenLog, takes_entries: bool) -> Result<()> {
         if takes_entries
             && log.waiting.is_none()
-            && let Some((segment, cursor, end)) = self.feed.take_segment()
+            && let Some(Unwritten { segment, cursor, position, latest }) = self.feed.take_unwritten()
         {
+            log.latest = latest;
             if segment.is_empty() {
                 log.retention.extend(cursor, None);
             } else {
                 let value = tokio::task::spawn_blocking(move || segment.compress()).await?;
-                log.waiting = Some(NewSegment::new(value, cursor, end));
+                log.waiting = Some(NewSegment::new(value, cursor, position));
             }
         }
         let segment = log.waiting.take_if(|segment| log.retention.has_room_for(segment.info.bytes));
@@ -244,6 +301,9 @@ impl Writer {
             None => {}
         }
         let head = &mut log.retention.head;
+        if log.waiting.is_none() {
+            head.latest = log.latest.take().or(head.latest);
+        }
         if *head == log.stored.head {
             return Ok(());
         }
@@ -275,8 +335,8 @@ impl Writer {
         loop {
             if let Some(from) = self.feed.watch_needed_from() {
                 match self.watch_from(from).await {
-                    Err(WatchError::Compacted { .. }) => self.end_span(from, GapReason::Compaction),
-                    Err(WatchError::Client(Error::MessageTooLarge { .. })) => self.end_span(from, GapReason::Space),
+                    Err(WatchError::Compacted { .. }) => self.interrupt(from, GapReason::Compaction),
+                    Err(WatchError::Client(Error::MessageTooLarge { .. })) => self.interrupt(from, GapReason::Space),
                     Err(error) => debug!(%error, "the undo log's watch has ended"),
                     Ok(()) => {}
                 }
@@ -293,15 +353,26 @@ impl Writer {
     }
 
     /// Ends the span, unless the recorder has moved on since a watch from this revision began.
-    fn end_span(&self, from: Revision, reason: GapReason) {
+    fn interrupt(&self, from: Revision, reason: GapReason) {
         if self.feed.watch_needed_from() == Some(from) {
-            self.feed.set_recorder(Err(reason));
-            self.feed.changed.notify_one();
+            self.feed.interrupt(reason);
         }
     }
 }
 
+fn log_ending(ending: Ending) {
+    match ending {
+        Ending::Resync | Ending::Promotion => info!(%ending, "a span of the undo log has ended; its values stay"),
+        Ending::NewHistory | Ending::Gap(_) => warn!(%ending, "the undo log has a gap; its earlier values stay"),
+    }
+}
+
 impl OpenLog {
+    /// The waiting segment, if there is still no room for it.
+    fn blocked_segment(&self) -> Option<SegmentInfo> {
+        self.waiting.as_ref().map(|segment| segment.info).filter(|info| !self.retention.has_room_for(info.bytes))
+    }
+
     fn discard(&mut self, segments: &[SegmentInfo]) {
         self.obsolete.extend(segments.iter().flat_map(|segment| self.keys.parts(segment)));
         self.obsolete_bytes += segments.iter().map(|segment| segment.bytes).sum::<u64>();

@@ -1,21 +1,24 @@
 //! Observes a pair for [`etcd_sync_planner::situation`].
 
 mod activity;
+mod brake;
 mod cluster;
 
 use std::sync::Arc;
 
 use common_etcd::Error;
 use etcd_sync_config::{Config, environment, link_arguments};
+use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::situation::{
-    Advice, ClusterRole, ClusterState, Installation, PairState, Report, Situation, advise,
+    Advice, ClusterRole, ClusterState, Installation, PairState, Pause, Report, Situation, advise,
 };
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 
 use self::activity::WriteCountCache;
+use self::brake::BrakeMomentCache;
 use self::cluster::read_both;
 
 /// Reads the state of a pair, and renders the advice for this installation. It never writes.
@@ -26,6 +29,7 @@ pub struct Observer {
     /// `--follow-roles` has swapped the sides.
     is_swapped: bool,
     write_counts: WriteCountCache,
+    brake_moment: BrakeMomentCache,
     /// The primary as it was last read, if it was demoted in favour of another cluster.
     demoted_primary: Option<ClusterState>,
     /// The standby's record for the next state, if it is already read.
@@ -71,6 +75,7 @@ impl Observer {
             installation,
             is_swapped: config.is_reversed_by_roles(),
             write_counts: WriteCountCache::default(),
+            brake_moment: BrakeMomentCache::new(config),
             demoted_primary: None,
             standby_record: None,
         }
@@ -95,12 +100,29 @@ impl Observer {
         let counted = match advise(&state).situation {
             Situation::TwoPrimaries(_) => Side::BOTH.to_vec(),
             Situation::SynchronizerStopped(side) => vec![side],
+            Situation::ApprovalPending(Topic::Brake) => return Box::pin(self.with_brake_moment(state)).await,
             _ => return state,
         };
         let activity = Box::pin(self.write_counts.read(&self.pair, &self.scope, diverged, &counted)).await;
         for side in Side::BOTH {
             if let Some(cluster) = state.clusters.get_mut(side) {
                 cluster.direct_writes = *activity.get(side);
+            }
+        }
+        state
+    }
+
+    /// Adds the moment before the deletions. A standby whose undo log cannot be read gets the advice for one without.
+    async fn with_brake_moment(&mut self, mut state: PairState) -> PairState {
+        for (side, pair) in [(Side::Standby, self.pair.clone()), (Side::Primary, self.pair.reversed())] {
+            let Some(cluster) = state.clusters.get_mut(side) else { continue };
+            if cluster.role == ClusterRole::Standby && cluster.pause == Some(Pause::Approval(Topic::Brake)) {
+                match self.brake_moment.read(&pair).await {
+                    Ok(revision) => cluster.before_deletions = revision,
+                    Err(error) => {
+                        tracing::warn!(%error, "the undo log cannot be read, so the advice lacks `failover --to`")
+                    }
+                }
             }
         }
         state

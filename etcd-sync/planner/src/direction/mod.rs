@@ -4,6 +4,7 @@
 //! promotion, and reverses when `rejoin` makes the old primary the standby.
 
 mod fixed;
+mod serving;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -14,6 +15,7 @@ use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 
 pub use self::fixed::without_follow_roles;
+pub use self::serving::{NotServing, serving_side};
 
 /// One cluster, and the link's record in it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -84,6 +84,7 @@ named_enum! {
         DifferentIssuer = "different-issuer",
         VersionProblem = "version-problem",
         StatusDenied = "status-denied",
+        NoCompaction = "no-compaction",
         SmallQuota = "small-quota",
         SmallDefaultQuota = "small-default-quota",
         NoSpaceForPromotion = "no-space-for-promotion",

@@ -87,8 +87,11 @@ impl KeyClass {
     }
 
     /// The reason for saving a value that [is lost](KeyClass::is_lost).
-    pub fn reason_to_save(self) -> Reason {
+    pub fn reason_to_save(self, origin: Origin, divergence: &Divergence) -> Reason {
         match self {
+            KeyClass::Unreplicated { .. } if !divergence.is_known() => Reason::Unproved,
+            KeyClass::Unreplicated { replaced: false, both: true, .. } => Reason::DeletedSince,
+            KeyClass::OnlyOld if origin == Origin::Missed => Reason::NotReplicated,
             KeyClass::Unreplicated { .. } => Reason::NotReplicated,
             KeyClass::NeverActivated => Reason::NeverActivated,
             _ => Reason::Unproved,

@@ -186,6 +186,9 @@ impl Outcome {
         };
         saved(self.saved, "", &self.file);
         saved(self.later_saved, &format!(" that clients wrote during the {command}"), &self.later_file);
+        if self.file.is_some() && command == DisplayNames::REJOIN.command {
+            text += &paragraph("`etcd-sync rewind restore --from` brings the lost writes among them back.");
+        }
         if self.is_later_file_ephemeral {
             text += &warning(
                 palette,

@@ -41,6 +41,9 @@ fn reason_text(reason: Reason) -> &'static str {
         Reason::Pruned => "pruned as surplus",
         Reason::Approved => "dropped with your approval",
         Reason::Rewound => "removed by a rewind",
+        Reason::DeletedSince => "never replicated, and deleted on the new primary since",
+        Reason::Discarded => "written during a promotion that was taken back",
+        Reason::Replaced => "replaced with a saved value",
         Reason::Unknown => "saved by a newer release",
     }
 }

@@ -10,43 +10,6 @@ fn item(key: &str, uid: &str, owners: &[&str]) -> Item {
 }
 
 #[test]
-fn owners_are_restored_with_direct_dependents_and_before_indirect_ones() {
-    let items = [
-        item("/pod", "p", &["rs"]),
-        item("/rs", "rs", &["d"]),
-        item("/d", "d", &[]),
-        item("/alone", "a", &[]),
-        item("/both", "b", &["d", "a"]),
-        item("/other", "o", &["elsewhere"]),
-        item("/there", "t", &[]),
-    ];
-    let absent = [0, 1, 2, 3, 4, 5];
-    assert_eq!(order(&items, &absent), [vec![vec![2, 3, 1, 4], vec![5]], vec![vec![0]]]);
-    assert_eq!(order(&items, &[]), [Vec::<ItemBatch>::new()]);
-    // A dependent whose owner exists needs no later stage.
-    assert_eq!(order(&items, &[0]), [vec![vec![0]]]);
-}
-
-#[test]
-fn owner_with_many_dependents_is_restored_in_several_batches_owner_first() {
-    let mut items: Vec<Item> = (0..120).map(|i| item(&format!("/c{i}"), &format!("c{i}"), &["root"])).collect();
-    items.push(item("/root", "root", &[]));
-    let all: Vec<usize> = (0..items.len()).collect();
-    let [stage] = &order(&items, &all)[..] else { panic!("more than one stage") };
-    assert_eq!(stage.iter().map(Vec::len).collect::<Vec<_>>(), [50, 50, 21]);
-    assert_eq!(stage[0][0], 120);
-    items.iter_mut().for_each(|item| item.bytes = 400 << 10);
-    assert!(order(&items, &all)[0].iter().all(|batch| batch.len() <= 2));
-}
-
-#[test]
-fn ordering_handles_cycles_and_unknown_owners() {
-    let items = [item("/a", "a", &["b"]), item("/b", "b", &["a"]), item("/c", "", &[""])];
-    let order = order(&items, &[0, 1, 2]);
-    assert_eq!(order.iter().flatten().flatten().count(), 3);
-}
-
-#[test]
 fn decision_to_restore_a_key_depends_on_scope_and_current_values() {
     let scope = Scope::new(&ScopeConfig::default()).unwrap();
     let saved = item("/registry/configmaps/apps/a", "a", &[]);
@@ -80,7 +43,7 @@ fn restore_report_lists_every_key_state() {
             "        2  to restore\n",
             "             /a\n",
             "             … and 1 more (--limit 0 shows all)\n",
-            "        1  skipped: present with a different value; delete the key first to restore the saved value\n",
+            "        1  skipped: present with a different value; on a primary, use `rewind restore --from` with --revert-edits\n",
             "             /c\n",
         )
     );

@@ -25,7 +25,8 @@ pub struct When {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
-    Revision(Revision),
+    /// A revision, with a time at which its history was recorded if that is not the newest one.
+    Revision(Revision, Option<Timestamp>),
     Ago(Duration),
     Exact(Timestamp),
     Local(DateTime),
@@ -64,7 +65,11 @@ impl FromStr for When {
 
 fn parse(text: &str) -> Option<Form> {
     if let Some(number) = text.strip_prefix("revision:") {
-        return number.trim().parse().ok().filter(|revision| *revision > 0).map(Form::Revision);
+        let (number, time) = match number.split_once('@') {
+            Some((number, time)) => (number, Some(time.parse().ok()?)),
+            None => (number, None),
+        };
+        return Some(Form::Revision(number.trim().parse().ok().filter(|revision| *revision > 0)?, time));
     }
     if !text.contains(':') {
         // A bare number could be a revision, a time or a duration.
@@ -83,13 +88,26 @@ fn parse(text: &str) -> Option<Form> {
     })
 }
 
+/// Names a revision. `history_ms` is a time at which a former history was recorded, in Unix milliseconds.
+pub fn revision_text(revision: Revision, history_ms: Option<u64>) -> String {
+    match history_ms.and_then(|at_ms| Timestamp::from_millisecond(at_ms.cast_signed()).ok()) {
+        Some(time) => format!("revision:{revision}@{time}"),
+        None => format!("revision:{revision}"),
+    }
+}
+
 impl When {
+    /// The time in `revision:N@TIME`, in Unix milliseconds.
+    pub fn history_ms(&self) -> Option<u64> {
+        if let Form::Revision(_, time) = self.form { time.map(unix_ms) } else { None }
+    }
+
     /// Finds the moment. `zone` is the local time zone, if it is known, and `earliest_ms` is the beginning of the undo log.
     pub fn resolve(&self, now_ms: u64, zone: Option<&TimeZone>, earliest_ms: u64) -> Result<Target, BadTime> {
         let text = || self.text.clone();
         let local = || zone.ok_or_else(|| BadTime::UnknownZone { text: text() });
         let at_ms = match self.form {
-            Form::Revision(revision) => return Ok(Target::Revision(revision)),
+            Form::Revision(revision, _) => return Ok(Target::Revision(revision)),
             Form::Ago(duration) => now_ms.saturating_sub(duration.as_millis().try_into().unwrap_or(u64::MAX)),
             Form::Exact(exact) => unix_ms(exact),
             Form::Local(local_time) => self.in_zone(local_time, local()?)?,

@@ -1,5 +1,6 @@
 //! Typed actions. They become command lines and sentences only for display.
 
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::side::Side;
 
 use super::state::LastCheck;
@@ -62,6 +63,8 @@ pub enum Action {
         /// The monitor's last result, which selects the warning about missing keys.
         last_check: LastCheck,
     },
+    /// Promotes the standby as it was at this revision of the primary.
+    FailoverTo(Revision),
     ResumeFailover,
     ResumeSwitchover,
     /// Makes the old primary the standby.
@@ -140,7 +143,7 @@ impl Action {
     /// The subcommand of `etcd-sync`, if the action is one.
     pub fn subcommand(self) -> Option<&'static str> {
         match self {
-            Action::Failover { .. } | Action::ResumeFailover => Some("failover"),
+            Action::Failover { .. } | Action::FailoverTo(_) | Action::ResumeFailover => Some("failover"),
             Action::ResumeSwitchover => Some("switchover"),
             Action::Rejoin(_) => Some("rejoin"),
             Action::Undo | Action::Reclaim => Some("undo"),
@@ -191,7 +194,7 @@ impl Step {
     /// The cluster that loses data in this step.
     pub fn discards(self) -> Option<Side> {
         match self.action {
-            Action::Failover { .. } | Action::Reclaim => Some(self.cluster.other()),
+            Action::Failover { .. } | Action::FailoverTo(_) | Action::Reclaim => Some(self.cluster.other()),
             Action::Rejoin(_) | Action::Undo | Action::Discard | Action::Accept | Action::Manual(Task::Reset) => {
                 Some(self.cluster)
             }

@@ -287,7 +287,10 @@ impl View<'_> {
         // A failover is refused while a third cluster answers at the primary's address, so that cluster must be stopped
         // completely.
         let stop = if self.follows_peer() { Task::StopWriters } else { Task::StopCluster };
-        let failover = self.failover(self.follows_peer())?;
+        let mut failover = self.failover(self.follows_peer())?;
+        if let Some(revision) = self.cluster.before_deletions.filter(|_| self.follows_peer()) {
+            failover = Action::FailoverTo(revision).on(self.side);
+        }
         Some(choice(Premise::KeepDataOf(self.side), [stop.on(self.side.other()), failover]))
     }
 

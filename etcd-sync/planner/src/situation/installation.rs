@@ -33,7 +33,12 @@ impl Installation {
             Action::StartMonitor => vec!["etcd-sync-monitor"],
             action => vec!["etcd-sync", action.subcommand()?],
         };
+        let moment;
         match step.action {
+            Action::FailoverTo(revision) => {
+                moment = format!("revision:{revision}");
+                words.extend(["--to", &moment]);
+            }
             Action::Failover { despite_live_primary, during_resync, .. } => {
                 if despite_live_primary {
                     words.extend(["--despite-live-primary", LOSE_ITS_WRITES]);

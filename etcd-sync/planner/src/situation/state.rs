@@ -1,5 +1,6 @@
 //! The observed state of a pair.
 
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Phase, STALLED_MS};
@@ -24,6 +25,8 @@ pub struct ClusterState {
     pub open_run: Option<OpenRun>,
     /// The reason why replication into this cluster is paused.
     pub pause: Option<Pause>,
+    /// The primary's revision before the deletions that passed the brake, if the standby can be rewound to it.
+    pub before_deletions: Option<Revision>,
     /// A synchronizer is a candidate in the link's leader election.
     pub has_synchronizer: bool,
     /// The synchronizer has a backlog and makes no progress.

@@ -5,6 +5,7 @@ mod api_servers;
 mod certificates;
 mod client_port;
 mod clocks;
+mod compaction;
 mod comparison;
 mod conflicts;
 mod context;
@@ -48,6 +49,7 @@ fn checks<'a>(context: &'a SwitchContext<'_>) -> Vec<LocalBoxFuture<'a, Decide>>
         check_facts(synchronizer::decide),
         check_facts(lag::decide),
         check(headroom::gather(context), headroom::decide),
+        check(compaction::gather(context), compaction::decide),
         check_facts(role::decide),
         check(failover::gather(context), failover::decide),
         check_facts(revisions::decide),

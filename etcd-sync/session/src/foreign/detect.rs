@@ -32,7 +32,7 @@ impl RepairHandler<'_> {
             }
             None => (previous.map(|kv| kv.value), is_touched),
         };
-        let (profiles, keyring) = (self.ctx.scope.profiles(), &self.ctx.config.keyring);
+        let keyring = &self.ctx.config.keyring;
         if let (Some(resource), Some(wanted)) = (content::crd_name(&self.ctx.scope, &key), &wanted)
             && let Some(newer) = foreign::upgraded(keyring, &key, wanted, &now.value)
         {
@@ -42,7 +42,7 @@ impl RepairHandler<'_> {
         let is_own =
             |touch| touch == DamageKind::Edited && self.schema.skew.paused.keeps_definition(&self.ctx.scope, &key);
         let touch = match &wanted {
-            Some(wanted) => match foreign::classify_damage(profiles, keyring, &key, wanted, Some(&now.value)) {
+            Some(wanted) => match foreign::classify_damage(&self.ctx.scope, keyring, &key, wanted, Some(&now.value)) {
                 Some(touch) if !is_own(touch) && self.is_synchronized(&key, wanted) => touch,
                 // No repair is needed: for example, only the status differs.
                 _ => {

@@ -205,8 +205,8 @@ impl RepairHandler<'_> {
             self.standby.ledger.add(key.clone(), standby.mod_revision, 0);
             return Ok(true);
         }
-        let (profiles, keyring) = (self.ctx.scope.profiles(), &self.ctx.config.keyring);
-        match foreign::classify_damage(profiles, keyring, key, &primary.value, Some(&standby.value)) {
+        let keyring = &self.ctx.config.keyring;
+        match foreign::classify_damage(&self.ctx.scope, keyring, key, &primary.value, Some(&standby.value)) {
             None => self.standby.repairs.finish_without_repair(key, standby.mod_revision),
             Some(touch) => {
                 damaged.damage.touch = touch;

@@ -249,7 +249,7 @@ fn replace_local_dependents(ctx: &Context, standby: &StandbyState, found: &Sides
     }
     for (kv, copy) in found.primary.iter().filter_map(|kv| wanted.get(&kv.key)).take(TXN_KEYS_MAX) {
         // Restore any difference, including the replica count, which other repairs treat as status.
-        let is_same = classify_damage(ctx.scope.profiles(), &ctx.config.keyring, &kv.key, &kv.value, Some(&copy.value))
+        let is_same = classify_damage(&ctx.scope, &ctx.config.keyring, &kv.key, &kv.value, Some(&copy.value))
             != Some(DamageKind::Replaced);
         let is_edited = is_same && kv.value != copy.value;
         // The watch will deliver values that are newer than the checkpoint.

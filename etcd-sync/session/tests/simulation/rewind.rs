@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_planner::rewind::standby::{Facts, Plan, Stored};
-use etcd_sync_undo_log::{Assembler, GapReason, Moment, Recorder, StandbyRevision, UndoLog};
+use etcd_sync_undo_log::{Assembler, Ending, Moment, Recorder, StandbyRevision, UndoLog};
 
 use crate::model::Model;
 use crate::world::{Counts, World};
@@ -36,6 +36,7 @@ pub fn assert_coverage(counts: &Counts) {
         "rewind of a deletion",
         "rewind of a creation",
         "rewind of a displaced value",
+        "value from a resync",
         "undo log continued",
         "undo log interrupted",
     ]);
@@ -48,10 +49,13 @@ impl World {
             return;
         }
         let Some(mut recording) = self.recording.take().or_else(|| self.begin_recording()) else { return };
-        if self.record(&mut recording.recorder).is_err() {
+        if let Err(ending) = self.record(&mut recording.recorder) {
+            if ending == Ending::Resync {
+                self.check_resync(recording);
+            }
             return self.counts.hit("undo log interrupted");
         }
-        if self.random.below(60) == 0 {
+        if !recording.recorder.is_in_resync() && self.random.below(60) == 0 {
             let (segment, _) = recording.recorder.take_segment();
             recording.log.segments.push(segment.compress());
             recording.log.latest = recording.recorder.checkpoint().applied();
@@ -68,7 +72,7 @@ impl World {
     fn begin_recording(&self) -> Option<Recording> {
         let checkpoint = self.checkpoint().filter(|checkpoint| checkpoint.phase == Phase::Streaming)?;
         let (earliest, latest) = (Moment::of(&checkpoint), checkpoint.applied());
-        let log = UndoLog { earliest, latest, complete_ms: 0, segments: Vec::new() };
+        let log = UndoLog { earliest, latest, complete_ms: 0, resync_revision: 0, segments: Vec::new() };
         let recorder = self.new_recorder(checkpoint);
         let damaged = self.lost.iter().chain(&self.edited).cloned();
         let unknown_before = damaged.chain(self.forgotten_local_keys(&recorder)).collect();
@@ -93,7 +97,7 @@ impl World {
         recorder
     }
 
-    fn record(&self, recorder: &mut Recorder) -> Result<(), GapReason> {
+    fn record(&self, recorder: &mut Recorder) -> Result<(), Ending> {
         for revision in self.revisions_after(recorder.seen()) {
             assert!(recorder.observe(&revision)?);
         }
@@ -107,6 +111,24 @@ impl World {
             after = revision;
         }
         revisions
+    }
+
+    /// Checks that each value that a resync has replaced is the primary's from before that resync.
+    fn check_resync(&mut self, Recording { mut recorder, mut log, unknown_before }: Recording) {
+        let before = recorder.latest().expect("the recorder began before the resync").revision;
+        if before < log.earliest.revision {
+            return;
+        }
+        log.segments.push(recorder.take_segment().0.compress());
+        log.resync_revision = before + 1;
+        let expected = self.in_scope(&self.primary, before);
+        for (key, earlier) in log.replay(before).expect("the log is valid") {
+            let may_differ = earlier.is_uncertain || unknown_before.contains(&key) || self.is_filtered(&key, before);
+            if let Some(version) = earlier.version.filter(|_| !may_differ) {
+                self.counts.hit("value from a resync");
+                assert_eq!(Some(&version.value), expected.get(&key), "{key:?} at revision {before}");
+            }
+        }
     }
 
     fn check_rewind(&mut self, Recording { recorder, log, unknown_before }: &Recording) {

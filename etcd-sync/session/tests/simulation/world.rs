@@ -945,7 +945,7 @@ impl World {
         let Some((before, revision)) = self.value_before_foreign_change(&key) else { return };
         let (keys, found) = (&self.daemons[0].keys, self.standby.get(&key));
         let value = found.map(|kv| &kv.value);
-        let touch = foreign::classify_damage(self.scope.profiles(), &Keyring::none(), &key, &before.value, value);
+        let touch = foreign::classify_damage(&self.scope, &Keyring::none(), &key, &before.value, value);
         let (touch, now) = (touch.unwrap_or(DamageKind::Edited), found.map_or(0, |kv| kv.mod_revision));
         let checkpoint = self.standby.at(&keys.checkpoint, revision).and_then(|kv| Checkpoint::decode(&kv.value).ok());
         let damaged =

@@ -179,7 +179,7 @@ impl Command<'_> {
         let mut saved = 0;
         scan.losses(|standby, _| {
             saved += 1;
-            file.add(standby)
+            file.add(standby, head.what.reason())
         })
         .await
         .context("cannot save the values, so nothing was approved")?;

@@ -1,6 +1,5 @@
 //! The flags of `failover`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -9,6 +8,7 @@ use common_runtime::flags::{Switch, duration, non_empty_text, number};
 use etcd_sync_config::environment::service_host;
 use etcd_sync_planner::rewind::time::When;
 
+use crate::flags::output::{BackupDestination, backup_destination};
 use crate::flags::procedure::{ProcedureArgs, ProcedureConfig, WriterFlags};
 
 /// `etcd-sync failover`.
@@ -42,10 +42,10 @@ pub struct RewindFlags {
 
     /// File in which to save the values that the rewind removes.
     ///
-    /// The file must not exist. Default: `etcd-sync-rewind-<link>-<time>.jsonl` in the current directory. In a pod, the
-    /// default is to save the values in etcd (see `restore --saved`), because the pod's files do not last.
-    #[arg(long, value_name = "FILE", help_heading = "Rewind")]
-    pub backup: Option<PathBuf>,
+    /// The file must not exist; `-` is stdout. Default: `etcd-sync-rewind-<link>-<time>.jsonl` in the current directory. In
+    /// a pod, whose files do not last, the default is etcd (see `rewind restore --from saved`).
+    #[arg(long, value_name = "FILE|-", value_parser = backup_destination, help_heading = "Rewind")]
+    pub backup: Option<BackupDestination>,
 
     #[command(flatten)]
     pub writers: WriterFlags,

@@ -109,6 +109,7 @@ impl Guards<'_> {
             loss.is_rewound = true;
         }
         let no_keys = HashSet::new();
+        let is_rewound = rewound.is_some();
         let settled = rewound.map_or(&no_keys, |rewound| rewound.settled_keys);
         let mut account = Account::at(loss);
         if run.accepted.live_primary {
@@ -132,6 +133,10 @@ impl Guards<'_> {
         preflight.findings = preflight.failover_findings(&HistoryCheck::of(&found.damaged, found.is_complete));
         add_repairs(&mut state.ledgers, scanner);
         account.add_history(&found.damaged, found.is_complete);
+        // A rewind drops the primary's later changes on purpose, so the keys that they would delete are no loss.
+        if let Some(request) = state.approval_request.as_mut().filter(|_| is_rewound) {
+            request.losses = None;
+        }
         add_preflight(&mut account, &state, &preflight);
         account.remove_differences(settled);
         show(&account.brief());

@@ -103,7 +103,7 @@ async fn check(
     let findings = guards.run(run, &mut scanner, Some(rewound)).await?.findings;
     show(&format!("\n{}", plan.text(target)));
     let removed = Vec::from_iter(plan.removed(scope, &encryption.keyring));
-    steps.check_room(context, &removed)?;
+    steps.check_room(context, &plan, &removed).await?;
     let mut account = run.account();
     plan.add_to(&mut account, &removed);
     run.set_account(account);

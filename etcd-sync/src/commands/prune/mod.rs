@@ -224,7 +224,7 @@ async fn save(
             None => done.add(&planned.key, PruneResult::Gone),
             Some(kv) if kv.mod_revision != planned.mod_revision => done.add(&planned.key, PruneResult::Changed),
             Some(kv) => {
-                file.add(&kv)?;
+                file.add(&kv, head.what.reason())?;
                 saved.push((planned.key.clone(), kv.mod_revision));
             }
         }

@@ -1,6 +1,6 @@
 //! Compares both clusters key by key, to count and save the values that the old primary would lose.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -17,7 +17,7 @@ use etcd_sync_core::scope::Decision;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_planner::rejoin::{self, Divergence, KeyClass, Origin, Plan, Refusal, ReplicatedKeys, may_be_superseded};
-use etcd_sync_planner::saved::{FORMAT, FileHeader};
+use etcd_sync_planner::saved::{FORMAT, FileHeader, SavedBy};
 use etcd_sync_store::link::record::{local_keys, waiting_values};
 use futures_util::TryStreamExt;
 
@@ -134,18 +134,21 @@ impl Rejoin<'_> {
         // Start the watch before the first page, so that no later write is missed.
         let recorder = self.record_writes(&place.path, &state.clusters[0], from + 1);
         let (mut kept_local_keys, mut keys) = (Vec::new(), 0);
-        let mut reasons = HashMap::new();
         let walked = self.walk(state, &classifier, async |classified| {
             classified.iter().for_each(&mut observe);
-            for ClassifiedKey { class: found, key, old, is_superseded, .. } in classified {
+            let origins = self.origins(&classified, divergence).await?;
+            for (ClassifiedKey { class: found, key, old, is_superseded, .. }, origin) in
+                classified.into_iter().zip(origins)
+            {
                 match old {
                     _ if is_superseded => {}
                     Some(kv) if found.is_lost() => {
-                        file.add(&kv)?;
+                        let reason = match head.what {
+                            SavedBy::Rejoin => found.reason_to_save(origin, &divergence),
+                            other => other.reason(),
+                        };
+                        file.add(&kv, reason)?;
                         keys += 1;
-                        if place.is_in_etcd() && place.has_room_for(keys, 0) {
-                            reasons.insert(key.to_vec(), found.reason_to_save());
-                        }
                     }
                     _ if found == KeyClass::KeptLocal => kept_local_keys.push(Bytes::copy_from_slice(&key)),
                     _ => {}
@@ -163,9 +166,7 @@ impl Rejoin<'_> {
             _ => {
                 file.finish()?;
                 let role = role_unchanged(&self.pair.keys, state.role.as_ref());
-                let reason = |key: &[u8]| reasons.get(key).copied();
-                let location =
-                    place.persist_with_reasons(&place.path, &self.pair, &role, Refusal::InPod, reason).await?;
+                let location = place.persist(&place.path, &self.pair, &role, Refusal::InPod).await?;
                 Some(location.name().to_owned())
             }
         };

@@ -9,10 +9,11 @@ use common_etcd::{Etcd, WatchError, WatchMessage};
 use common_runtime::retry;
 use common_runtime::task;
 use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_planner::rejoin::DisplayNames;
-use etcd_sync_planner::saved::{FORMAT, FileHeader};
+use etcd_sync_planner::saved::{FORMAT, FileHeader, SavedBy};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, interval, timeout};
@@ -221,7 +222,7 @@ impl RecorderTask {
                 none.insert(file)
             }
         };
-        file.add(kv)
+        file.add(kv, if self.head.what == SavedBy::Discard { Reason::Discarded } else { Reason::WrittenMeanwhile })
     }
 }
 

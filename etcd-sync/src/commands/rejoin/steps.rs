@@ -4,7 +4,6 @@ use anyhow::{Context, Result, bail};
 use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
-use etcd_sync_core::link::saved::Reason;
 use etcd_sync_planner::procedure::{Outcome as Ended, Step};
 use etcd_sync_planner::rejoin::{Outcome as Done, Plan, Refusal, recovered_outcome};
 use etcd_sync_planner::switch_steps;
@@ -136,8 +135,8 @@ impl<'a> RejoinSteps<'a> {
         };
         let done = &mut self.done;
         if let Some(file) = &late_writes.file {
-            let (role, reason) = (is_standby(&rejoin.pair.keys), |_: &[u8]| Some(Reason::WrittenMeanwhile));
-            let persisted = self.place.persist_with_reasons(file, &rejoin.pair, &role, Refusal::InPod, reason).await;
+            let persisted =
+                self.place.persist(file, &rejoin.pair, &is_standby(&rejoin.pair.keys), Refusal::InPod).await;
             // If the values could not be moved into etcd, they are lost with the pod.
             done.is_later_file_ephemeral = persisted.is_err();
             done.later_file =

@@ -11,6 +11,7 @@ use etcd_sync_store::link::record::Record;
 use super::context::Rejoin;
 use crate::executor::activate::Activation;
 use crate::executor::procedure::steps::commit_promotion;
+use crate::executor::undo_log::expire_if_promoted;
 use crate::output::refuse;
 
 impl Rejoin<'_> {
@@ -55,6 +56,7 @@ impl Rejoin<'_> {
         }
         .run()
         .await?;
+        expire_if_promoted(self.config, &pair.standby).await;
         Ok(format!("{}: {promoted}; {activation_result}", self.config.primary.endpoints().join(", ")))
     }
 }

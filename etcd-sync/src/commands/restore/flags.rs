@@ -41,6 +41,10 @@ pub struct RestoreArgs {
     #[arg(long, switch = false)]
     pub without_primary: bool,
 
+    /// On a primary: allow an encryption key that is not in use
+    #[arg(long, switch = false)]
+    pub allow_unproved_encryption: bool,
+
     /// The plan and the confirmation.
     #[command(flatten)]
     pub confirm: ConfirmArgs,
@@ -56,13 +60,23 @@ pub struct RestoreConfig {
     pub confirm: ConfirmArgs,
     pub accept_other_cluster: bool,
     pub without_primary: bool,
+    pub allow_unproved_encryption: bool,
     /// The number of keys to show per outcome.
     pub limit: usize,
 }
 
 impl RestoreConfig {
     pub fn new(args: RestoreArgs) -> Result<RestoreConfig, ConfigError> {
-        let RestoreArgs { file, saved, discard, confirm, accept_other_cluster, without_primary, limit } = args;
+        let RestoreArgs {
+            file,
+            saved,
+            discard,
+            confirm,
+            accept_other_cluster,
+            without_primary,
+            allow_unproved_encryption,
+            limit,
+        } = args;
         let unusable = |kind, problem: &str| clap::Error::raw(kind, format!("{problem}\n")).into();
         let source = match (file, saved) {
             (_, false) if discard => {
@@ -75,7 +89,7 @@ impl RestoreConfig {
                 return Err(unusable(ErrorKind::ArgumentConflict, "<FILE> and --saved are both set: omit one of them"));
             }
         };
-        Ok(RestoreConfig { source, confirm, accept_other_cluster, without_primary, limit })
+        Ok(RestoreConfig { source, confirm, accept_other_cluster, without_primary, allow_unproved_encryption, limit })
     }
 }
 

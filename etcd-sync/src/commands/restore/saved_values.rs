@@ -2,24 +2,16 @@
 
 use std::cmp::Reverse;
 
-use anyhow::{Context, Result, bail};
-use common_etcd::WriteError;
+use anyhow::{Context, Result};
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_planner::restore::delete_saved_txn;
 use etcd_sync_planner::restore::origins::Origins;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::reverted::saved_data_keys;
 use etcd_sync_store::link::saved::{SavedValue, all_saved, count_saved, count_saved_by_runs};
-use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
 use super::reverted::markers;
+use crate::executor::saved_entries::delete_entries;
 use crate::executor::saved_file::{LineSpan, SavedFile};
-
-/// Entries deleted at once.
-const CLEARED_AT_ONCE: usize = 128;
-
-/// The maximum number of attempts to delete an entry.
-const TRIES: usize = 5;
 
 /// Saved keys, numbered from 0.
 pub enum SavedValues {
@@ -70,9 +62,7 @@ impl SavedValues {
     /// changed.
     pub async fn clear(&self, pair: &Pair, numbers: impl Iterator<Item = usize>) -> Result<u64> {
         let SavedValues::Etcd(values) = self else { return Ok(0) };
-        let clears = numbers.map(|number| clear(pair, &values[number]));
-        let cleared = iter(clears).buffered(CLEARED_AT_ONCE);
-        cleared.try_fold(0, async |all, gone| Ok(all + u64::from(gone))).await
+        delete_entries(pair, numbers.map(|number| &values[number])).await
     }
 }
 
@@ -89,16 +79,4 @@ pub async fn are_in_other_cluster(pair: &Pair) -> Result<bool> {
     }
     tracing::warn!(%error, "the other cluster cannot be read, so the values that it may have saved are not shown");
     Ok(false)
-}
-
-async fn clear(pair: &Pair, saved: &SavedValue) -> Result<bool> {
-    for _ in 0..TRIES {
-        match pair.standby.txn(delete_saved_txn(&pair.keys, &saved.entry, &saved.kv)).await {
-            Ok(reply) => return Ok(reply.succeeded),
-            // The deletion is idempotent, so it can be retried.
-            Err(WriteError::NotApplied(error) | WriteError::Unknown(error)) if error.is_transient() => {}
-            Err(error) => return Err(error).context("a saved value cannot be deleted"),
-        }
-    }
-    bail!("a saved value could not be deleted: run the command again")
 }

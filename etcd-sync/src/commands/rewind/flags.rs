@@ -7,11 +7,11 @@ use clap::{Args, Subcommand, ValueEnum};
 use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, non_empty_text};
 use etcd_sync_config::environment::service_host;
-use etcd_sync_planner::rewind::Selection;
 use etcd_sync_planner::rewind::time::When;
+use etcd_sync_planner::write_back::Selection;
 
 use crate::flags::confirm::ConfirmArgs;
-use crate::flags::output::{TableOutput, limit};
+use crate::flags::output::{BackupDestination, TableOutput, backup_destination, limit};
 use crate::flags::values::key;
 
 const SELECTION: &str = "Selection (a key must match every flag, and one entry of each list)";
@@ -21,13 +21,13 @@ const SELECTION: &str = "Selection (a key must match every flag, and one entry o
 pub enum RewindArgs {
     /// Show the primary's recent changes and bursts of deletions.
     ///
-    /// The command reads only the standby, so it works while the primary is down.
+    /// The undo log is in the standby, so the command works while the primary is down.
     List(ListArgs),
     /// Put objects back on the live primary as they were.
     ///
     /// Shows a plan and asks first. It brings back deleted objects with their UIDs, and never deletes anything. The
     /// primary's etcd user needs write permission.
-    Restore(RestoreArgs),
+    Restore(Box<RestoreArgs>),
 }
 
 /// `etcd-sync rewind list`.
@@ -62,6 +62,19 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "WHEN", help_heading = SELECTION)]
     pub to: Option<When>,
 
+    /// Only keys that changed after --to, up to this moment.
+    ///
+    /// The moment itself is included. Keys that changed again later are skipped and named.
+    #[arg(long, value_name = "WHEN", requires = "to", help_heading = SELECTION)]
+    pub until: Option<When>,
+
+    /// Restore saved values instead of a moment.
+    ///
+    /// A file that a command has saved, or `saved` for the values in the etcd of either cluster. Without a selection,
+    /// only lost writes and the values that a rewind removed are restored.
+    #[arg(long, value_name = "FILE|saved", conflicts_with_all = ["to", "until"], help_heading = SELECTION)]
+    pub from: Option<PathBuf>,
+
     #[command(flatten)]
     pub selection: SelectionArgs,
 
@@ -83,6 +96,19 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "ACTION", help_heading = "Guards")]
     pub jobs: Option<SectionAction>,
 
+    /// Restore or skip saved values that are no lost writes.
+    ///
+    /// They may be outdated, deleted on purpose, or from a test. They need a selection, and --yes does not cover them.
+    /// Default: ask.
+    #[arg(long, value_name = "ACTION", help_heading = "Guards")]
+    pub other_values: Option<SectionAction>,
+
+    /// Continue although the other cluster cannot be read.
+    ///
+    /// Use it when you know that users work on the cluster that the plan names. --yes does not cover this.
+    #[arg(long, switch = false, help_heading = "Guards")]
+    pub accept_unchecked: bool,
+
     /// Allow an encryption key that is not in use.
     ///
     /// Use it when you have checked that the primary's API server still has the key of the earlier values.
@@ -91,10 +117,10 @@ pub struct RestoreArgs {
 
     /// File in which to save the replaced values.
     ///
-    /// The file must not exist. Default: `etcd-sync-rewind-<link>-<time>.jsonl` in the current directory. In a pod, the
-    /// default is to save the values in etcd (see `restore --saved`), because the pod's files do not last.
-    #[arg(long, value_name = "FILE", help_heading = "Guards")]
-    pub backup: Option<PathBuf>,
+    /// The file must not exist; `-` is stdout. Default: `etcd-sync-rewind-<link>-<time>.jsonl` in the current directory. In
+    /// a pod, whose files do not last, the default is etcd (see `rewind restore --from saved`).
+    #[arg(long, value_name = "FILE|-", value_parser = backup_destination, help_heading = "Guards")]
+    pub backup: Option<BackupDestination>,
 
     #[command(flatten)]
     pub confirm: ConfirmArgs,
@@ -127,7 +153,7 @@ pub struct SelectionArgs {
 
     /// Only objects of these kinds or resources.
     ///
-    /// As in Deployment, secrets or widgets.example.com. Comma-separated or repeated.
+    /// As in Deployment, cm, secrets or widgets.example.com. Comma-separated or repeated.
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = non_empty_text, help_heading = SELECTION)]
     kind: Vec<String>,
 

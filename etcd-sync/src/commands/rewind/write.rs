@@ -1,113 +1,94 @@
-//! Writes earlier values to the live primary, each only if its key is unchanged since the plan.
+//! The fence of `rewind restore`: a key is written only if it and the primary's role are unchanged since the plan.
 
-use std::time::{Duration, Instant};
+use std::cell::RefCell;
 
-use anyhow::{Context, Result, bail};
-use bytes::Bytes;
-use common_etcd::{Error, Etcd, WriteError};
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use anyhow::{Context, Result, ensure};
+use common_etcd::{Error, WriteError};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_planner::restore::GENERATION_DELAY;
-use etcd_sync_planner::rewind::order::stages;
-use etcd_sync_planner::rewind::restore::{Item, Plan, State, restore_txn};
-use futures_util::TryStreamExt;
-use tracing::warn;
+use etcd_sync_planner::write_back::families::Item;
+use etcd_sync_planner::write_back::plan::{Plan, State};
+use etcd_sync_write_back::{Collected, Fence, Outcome, Sent, Write, Writer, put_if_unchanged};
 
-/// Restored dependents must survive this long. The garbage collector deletes within two seconds.
-const SETTLE_TIME: Duration = Duration::from_secs(3);
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+use super::target::Target;
 
-/// How often dependents are written again after the garbage collector has deleted them.
-const ROUNDS_MAX: u32 = 3;
-
-const INTERRUPTED: &str = "the restore did not finish; run the command again to restore the remaining objects";
-
-pub(super) struct Writer<'a> {
-    pub(super) primary: &'a Etcd,
-    pub(super) scope: &'a Scope,
-    pub(super) keyring: &'a Keyring,
-    /// The primary's role key, and its `mod_revision` when the plan was made.
-    pub(super) role: (Bytes, Revision),
+/// Writes the planned items, and records the result in their states.
+pub(super) async fn write(target: &Target, scope: &Scope, keyring: &Keyring, plan: &mut Plan) -> Result<()> {
+    let items: Vec<Item> = plan.items.iter().map(|item| Item::new(scope, keyring, &item.earlier)).collect();
+    let planned: Vec<usize> = (0..items.len()).filter(|&index| plan.items[index].is_planned()).collect();
+    let fence = Restore { target, scope, keyring, plan: RefCell::new(plan), changed: RefCell::default() };
+    let writer = Writer { etcd: &target.pair.primary, scope, items: &items, fence: &fence };
+    let written = async {
+        writer.write(&planned).await?;
+        writer.settle().await
+    };
+    written.await.map_err(|error| match error.downcast_ref() {
+        Some(WriteError::NotApplied(Error::PermissionDenied { .. })) => error
+            .context("the primary's etcd user may not write. Pass --primary-user or --primary-cert of one that may"),
+        _ => error.context("the restore did not finish; run the command again to restore the remaining objects"),
+    })
 }
 
-impl Writer<'_> {
-    /// Writes the planned items, and records the result in their states.
-    pub(super) async fn write(&self, plan: &mut Plan) -> Result<()> {
-        self.write_planned(plan).await?;
-        let (mut stable_since, mut rounds) = (Instant::now(), 0);
-        loop {
-            let mut owned: Vec<&mut Item> =
-                plan.items.iter_mut().filter(|item| item.state == State::Restored && item.has_owners()).collect();
-            if owned.is_empty() || stable_since.elapsed() > SETTLE_TIME {
-                return Ok(());
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-            let mut values = self.primary.get_many(owned.iter().map(|item| item.earlier.key.clone()), 0);
-            for item in &mut owned {
-                item.state = match values.try_next().await.context(INTERRUPTED)?.flatten() {
-                    Some(found) => item.state_if_found(self.scope, self.keyring, &found),
-                    None if rounds < ROUNDS_MAX => State::ToRestore,
-                    None => State::Vanished,
-                };
-            }
-            if plan.planned().next().is_some() {
-                warn!(keys = plan.planned().count(), "restored objects were deleted again; restoring them again");
-                self.write_planned(plan).await?;
-                (stable_since, rounds) = (Instant::now(), rounds + 1);
-            }
-        }
-    }
+struct Restore<'a> {
+    target: &'a Target,
+    scope: &'a Scope,
+    keyring: &'a Keyring,
+    plan: RefCell<&'a mut Plan>,
+    /// The items that have changed, and are not skipped yet.
+    changed: RefCell<Vec<usize>>,
+}
 
-    async fn write_planned(&self, plan: &mut Plan) -> Result<()> {
-        let planned: Vec<usize> = (0..plan.items.len()).filter(|&index| plan.items[index].is_planned()).collect();
-        let values: Vec<KeyValue> = plan.planned().map(|item| item.earlier.clone()).collect();
-        for stage in stages(self.scope, self.keyring, &values) {
-            if stage.needs_delay {
-                tokio::time::sleep(GENERATION_DELAY).await;
-            }
-            for batch in stage.batches {
-                let mut indexes: Vec<usize> = batch.into_iter().map(|index| planned[index]).collect();
-                loop {
-                    indexes.retain(|&index| plan.items[index].is_planned());
-                    if indexes.is_empty() {
-                        break;
-                    }
-                    self.write_first(plan, &indexes).await?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Sends one transaction with the first of these items. At least one of them gets its result.
-    async fn write_first(&self, plan: &mut Plan, indexes: &[usize]) -> Result<()> {
-        let items: Vec<&Item> = indexes.iter().map(|&index| &plan.items[index]).collect();
-        let (sent, reply) = self.primary.txn_batch(&mut &items[..], |some| restore_txn(&self.role, some)).await;
-        let sent = &indexes[..sent.len()];
-        let reply = match reply {
-            Err(WriteError::NotApplied(error @ Error::PermissionDenied { .. })) => {
-                return Err(error).context(
-                    "the primary's etcd user may not write. Pass --primary-user or --primary-cert of one that may",
-                );
-            }
-            reply => reply.context(INTERRUPTED)?,
+impl Fence for Restore<'_> {
+    async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>> {
+        let mut plan = self.plan.borrow_mut();
+        plan.skip_changed(&self.changed.take(), self.scope, self.keyring);
+        let write = |&index: &usize| {
+            let item = &plan.items[index];
+            let KeyValue { key, value, .. } = item.earlier.clone();
+            let expected = Some(item.current.as_ref().map_or(0, |kv| kv.mod_revision));
+            item.is_planned().then_some(Write { index, key, value, expected })
         };
-        if reply.succeeded {
-            sent.iter().for_each(|&index| plan.items[index].state = plan.items[index].written_state());
-            return Ok(());
-        }
-        if reply.gets.first().and_then(Option::as_ref).map_or(0, |kv| kv.mod_revision) != self.role.1 {
-            bail!("the restore has stopped, because the primary's role has changed; check `etcd-sync status`");
-        }
-        let found =
-            self.primary.get_many(sent.iter().map(|&index| plan.items[index].earlier.key.clone()), reply.revision);
-        let found: Vec<Option<KeyValue>> = found.try_collect().await.context(INTERRUPTED)?;
-        let revision = |kv: &Option<KeyValue>| kv.as_ref().map(|kv| kv.mod_revision);
-        let changed =
-            sent.iter().zip(found).filter(|(index, found)| revision(found) != revision(&plan.items[**index].current));
-        let changed: Vec<usize> = changed.map(|(index, _)| *index).collect();
-        plan.skip_changed(&changed, self.scope, self.keyring);
+        Ok(batch.iter().filter_map(write).collect())
+    }
+
+    async fn send<'a>(&self, writes: &mut &'a [Write]) -> Sent<'a> {
+        let txn = |some: &[Write]| {
+            let mut txn = put_if_unchanged(some);
+            txn.compares.push(self.target.fence());
+            txn
+        };
+        self.target.pair.primary.txn_batch(writes, txn).await
+    }
+
+    async fn ensure_intact(&self) -> Result<()> {
+        let pair = &self.target.pair;
+        let role = pair.primary.get(&pair.keys.role).await.context("the primary cannot be read")?.0;
+        ensure!(role == self.target.role, "the primary's role has changed; check `etcd-sync status`");
         Ok(())
+    }
+
+    fn record(&self, index: usize, outcome: Outcome) {
+        let item = &mut self.plan.borrow_mut().items[index];
+        match outcome {
+            Outcome::Written => item.state = item.written_state(),
+            Outcome::Changed(_) => self.changed.borrow_mut().push(index),
+        }
+    }
+}
+
+impl Collected for Restore<'_> {
+    fn dependents(&self) -> Vec<usize> {
+        let items = &self.plan.borrow().items;
+        (0..items.len()).filter(|&index| items[index].state == State::Restored && items[index].has_owners()).collect()
+    }
+
+    fn on_found(&self, index: usize, found: &KeyValue) {
+        let item = &mut self.plan.borrow_mut().items[index];
+        item.state = item.state_if_found(self.scope, self.keyring, found);
+    }
+
+    fn on_collected(&self, index: usize, is_final: bool) {
+        self.plan.borrow_mut().items[index].state = if is_final { State::Vanished } else { State::ToRestore };
     }
 }

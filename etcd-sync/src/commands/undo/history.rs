@@ -11,7 +11,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_facts::saved::{SaveOutcome, save_for_run};
+use etcd_sync_facts::saved::{SaveOutcome, exceeds_limits, save_for_run};
 use etcd_sync_planner::undo::{ChangeKind, ChangedKey, Refusal, classify_key};
 use etcd_sync_store::link::pair::Pair;
 use futures_util::TryStreamExt;
@@ -57,12 +57,7 @@ impl HistorySincePromotion<'_> {
             let before = live.or(waiting_value.map(|entry| KeyValue { key: key.clone(), ..entry }));
             let values: Vec<KeyValue> = before.iter().chain(&now).cloned().collect();
             self.encryption.unwrap_keys(&values).await;
-            written.extend(classify_key(
-                self.config.scope.profiles(),
-                &self.encryption.keyring,
-                before.as_ref(),
-                now.as_ref(),
-            ));
+            written.extend(classify_key(&self.config.scope, &self.encryption.keyring, before.as_ref(), now.as_ref()));
         }
         Ok(written)
     }
@@ -80,11 +75,15 @@ impl HistorySincePromotion<'_> {
                 ChangeKind::Created => on_primary,
                 ChangeKind::Deleted => false,
             };
-            replaced.extend(is_replaced.then_some((kv, Reason::NotReplicated)));
+            replaced.extend(is_replaced.then_some((kv, Reason::Discarded)));
         }
         let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
         let run = format!("undo-{}-{}", self.config.link, now.replace([':', '-'], ""));
-        match save_for_run(self.pair, &is_primary(keys), &run, &replaced).await? {
+        let outcome = match exceeds_limits(replaced.iter().map(|(kv, _)| *kv)) {
+            true => SaveOutcome::TooMany,
+            false => save_for_run(self.pair, &is_primary(keys), &run, &replaced).await?,
+        };
+        match outcome {
             SaveOutcome::Done => Ok(replaced.len()),
             SaveOutcome::TooMany => refuse(Refusal::TooMany(count(replaced.len() as u64, "key"))),
             SaveOutcome::RoleChanged => refuse(Refusal::Changed),

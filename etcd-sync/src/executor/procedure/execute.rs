@@ -13,6 +13,7 @@ use super::Context;
 use super::journal::{Journal, new_id};
 use super::lock::RunLock;
 use super::report::{JournalCopy, SwitchReport};
+use crate::executor::undo_log::expire_if_promoted;
 use crate::output;
 use crate::output::{Ending, OnRefusal, palette, refuse, show};
 
@@ -230,6 +231,9 @@ pub async fn confirm_and_execute(
         return Ok(Ending::new(SwitchReport::Unconfirmed(prepared.run), Err(refusal)));
     }
     let AttemptResult { run, .. } = executor.execute(prepared, steps).await.on_refusal(effect)?;
+    if run.is_finished(Step::Promote) {
+        expire_if_promoted(context.config, &context.pair.standby).await;
+    }
     let outcome = match run.state {
         State::Completed if run.has_urgent_tasks() => output::Outcome::ActionRequired,
         State::Completed => output::Outcome::Success,

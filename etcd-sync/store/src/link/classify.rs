@@ -225,7 +225,7 @@ impl<'a> KeyClassifier<'a> {
             return KeyComparison::Same;
         }
         if let (Difference::Mismatched(drift), Some(primary), Some(standby)) = (&mut found, &primary, &standby) {
-            *drift = Drift::between(scope.profiles(), keyring, key, &primary.value, &standby.value);
+            *drift = Drift::between(scope, keyring, key, &primary.value, &standby.value);
         }
         let Decoded { header, undecryptable } = content::decode(keyring, kv);
         let value = primary.as_ref().map(|kv| &kv.value);

@@ -30,6 +30,7 @@ mod references;
 mod repair;
 mod resources;
 mod restart;
+mod restores;
 mod rewind;
 mod rules;
 mod service;

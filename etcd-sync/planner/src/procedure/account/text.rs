@@ -102,7 +102,10 @@ impl Entry {
         let filtered = |fact: FilteredFact| fact.exceptions().concat();
         let saved = "(`etcd-sync restore --saved`)";
         match &self.cause {
-            Cause::Rewound => format!("{} removed by the rewind, and saved", count(self.count, "newer value")),
+            Cause::Rewound => format!(
+                "{} removed by the rewind, and saved (`etcd-sync rewind restore --from`)",
+                count(self.count, "newer value")
+            ),
             Cause::NotRewound => format!("{} kept to protect real resources", count(self.count, "newer object")),
             Cause::EarlierValueUnknown => format!("{keys} changed on the standby before the undo log began"),
             Cause::Missing => count(self.count, "missing key"),

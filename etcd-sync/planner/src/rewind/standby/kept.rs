@@ -10,7 +10,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content;
 
 use super::{Change, Plan};
-use crate::rewind::{object, real};
+use crate::write_back::{object, real};
 
 /// Fills [`Plan::real`] and [`Plan::revived`]. Unless all real objects may be deleted, takes them out of the changes, with
 /// their owners, volumes, namespaces and CRDs.

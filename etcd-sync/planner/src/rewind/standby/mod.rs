@@ -17,7 +17,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_undo_log::{EarlierValue, Version};
 
-use super::object;
+use crate::write_back::object;
 
 /// The standby's present values of a key.
 #[derive(Clone, Debug, Default)]
@@ -96,7 +96,7 @@ impl Plan {
         self.changes.iter().filter_map(move |change| {
             let present = change.replaced()?;
             let Some(wanted) = &change.wanted else { return Some(present) };
-            let drift = || Drift::between(scope.profiles(), keyring, &change.key, &wanted.value, &present.value);
+            let drift = || Drift::between(scope, keyring, &change.key, &wanted.value, &present.value);
             (wanted.value != present.value && drift() != Drift::Status).then_some(present)
         })
     }
@@ -201,7 +201,7 @@ impl Change {
             object::header(scope, keyring, &self.key, &wanted.value).is_some_and(|header| header.deleting);
         let is_finalized = is_terminating && found.is_none();
         let is_filtered = |kv: &KeyValue| content::is_filtered(scope, &Kinds::default(), keyring, kv);
-        classify_damage(scope.profiles(), keyring, &self.key, &wanted.value, found.map(|kv| &kv.value)).is_some()
+        classify_damage(scope, keyring, &self.key, &wanted.value, found.map(|kv| &kv.value)).is_some()
             && !(is_finalized || is_filtered(&wanted) || found.is_some_and(is_filtered))
     }
 }

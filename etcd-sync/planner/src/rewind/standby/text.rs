@@ -7,7 +7,7 @@ use etcd_sync_undo_log::Moment;
 
 use super::Plan;
 use crate::procedure::account::{Account, Cause};
-use crate::rewind::section;
+use crate::text::section;
 
 /// The number of keys that are listed under each heading.
 const KEYS_SHOWN: usize = 10;

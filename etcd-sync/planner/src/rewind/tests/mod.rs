@@ -1,3 +1,4 @@
+mod bursts;
 mod restore;
 mod standby;
 mod time;
@@ -8,8 +9,8 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
 use serde_json::{Value, json};
 
-use super::object::key_value;
-use super::{Selection, order};
+use crate::write_back::families::Item;
+use crate::write_back::{Selection, key_value, order};
 
 fn scope() -> Scope {
     Scope::new(&ScopeConfig::default()).unwrap()
@@ -38,6 +39,11 @@ fn owned(relative: &str, owner: &str) -> KeyValue {
     object(relative, json!({"ownerReferences": [reference]}))
 }
 
+fn stages(values: &[KeyValue]) -> Vec<order::Stage> {
+    let items: Vec<Item> = values.iter().map(|kv| Item::new(&scope(), &Keyring::none(), kv)).collect();
+    order::stages(&scope(), &items, &Vec::from_iter(0..items.len()))
+}
+
 fn relative(key: &Bytes) -> &str {
     str::from_utf8(key).unwrap().trim_start_matches("/registry/")
 }
@@ -47,12 +53,22 @@ fn kind_can_be_given_as_a_kind_or_a_resource_with_or_without_its_group() {
     let matches = |kind: &str, key: &str| {
         Selection { kinds: vec![kind.to_owned()], ..Selection::default() }.matches(&scope(), &plain(key).key)
     };
-    for kind in ["Deployment", "deployments", "deployments.apps", "deployment.apps"] {
+    for kind in ["Deployment", "deployments", "deployments.apps", "deployment.apps", "deploy", "deployments.v1.apps"] {
         assert!(matches(kind, "deployments/shop/web"), "{kind}");
     }
     assert!(matches("Service", "services/specs/shop/web") && !matches("Service", "services/endpoints/shop/web"));
     assert!(matches("widgets.example.com", "example.com/widgets/shop/a"));
     assert!(!matches("widgets.example.com", "example.org/widgets/shop/a"));
+}
+
+#[test]
+fn kind_can_be_a_short_name_from_a_crd() {
+    let spec = json!({"group": "example.com", "names": {"kind": "Mouse", "plural": "mice", "shortNames": ["ms"]}});
+    for (kind, expected) in [("ms", true), ("Mouse", true), ("ms.example.com", true), ("ms.example.org", false)] {
+        let mut selection = Selection { kinds: vec![kind.to_owned()], ..Selection::default() };
+        selection.learn_kind(&Keyring::none(), &object("crd", json!({"spec": spec})));
+        assert_eq!(selection.matches(&scope(), b"/registry/example.com/mice/shop/a"), expected, "{kind}");
+    }
 }
 
 #[test]
@@ -73,7 +89,7 @@ fn crds_and_namespaces_come_first_and_volumes_last() {
         plain("namespaces/shop"),
         plain("apiextensions.k8s.io/customresourcedefinitions/widgets.example.com"),
     ];
-    let stages = order::stages(&scope(), &Keyring::none(), &values);
+    let stages = stages(&values);
     let batches: Vec<Vec<usize>> = stages.into_iter().flat_map(|stage| stage.batches).collect();
     assert_eq!(batches[..2], [vec![6], vec![5, 4]]);
     assert_eq!(batches.concat()[3..], [3, 2, 1, 0]);
@@ -86,7 +102,18 @@ fn custom_resources_wait_for_their_restored_crd_and_follow_the_configuration() {
         plain("configmaps/shop/a"),
         plain("apiextensions.k8s.io/customresourcedefinitions/widgets.example.com"),
     ];
-    let stages = order::stages(&scope(), &Keyring::none(), &values);
+    let stages = stages(&values);
     let stages: Vec<_> = stages.into_iter().map(|stage| (stage.batches.concat(), stage.needs_delay)).collect();
     assert_eq!(stages, [(vec![2], false), (vec![1], false), (vec![0], true)]);
+}
+
+#[test]
+fn owner_of_a_namespace_comes_before_it() {
+    let values = [
+        plain("configmaps/shop/a"),
+        owned("namespaces/shop", "example.com/tenants/acme"),
+        plain("example.com/tenants/acme"),
+        plain("apiextensions.k8s.io/customresourcedefinitions/tenants.example.com"),
+    ];
+    assert_eq!(Vec::from_iter(stages(&values).into_iter().flat_map(|stage| stage.batches.concat())), [3, 2, 1, 0]);
 }

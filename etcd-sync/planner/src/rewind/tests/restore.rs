@@ -1,10 +1,14 @@
 use etcd_sync_core::link::paused::{Pause, Paused};
 
 use super::*;
-use crate::rewind::restore::{Candidate, Options, Plan, PrimaryFacts, Refusal, Section, State};
+use crate::write_back::hazard::Hazard;
+use crate::write_back::plan::{Candidate, Options, Plan, PrimaryFacts, Refusal, Section, State};
+
+/// 2026-01-01T01:00:00Z.
+const NOW_MS: u64 = 1_767_229_200_000;
 
 fn deleted(kv: KeyValue) -> Candidate {
-    Candidate { key: kv.key, earlier: Some(kv.value), current: None, is_uncertain: false }
+    Candidate { key: kv.key, earlier: Some(kv.value), ..Candidate::default() }
 }
 
 fn primary_with(objects: &[KeyValue]) -> PrimaryFacts {
@@ -14,7 +18,8 @@ fn primary_with(objects: &[KeyValue]) -> PrimaryFacts {
 
 fn plan(selection: &Selection, candidates: Vec<Candidate>, primary: &PrimaryFacts) -> Plan {
     let (scope, keyring, paused) = (&scope(), &Keyring::none(), &Paused::default());
-    let mut plan = Plan::new(Options { scope, keyring, selection, revert_edits: false, paused }, candidates);
+    let mut plan =
+        Plan::new(Options { scope, keyring, selection, revert_edits: false, paused, now_ms: NOW_MS }, candidates);
     plan.check(scope, keyring, primary);
     plan
 }
@@ -72,7 +77,9 @@ fn service_is_not_restored_if_another_has_its_address() {
 fn claim_whose_volume_is_gone_is_named() {
     let fields = json!({"kind": "PersistentVolumeClaim", "spec": {"volumeName": "data"}});
     let claim = deleted(object("persistentvolumeclaims/shop/data", fields));
-    let text = |primary: &[KeyValue]| plan(&Selection::default(), vec![claim.clone()], &primary_with(primary)).text(10);
+    let text = |primary: &[KeyValue]| {
+        plan(&Selection::default(), vec![claim.clone()], &primary_with(primary)).text(&scope(), 10)
+    };
     assert!(text(&[]).contains("claims whose volumes are gone"));
     let bound = json!({"kind": "PersistentVolume", "spec": {"claimRef": {"namespace": "shop", "name": "data"}}});
     assert!(!text(&[object("persistentvolumes/data", bound)]).contains("claims whose volumes are gone"));
@@ -88,7 +95,7 @@ fn helm_releases_and_finished_jobs_need_no_separate_confirmation() {
         plain("secrets/shop/sh.helm.release.v1.shop.v1"),
     ];
     let plan = plan(&Selection::default(), objects.map(deleted).to_vec(), &PrimaryFacts::default());
-    let sections: Vec<_> = plan.items.iter().map(|item| item.section).collect();
+    let sections: Vec<_> = plan.items.iter().map(|item| item.sections.first().copied()).collect();
     assert_eq!(sections, [None, Some(Section::Jobs), Some(Section::Credentials), None]);
 }
 
@@ -111,14 +118,14 @@ fn terminating_namespace_and_undecryptable_value_refuse_the_whole_restore() {
 
 fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) -> Plan {
     let (scope, keyring, selection) = (&scope(), &Keyring::none(), &Selection::default());
-    Plan::new(Options { scope, keyring, selection, revert_edits, paused }, candidates)
+    Plan::new(Options { scope, keyring, selection, revert_edits, paused, now_ms: NOW_MS }, candidates)
 }
 
 #[test]
 fn plan_is_incomplete_while_a_kind_is_paused() {
     let paused = Paused([("secrets".to_owned(), Pause::Unserved { stored: "v2".into() })].into());
     let plan = plan_with(false, &paused, family());
-    assert!(!plan.is_complete() && plan.planned().count() == 4 && plan.text(10).contains("secrets"));
+    assert!(!plan.is_complete() && plan.planned().count() == 4 && plan.text(&scope(), 10).contains("secrets"));
 }
 
 #[test]
@@ -170,4 +177,46 @@ fn volume_without_its_claim_and_object_that_was_being_deleted_are_skipped() {
         states(&plan),
         [("configmaps/shop/a", State::WasTerminating), ("persistentvolumes/data", State::ClaimGone)]
     );
+}
+
+#[test]
+fn job_is_left_out_only_after_its_ttl() {
+    let state = |ttl: u64| {
+        let ended = json!({"type": "Complete", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let job =
+            object("jobs/shop/a", json!({"spec": {"ttlSecondsAfterFinished": ttl}, "status": {"conditions": [ended]}}));
+        plan_with(false, &Paused::default(), vec![deleted(job)]).items[0].state
+    };
+    assert_eq!([3_600, 3_601].map(state), [State::Expired, State::ToRestore]);
+}
+
+#[test]
+fn deleted_cron_job_needs_a_confirmation_if_it_ran_after_the_moment() {
+    let cron_job = |time: &str| object("cronjobs/shop/a", json!({"status": {"lastScheduleTime": time}}));
+    let count = |last: &str| {
+        let candidate = Candidate { last: Some(cron_job(last).value), ..deleted(cron_job("2026-01-01T00:00:00Z")) };
+        plan_with(false, &Paused::default(), vec![candidate]).count(Section::Jobs)
+    };
+    assert_eq!(["2026-01-01T00:00:00Z", "2026-01-01T00:05:00Z"].map(count), [0, 1]);
+}
+
+#[test]
+fn custom_object_needs_its_namespace_and_a_crd_with_its_version() {
+    let crd = |version: &str| {
+        let key = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.com";
+        object(key, json!({"spec": {"versions": [{"name": version}]}}))
+    };
+    let state = |present: &[KeyValue]| {
+        let primary = primary_with(&[present, &[plain("namespaces/kube-system")]].concat());
+        plan(&Selection::default(), vec![deleted(plain("example.com/widgets/shop/a"))], &primary).items[0].state
+    };
+    assert_eq!(state(&[plain("namespaces/shop"), crd("v1")]), State::ToRestore);
+    assert_eq!(state(&[plain("namespaces/shop"), crd("v2")]), State::Unsafe(Hazard::UnknownVersion));
+    assert_eq!([state(&[plain("namespaces/shop")]), state(&[crd("v1")])], [State::ContainerGone; 2]);
+}
+
+#[test]
+fn saved_key_outside_the_scope_is_never_written() {
+    let role = deleted(key_value(&"/etcd-sync/role".into(), &"standby".into()));
+    assert_eq!(plan_with(true, &Paused::default(), vec![role]).items[0].state, State::OutOfScope);
 }

@@ -58,6 +58,10 @@ fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>,
             require(this.checkpoint.is_some_and(|(_, found)| found == phase));
             *this = ClusterState { checkpoint: this.checkpoint, ..promoted(9, true) };
         }
+        Action::FailoverTo(revision) => {
+            require(is_standby && open.is_none() && this.before_deletions == Some(revision));
+            *this = promoted(9, true);
+        }
         Action::ResumeFailover | Action::ResumeSwitchover => {
             let is_failover = action == Action::ResumeFailover;
             require(open == Some(if is_failover { RunCommand::Failover } else { RunCommand::Switchover }));

@@ -94,6 +94,7 @@ fn links_into(base: ClusterState) -> impl Iterator<Item = ClusterState> {
         ClusterState { has_just_rejoined: true, ..base },
         ClusterState { pause: Some(Pause::Other), ..base },
         running,
+        ClusterState { pause: Some(Pause::Approval(Topic::Brake)), before_deletions: Some(7), ..running },
         ClusterState { is_stalled: true, ..running },
     ];
     paused.chain(others).flat_map(|link| {

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchError, WatchMessage};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_undo_log::{Assembler, GapReason, Recorder};
+use etcd_sync_undo_log::{Assembler, Ending, GapReason, Recorder};
 
 use super::{KEYS_PAGE, LogError};
 
@@ -24,19 +24,49 @@ pub async fn recorder_at(
     keys: &StateKeys,
     scope: &Arc<Scope>,
     revision: Revision,
-) -> Result<Result<Recorder, GapReason>, LogError> {
+) -> Result<Result<Recorder, Ending>, LogError> {
     Ok(record_since(standby, keys, scope, revision, revision).await?.map(|(recorder, _)| recorder))
 }
 
-/// Records the standby's history after revision `after`, up to `until`. Returns the recorder and the compressed segments,
-/// or the reason why that history cannot be recorded.
+/// Whether the standby has compacted past a revision.
+pub async fn is_compacted(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Result<bool, Error> {
+    match standby.read(ReadRange::single(keys.checkpoint.clone(), true, revision)).await {
+        Err(Error::Compacted { .. }) => Ok(true),
+        read => read.map(|_| false),
+    }
+}
+
+/// The first revision from `wanted` on that the standby has not compacted, and at most its `newest`.
+pub async fn first_readable(
+    standby: &Etcd,
+    keys: &StateKeys,
+    wanted: Revision,
+    newest: Revision,
+) -> Result<Revision, Error> {
+    if wanted >= newest || !is_compacted(standby, keys, wanted).await? {
+        return Ok(wanted.min(newest));
+    }
+    let mut compacted = wanted;
+    let mut readable = newest;
+    while compacted + 1 < readable {
+        let middle = compacted.midpoint(readable);
+        match is_compacted(standby, keys, middle).await? {
+            true => compacted = middle,
+            false => readable = middle,
+        }
+    }
+    Ok(readable)
+}
+
+/// Records the standby's history after revision `after`, up to `until` or to the [end of the span](Recorder::end).
+/// Returns the recorder and the compressed segments, or the reason why nothing of that history can be recorded.
 pub(super) async fn record_since(
     standby: &Etcd,
     keys: &StateKeys,
     scope: &Arc<Scope>,
     after: Revision,
     until: Revision,
-) -> Result<Result<(Recorder, Vec<Bytes>), GapReason>, LogError> {
+) -> Result<Result<(Recorder, Vec<Bytes>), Ending>, LogError> {
     let mut earliest = after - LOCAL_HISTORY_MAX;
     loop {
         let mut recorder = match read_state(standby, keys, scope, after).await? {
@@ -50,8 +80,8 @@ pub(super) async fn record_since(
                 compact_revision.clamp(watch_after + 1, after)
             }
             Err(WatchError::Client(Error::MessageTooLarge { .. })) if watch_after < after => after,
-            Err(WatchError::Compacted { .. }) => return Ok(Err(GapReason::Compaction)),
-            recorded => return Ok(recorded?.map(|segments| (recorder, segments))),
+            Err(WatchError::Compacted { .. }) => return Ok(Err(GapReason::Compaction.into())),
+            recorded => return Ok(Ok((recorder, recorded?))),
         };
     }
 }
@@ -63,9 +93,9 @@ async fn watch(
     recorder: &mut Recorder,
     after: Revision,
     until: Revision,
-) -> Result<Result<Vec<Bytes>, GapReason>, WatchError> {
+) -> Result<Vec<Bytes>, WatchError> {
     if after >= until {
-        return Ok(Ok(Vec::new()));
+        return Ok(Vec::new());
     }
     let mut watch = standby.watch_ranges_with_previous(&scope.standby_ranges(), after + 1).await?;
     let (mut assembler, mut segments, mut reached) = (Assembler::new(after + 1), Vec::new(), after);
@@ -78,8 +108,9 @@ async fn watch(
         for revision in revisions.iter().filter(|revision| revision.revision <= until) {
             if revision.revision <= recorder.seen() {
                 recorder.track_local(revision);
-            } else if let Err(reason) = recorder.observe(revision) {
-                return Ok(Err(reason));
+            } else if recorder.observe(revision).is_err() {
+                reached = until;
+                break;
             }
         }
         let bytes = recorder.unwritten_bytes();
@@ -87,7 +118,7 @@ async fn watch(
             segments.push(recorder.take_segment().0.compress());
         }
     }
-    Ok(Ok(segments))
+    Ok(segments)
 }
 
 /// Creates a recorder from the link's stored state at a revision.
@@ -96,7 +127,7 @@ async fn read_state(
     keys: &StateKeys,
     scope: &Arc<Scope>,
     revision: Revision,
-) -> Result<Result<Recorder, GapReason>, LogError> {
+) -> Result<Result<Recorder, Ending>, LogError> {
     let value = async |key: &Bytes| {
         Ok::<_, Error>(
             standby.read(ReadRange::single(key.clone(), false, revision)).await?.kvs.pop().map(|kv| kv.value),
@@ -111,17 +142,18 @@ async fn read_state(
         }
         Ok(local)
     };
-    let (checkpoint, contact, local) =
-        match tokio::try_join!(value(&keys.checkpoint), value(&keys.primary_contact), local) {
-            Err(Error::Compacted { .. }) => return Ok(Err(GapReason::Compaction)),
+    let (role, checkpoint, contact, local) =
+        match tokio::try_join!(value(&keys.role), value(&keys.checkpoint), value(&keys.primary_contact), local) {
+            Err(Error::Compacted { .. }) => return Ok(Err(GapReason::Compaction.into())),
             read => read?,
         };
     let checkpoint = checkpoint.map(|value| Checkpoint::decode(&value)).transpose()?;
-    let Some(checkpoint) = checkpoint.filter(is_recordable) else { return Ok(Err(GapReason::Copy)) };
+    if role.is_some_and(|role| role != ROLE_STANDBY) {
+        return Ok(Err(Ending::Promotion));
+    }
+    let Some(checkpoint) = checkpoint.filter(|checkpoint| checkpoint.phase != Phase::FirstSync) else {
+        return Ok(Err(GapReason::Copy.into()));
+    };
     let contact = contact.and_then(|value| serde_json::from_slice(&value).ok());
     Ok(Ok(Recorder::new(Arc::clone(scope), keys, revision, checkpoint, contact, local)))
-}
-
-pub(super) fn is_recordable(checkpoint: &Checkpoint) -> bool {
-    checkpoint.phase == Phase::Streaming || checkpoint.is_rewinding()
 }

@@ -2,7 +2,9 @@
 
 mod foreign;
 mod history;
+mod promoted;
 mod read;
+mod spans;
 mod write;
 
 use bytes::Bytes;
@@ -13,9 +15,14 @@ use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_undo_log::{Damaged, Head, LogKeys, Reach};
 
 pub use self::foreign::{ForeignChanges, ForeignWatch};
-pub use self::history::recorder_at;
-pub use self::read::{LoadedLog, LogPart, is_compacted, load, reach};
+pub use self::history::{first_readable, is_compacted, recorder_at};
+pub use self::promoted::expire_after_window;
+pub use self::read::{LoadedLog, LogPart, load, reach};
+pub use self::spans::{AllSpans, load_all};
 pub use self::write::{NewSegment, clear, commit, delete_keys};
+
+/// etcd's default quota. It is assumed for members before 3.6, which do not report theirs.
+pub const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 /// Segment keys read at once.
 const KEYS_PAGE: i64 = 2_000;

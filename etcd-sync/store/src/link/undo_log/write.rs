@@ -56,24 +56,25 @@ pub async fn delete_keys(standby: &Etcd, compares: &[Compare], keys: &[Bytes]) -
     apply_all(standby, compares, &deletions).await
 }
 
-/// Deletes all recorded values. The head stays if `keeps_head`, so that the link still counts as one with an undo log.
-pub async fn clear(standby: &Etcd, keys: &LogKeys, guard: &[Compare], keeps_head: bool) -> Result<(), LogError> {
+/// Deletes the whole log.
+pub async fn clear(standby: &Etcd, keys: &LogKeys, guard: &[Compare]) -> Result<(), LogError> {
     let (head, mut stored) = tokio::try_join!(standby.get(&keys.head), segment_keys(standby, keys, 0))?;
-    let reset = match (head.0, keeps_head) {
-        (None, _) if stored.is_empty() => return Ok(()),
-        (Some(head), true) if stored.is_empty() && head.value == Head::new().encode() => return Ok(()),
-        (Some(_), true) => Op::Put { key: keys.head.clone(), value: Head::new().encode(), lease: 0 },
-        _ => Op::Delete { key: keys.head.clone() },
-    };
+    if head.0.is_none() && stored.is_empty() {
+        return Ok(());
+    }
+    stored.insert(0, keys.head.clone());
     stored.push(keys.manifest.clone());
-    let ops: Vec<Op> = std::iter::once(reset).chain(stored.into_iter().map(|key| Op::Delete { key })).collect();
-    apply_all(standby, guard, &ops).await?;
+    delete_keys(standby, guard, &stored).await?;
     Ok(())
 }
 
 /// Applies operations in as many transactions as needed. Returns the last revision (0 without operations), or `None` if a
 /// compare failed.
-async fn apply_all(standby: &Etcd, compares: &[Compare], mut ops: &[Op]) -> Result<Option<Revision>, WriteError> {
+pub(super) async fn apply_all(
+    standby: &Etcd,
+    compares: &[Compare],
+    mut ops: &[Op],
+) -> Result<Option<Revision>, WriteError> {
     let mut revision = 0;
     while !ops.is_empty() {
         let txn = |some: &[Op]| Txn { compares: compares.to_vec(), success: some.to_vec(), failure: vec![] };

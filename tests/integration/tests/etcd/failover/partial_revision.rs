@@ -142,7 +142,7 @@ async fn failover_and_rejoin_agree_on_changes_lost_from_partly_replicated_transa
     let mut saved = Vec::new();
     let mut decoder = Decoder::default();
     for line in std::fs::read_to_string(&file)?.split_inclusive('\n') {
-        if let DecodedLine::Key(kv) = decoder.line(line.as_bytes())? {
+        if let DecodedLine::Key(kv, _) = decoder.line(line.as_bytes())? {
             ensure!(kv.mod_revision == revision, "{} is of revision {}", printable(&kv.key), kv.mod_revision);
             saved.push(printable(&kv.key));
         }

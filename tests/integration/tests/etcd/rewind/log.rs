@@ -106,6 +106,16 @@ async fn compact_without_leader(link: &Link, daemon: &Daemon, key: &str, cluster
     Ok(revision)
 }
 
+/// Asserts that a failover to this revision is refused with this text, and that the deleted key can be restored.
+async fn ensure_only_restorable(link: &Link, revision: Revision, key: &str, text: &str) -> Result<()> {
+    let to = format!("--to=revision:{revision}");
+    let refused = run_in_pod(link, &["failover", &to]).await?;
+    ensure!(refused.code == Some(1) && refused.contains_text(text), "{refused:?}");
+    let output = rewind(link, "restore", &[&to, "--yes"]).await?;
+    ensure!(output.code == Some(0) && link.primary.get(key).await?.is_some(), "{output:?}");
+    Ok(())
+}
+
 /// Waits until `status` and the metric show the same earliest moment after `revision`, and returns the report.
 async fn await_earliest_after(link: &Link, daemon: &Daemon, revision: Revision) -> Result<Value> {
     await_until("the log has begun again", WAIT_TIMEOUT, || async {
@@ -126,14 +136,14 @@ async fn compaction_of_the_standby_without_a_leader_is_a_gap() -> Result<()> {
     let revision = compact_without_leader(&link, &daemon, &keys[0], &link.standby).await?;
     let reach = reach(&link).await?;
     ensure!(reach["earliest"].is_null() && reach["gap"]["reason"] == "compaction", "{reach}");
-    ensure_refused(&link, &format!("--to=revision:{revision}"), "the standby compacted").await?;
+    ensure_only_restorable(&link, revision, &keys[0], "the standby compacted").await?;
 
     // The new leader may also resync, so the gap's reason can change.
     await_earliest_after(&link, &link.daemon(&[])?, revision).await.map(drop)
 }
 
 #[tokio::test]
-async fn resync_is_a_gap() -> Result<()> {
+async fn resync_ends_the_reach_of_a_failover() -> Result<()> {
     let keys = config_maps("shop", 30);
     let (link, daemon) = start_link(&keys, &[]).await?;
     let revision = compact_without_leader(&link, &daemon, &keys[0], &link.primary).await?;
@@ -148,7 +158,7 @@ async fn resync_is_a_gap() -> Result<()> {
         Ok(monitor.http("/api/state").await.is_ok_and(|(_, state)| state.contains(&shown)))
     })
     .await?;
-    ensure_refused(&link, &format!("--to=revision:{revision}"), "is before the undo log begins").await
+    ensure_only_restorable(&link, revision, &keys[0], "is before the undo log begins").await
 }
 
 #[tokio::test]
@@ -192,6 +202,36 @@ async fn mass_deletion_beyond_the_size_limit_is_reported_and_stays_restorable() 
     let output = rewind(&link, "restore", &[&to, "--yes"]).await?;
     ensure!(output.code == Some(0) && output.contains_text("30 restored"), "{output:?}");
     link.await_equal(WAIT_TIMEOUT).await
+}
+
+#[tokio::test]
+async fn etcd_that_never_compacts_can_be_rewound_after_the_limit_has_passed_through_the_log() -> Result<()> {
+    let scope = ["--prefix=none", "--plain-prefix=/app/"];
+    let flags = [&scope[..], &["--rewind-max-bytes=1MiB", "--rewind-window=2s"]].concat();
+    let (link, daemon) = start_link(&["/app/key".to_owned()], &flags).await?;
+    let mut random = Random::new(1);
+    let mut overflow = async || {
+        for _ in 0..15 {
+            let data: Vec<u8> = (0..100_000).map(|_| random.range(0..256) as u8).collect();
+            link.primary.put("/app/large", data).await?;
+        }
+        link.await_caught_up(WAIT_TIMEOUT).await
+    };
+    overflow().await?;
+    // The log must move past changes that never fit.
+    await_stored(&link).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+
+    let _daemon = link.daemon(&[&scope[..], &["--rewind-max-bytes=1MiB", "--rewind-window=1h"]].concat())?;
+    let to = to_now(&link).await?;
+    link.primary.delete("/app/key").await?;
+    overflow().await?;
+    let output = rewind(&link, "restore", &[&scope[..], &[&to, "--yes"]].concat()).await?;
+    ensure!(output.code == Some(0) && link.primary.get("/app/key").await?.is_some(), "{output:?}");
+    ensure!(head(&link).await?["gap"].is_null(), "{}", head(&link).await?);
+    let preflight = link.run("preflight", &scope).await?;
+    ensure!(preflight.contains_text("--auto-compaction-retention"), "{preflight:?}");
+    Ok(())
 }
 
 #[tokio::test]

@@ -1,12 +1,15 @@
 //! The undo log, `rewind list` and `rewind restore` on real etcds. `failover::rewind` tests `failover --to`.
 
+mod gaps;
 mod log;
+mod printed;
 mod restore;
+mod saved;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_harness::compare::await_until;
-use etcd_sync_harness::daemon::{Daemon, Output, run_command};
+use etcd_sync_harness::daemon::{Daemon, Output, run_command, run_command_with};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
@@ -71,4 +74,45 @@ pub async fn rewind(link: &Link, command: &str, more: &[&str]) -> Result<Output>
 /// The flag for the primary's present revision.
 async fn to_now(link: &Link) -> Result<String> {
     Ok(format!("--to=revision:{}", link.primary.revision().await?))
+}
+
+/// The flags of each command that `rewind list` prints.
+async fn printed_flags(link: &Link, more: &[&str]) -> Result<Vec<Vec<String>>> {
+    let listed = rewind(link, "list", more).await?;
+    ensure!(listed.code == Some(0), "{listed:?}");
+    let commands = listed.stdout.lines().filter_map(|line| line.trim().strip_prefix("etcd-sync rewind restore "));
+    commands.map(crate::advice::shell_words).collect()
+}
+
+/// Runs `rewind restore --yes` with printed flags and further ones.
+async fn restore_with(link: &Link, printed: &[String], more: &[&str]) -> Result<Output> {
+    let flags: Vec<&str> = printed.iter().map(String::as_str).chain(more.iter().copied()).chain(["--yes"]).collect();
+    rewind(link, "restore", &flags).await
+}
+
+/// Runs a command with `--yes` as in the console pod, where values are saved in etcd.
+async fn run_in_pod(link: &Link, words: &[&str]) -> Result<Output> {
+    let args: Vec<String> = words.iter().map(|&word| word.to_owned()).chain(link.flags(&["--yes"])).collect();
+    let home = tempfile::tempdir()?;
+    let environment = [("KUBERNETES_SERVICE_HOST", "127.0.0.1"), ("HOME", &home.path().to_string_lossy())];
+    run_command_with(&args, &environment, WAIT_TIMEOUT).await
+}
+
+/// Kills the primary and the synchronizer, and promotes the standby.
+async fn fail_over(link: &Link, daemon: Option<Daemon>) -> Result<()> {
+    link.primary.kill_all()?;
+    if let Some(daemon) = daemon {
+        daemon.kill()?;
+        link.expire_leader().await?;
+    }
+    let output = run_in_pod(link, &["failover", "--accept-unchecked"]).await?;
+    ensure!(output.is_complete(), "{output:?}");
+    Ok(())
+}
+
+async fn await_brake(link: &Link, daemon: &Daemon) -> Result<()> {
+    await_until("the approval request is stored", WAIT_TIMEOUT, || async {
+        Ok(link.standby.get(&link.keys.approval_request).await?.is_none().then(|| daemon.tail()))
+    })
+    .await
 }

@@ -13,11 +13,11 @@ use etcd_sync_harness::terminal::Terminal;
 
 use super::*;
 
-async fn snapshot(link: &Link) -> Result<Keys> {
+pub(super) async fn snapshot(link: &Link) -> Result<Keys> {
     dump(&link.primary.client(), &registry(), 0).await
 }
 
-async fn ensure_primary_equals(link: &Link, expected: &Keys) -> Result<()> {
+pub(super) async fn ensure_primary_equals(link: &Link, expected: &Keys) -> Result<()> {
     let difference = Difference::between(expected, &snapshot(link).await?);
     ensure!(difference.is_empty(), "{difference}");
     Ok(())
@@ -185,10 +185,7 @@ async fn restore_releases_the_brake_with_the_keys_that_it_stopped_and_those_that
     link.await_caught_up(WAIT_TIMEOUT).await?;
     link.primary.etcdctl(&["del", "--prefix", "/registry/"]).await?;
     await_ready(&daemon, 503, "etcd-sync rewind restore", WAIT_TIMEOUT).await?;
-    await_until("the approval request is stored", WAIT_TIMEOUT, || async {
-        Ok(link.standby.get(&link.keys.approval_request).await?.is_none().then(|| daemon.tail()))
-    })
-    .await?;
+    await_brake(&link, &daemon).await?;
 
     let output = rewind(&link, "restore", &["--yes"]).await?;
     ensure!(output.code == Some(0), "{output:?}");
@@ -209,10 +206,7 @@ async fn restore_after_the_brake_asks_about_the_deletions_of_other_prefixes() ->
     }
     link.await_caught_up(WAIT_TIMEOUT).await?;
     link.primary.etcdctl(&["del", "--prefix", "/routes/"]).await?;
-    await_until("the approval request is stored", WAIT_TIMEOUT, || async {
-        Ok(link.standby.get(&link.keys.approval_request).await?.is_none().then(|| daemon.tail()))
-    })
-    .await?;
+    await_brake(&link, &daemon).await?;
 
     let restore = async |flags: &[&str]| rewind(&link, "restore", &[&scope[..], flags].concat()).await;
     for (flag, code) in [("--dry-run", 0), ("--yes", 1)] {

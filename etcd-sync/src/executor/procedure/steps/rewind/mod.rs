@@ -4,52 +4,46 @@ mod record;
 mod write;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use common_text::count;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
+use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::role::PromotionKind;
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_planner::procedure::account::Cause;
 use etcd_sync_planner::procedure::{
     AcceptedRisks, Action, Outcome, PlannedStep, REWIND_STEPS, Refusal, RewindTarget, SkipReason, Step, decide,
 };
-use etcd_sync_planner::rejoin;
-use etcd_sync_planner::rewind::key_value;
 use etcd_sync_planner::rewind::standby::{Facts, Plan, Stored};
-use etcd_sync_planner::saved::SavedBy;
+use etcd_sync_planner::write_back::key_value;
 use etcd_sync_store::link::record::{Record, waiting_keys};
 use etcd_sync_store::link::undo_log::{ForeignWatch, LoadedLog};
 use etcd_sync_undo_log::{EarlierValue, Recorder, Target, Version};
+use etcd_sync_write_back::{ROUNDS_MAX, SETTLE_TIME};
 use futures_util::TryStreamExt;
 use serde_json::json;
 
 pub use self::record::{Released, release_rewind};
-use self::write::Writer;
+use self::write::StoppedStandby;
 use super::{demote, promote, writers};
 use crate::executor::procedure::Context;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::liveness::probe_primary;
-use crate::executor::save_to::SaveTo;
+use crate::executor::rewind_backup::RewindBackup;
 use crate::executor::undo_log;
+use crate::flags::output::BackupDestination;
 use crate::flags::procedure::WriterFlags;
 use crate::output::refuse;
-
-/// How long the standby's controllers get to act on the rewound objects before these are checked.
-const SETTLE_TIME: Duration = Duration::from_secs(2);
-
-/// How often the objects that the standby's controllers delete during the rewind are written again.
-const REPAIR_ROUNDS_MAX: usize = 4;
 
 /// The state of one attempt of a rewind.
 pub struct RewindSteps<'a> {
     pub target: RewindTarget,
     /// `None` if the primary is not stopped, because it is down.
     writers: Option<&'a WriterFlags>,
-    backup: Option<PathBuf>,
+    backup: Option<BackupDestination>,
     in_pod: bool,
     /// The plan whose values this attempt has saved.
     saved: Option<Planned>,
@@ -67,7 +61,12 @@ pub struct Planned {
 }
 
 impl<'a> RewindSteps<'a> {
-    pub fn new(target: RewindTarget, writers: Option<&'a WriterFlags>, backup: Option<PathBuf>, in_pod: bool) -> Self {
+    pub fn new(
+        target: RewindTarget,
+        writers: Option<&'a WriterFlags>,
+        backup: Option<BackupDestination>,
+        in_pod: bool,
+    ) -> Self {
         RewindSteps { target, writers, backup, in_pod, saved: None }
     }
 
@@ -145,17 +144,13 @@ impl<'a> RewindSteps<'a> {
     }
 
     /// Refuses while nothing is changed if the newer values could not be saved.
-    pub fn check_room(&self, context: &Context<'_>, removed: &[&KeyValue]) -> Result<()> {
-        let place = self.save_to(context);
-        if !place.is_in_etcd() && place.path.exists() {
-            return refuse(format!("the file {} exists. Pass another --backup", place.path.display()));
-        }
-        let bytes = removed.iter().map(|kv| kv.value.len() as u64).sum();
-        if place.has_room_for(removed.len() as u64, bytes) { Ok(()) } else { refuse(rejoin::Refusal::InPod) }
+    pub async fn check_room(&self, context: &Context<'_>, plan: &Plan, removed: &[&KeyValue]) -> Result<()> {
+        let written = plan.changes.iter().filter_map(|change| change.wanted.as_ref());
+        self.backup(context).check_room(removed, written.map(|wanted| wanted.value.len() as u64).sum()).await
     }
 
-    fn save_to(&self, context: &Context<'_>) -> SaveTo {
-        SaveTo::for_rewind(self.backup.clone(), self.in_pod, &context.config.link)
+    fn backup<'c>(&self, context: &'c Context<'_>) -> RewindBackup<'c> {
+        RewindBackup::new(&context.pair, &context.config.link, self.backup.clone(), self.in_pod)
     }
 
     /// Demotes the primary or stops its writers, if it is up.
@@ -178,19 +173,20 @@ impl<'a> RewindSteps<'a> {
 
     /// Saves the values that the rewind removes. It runs once, because a later attempt finds some of them already removed.
     pub(super) async fn save_newer(&mut self, context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
-        let Context { config, pair, scope, encryption, .. } = context;
+        let Context { pair, scope, encryption, .. } = context;
         let planned = self.plan_stopped(context).await?;
-        let place = self.save_to(context);
-        let path = json!(std::path::absolute(&place.path)?.to_string_lossy());
+        let backup = self.backup(context);
+        let path = json!(backup.file().map(std::path::absolute).transpose()?.map(|path| path.display().to_string()));
         // An interrupted attempt may have left an incomplete file. Nothing was removed yet.
-        if journal.run().note(Step::SaveNewer) == Some(&path) && place.path.exists() {
-            std::fs::remove_file(&place.path)
-                .with_context(|| format!("{} cannot be replaced", place.path.display()))?;
+        if let Some(file) = backup.file().filter(|file| file.exists())
+            && journal.run().note(Step::SaveNewer) == Some(&path)
+        {
+            std::fs::remove_file(file).with_context(|| format!("{} cannot be replaced", file.display()))?;
         }
         let mut account = journal.run().account();
         let removed: Vec<&KeyValue> = planned.plan.removed(scope, &encryption.keyring).collect();
         planned.plan.add_to(&mut account, &removed);
-        let is_new = !place.path.exists();
+        let is_new = backup.file().is_some_and(|file| !file.exists());
         journal
             .update(|run| {
                 run.set_note(if is_new { path } else { json!(null) });
@@ -200,8 +196,9 @@ impl<'a> RewindSteps<'a> {
         let outcome = if removed.is_empty() {
             SkipReason::NothingToSave.into()
         } else {
-            let source = (SavedBy::Rewind, &config.link[..], &pair.standby);
-            let location = place.save(source, &removed, pair, rejoin::Refusal::InPod).await?;
+            // A live primary may have written more since the first check.
+            self.check_room(context, &planned.plan, &removed).await?;
+            let location = backup.save(&pair.standby, &removed, Reason::Rewound, &is_standby(&pair.keys)).await?;
             Outcome::Done(format!("{} saved in {}", count(removed.len() as u64, "value"), location.describe()))
         };
         self.saved = Some(planned);
@@ -215,12 +212,12 @@ impl<'a> RewindSteps<'a> {
             Some(planned) => planned,
             None => self.plan_stopped(context).await?,
         };
-        let writer = Writer::new(context).await?;
+        let standby = StoppedStandby::new(context).await?;
         let (mut changes, mut since, mut rounds) = (plan.changes, revision, 0);
         let rewound = changes.len() as u64;
-        while rounds <= REPAIR_ROUNDS_MAX && !changes.is_empty() {
+        while rounds < ROUNDS_MAX && !changes.is_empty() {
             let mut watch = ForeignWatch::open(&pair.standby, &pair.keys, scope, since).await;
-            watch.during(writer.apply(&changes)).await?;
+            watch.during(standby.apply(&changes)).await?;
             if changes.iter().any(|change| change.involves_controllers(scope, &encryption.keyring)) {
                 watch.during(tokio::time::sleep(SETTLE_TIME)).await;
             }

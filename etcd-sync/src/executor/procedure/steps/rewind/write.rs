@@ -3,24 +3,21 @@
 use std::cell::{Cell, RefCell};
 
 use anyhow::{Context as _, Result};
-use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use common_etcd::WriteError;
+use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
 use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::fence::{is_standby, mark};
 use etcd_sync_planner::procedure::Refusal;
-use etcd_sync_planner::restore::GENERATION_DELAY;
-use etcd_sync_planner::rewind::order::{Stage, stages};
 use etcd_sync_planner::rewind::standby::Change;
+use etcd_sync_planner::write_back::families::Item;
 use etcd_sync_store::link::record::commit_log;
-use futures_util::stream::{self, StreamExt, TryStreamExt};
+use etcd_sync_write_back::{Fence, Outcome, Sent, Write, Writer};
 
 use crate::executor::procedure::{Context, facts};
 use crate::output::refuse;
 
-/// Transactions in flight, as in a copy.
-const TRANSACTIONS_AT_ONCE: usize = 8;
-
-pub(super) struct Writer<'a> {
+/// A standby whose replication this run has stopped.
+pub(super) struct StoppedStandby<'a> {
     context: &'a Context<'a>,
     /// These fail once the rewind is abandoned.
     guards: Vec<Compare>,
@@ -29,8 +26,8 @@ pub(super) struct Writer<'a> {
     transactions: Cell<u64>,
 }
 
-impl<'a> Writer<'a> {
-    pub(super) async fn new(context: &'a Context<'a>) -> Result<Writer<'a>> {
+impl<'a> StoppedStandby<'a> {
+    pub(super) async fn new(context: &'a Context<'a>) -> Result<StoppedStandby<'a>> {
         let (standby, keys) = (&context.pair.standby, &context.pair.keys);
         let (record, checkpoint) = facts::record_with_checkpoint(&context.pair).await?;
         let Some(stopped) = record.checkpoint.filter(|_| checkpoint.is_rewinding()) else {
@@ -39,58 +36,88 @@ impl<'a> Writer<'a> {
         let mut commit_log = commit_log(standby, keys).await.context("the standby's record cannot be read")?;
         commit_log.forget_until(checkpoint.seen);
         let guards = vec![is_standby(keys), Compare::ModRevision { key: stopped.key, revision: stopped.mod_revision }];
-        Ok(Writer { context, guards, commit_log: commit_log.into(), transactions: Cell::new(0) })
+        Ok(StoppedStandby { context, guards, commit_log: commit_log.into(), transactions: Cell::new(0) })
     }
 
     /// Writes the earlier values, and then deletes the newer keys, with their containers last.
     pub(super) async fn apply(&self, changes: &[Change]) -> Result<()> {
-        let (scope, keyring) = (self.context.scope, &self.context.encryption.keyring);
-        let (puts, deletions): (Vec<&Change>, Vec<&Change>) =
-            changes.iter().partition(|change| change.wanted.is_some());
-        let values: Vec<KeyValue> = puts.iter().filter_map(|change| change.wanted_value()).collect();
-        for stage in stages(scope, keyring, &values) {
-            if stage.needs_delay {
-                tokio::time::sleep(GENERATION_DELAY).await;
-            }
-            self.write_stage(&stage, &puts).await?;
-        }
-        let values: Vec<KeyValue> = deletions.iter().filter_map(|change| change.stored.copy().cloned()).collect();
-        for stage in stages(scope, keyring, &values).iter().rev() {
-            self.write_stage(stage, &deletions).await?;
-        }
-        Ok(())
-    }
-
-    async fn write_stage(&self, stage: &Stage, changes: &[&Change]) -> Result<()> {
-        let at_once = if stage.is_unordered { TRANSACTIONS_AT_ONCE } else { 1 };
-        let batches = stream::iter(&stage.batches)
-            .map(|batch| self.write_batch(batch.iter().map(|&index| changes[index]).collect()));
-        batches.buffer_unordered(at_once).try_collect().await
-    }
-
-    async fn write_batch(&self, changes: Vec<&Change>) -> Result<()> {
         let Context { pair, scope, encryption, .. } = self.context;
-        let replaced = changes.iter().filter(|change| change.replaces_object(scope, &encryption.keyring));
-        self.commit(&Vec::from_iter(replaced.map(|change| vec![Op::Delete { key: change.key.clone() }]))).await?;
-        self.commit(&Vec::from_iter(changes.iter().map(|change| change.ops(&pair.keys).collect()))).await
+        let item = |change: &Change| {
+            let value = change.wanted_value().or_else(|| change.stored.copy().cloned());
+            value.map(|kv| Item::new(scope, &encryption.keyring, &kv)).unwrap_or_default()
+        };
+        let items: Vec<Item> = changes.iter().map(item).collect();
+        let (puts, deletions): (Vec<usize>, Vec<usize>) =
+            (0..changes.len()).partition(|&index| changes[index].wanted.is_some());
+        let writer = Writer { etcd: &pair.standby, scope, items: &items, fence: &Rewind { standby: self, changes } };
+        let written = async {
+            writer.write(&puts).await?;
+            writer.delete(&deletions).await
+        };
+        written.await.context("the standby was only partly rewound")
     }
 
-    /// Commits groups of operations. A group is never split between transactions.
-    async fn commit(&self, mut groups: &[Vec<Op>]) -> Result<()> {
-        let (standby, keys) = (&self.context.pair.standby, &self.context.pair.keys);
-        while !groups.is_empty() {
-            let id = self.transactions.replace(self.transactions.get() + 1);
-            let log_entry = self.commit_log.borrow_mut().reserve(keys, id);
-            let txn = |some: &[Vec<Op>]| {
-                let success = some.iter().flatten().cloned().chain([mark(keys)]).chain(log_entry.clone()).collect();
-                Txn { compares: self.guards.clone(), success, failure: vec![] }
-            };
-            let reply = standby.txn_batch(&mut groups, txn).await.1.context("the standby was only partly rewound")?;
-            if !reply.succeeded {
+    /// Commits the operations of the first writes. Those of one write are never split between transactions.
+    async fn commit<'w, T>(
+        &self,
+        writes: &mut &'w [T],
+        ops: impl Fn(&T) -> Vec<Op>,
+    ) -> (&'w [T], Result<TxnReply, WriteError>) {
+        let keys = &self.context.pair.keys;
+        let id = self.transactions.replace(self.transactions.get() + 1);
+        let log_entry = self.commit_log.borrow_mut().reserve(keys, id);
+        let txn = |some: &[T]| {
+            let success = some.iter().flat_map(&ops).chain([mark(keys)]).chain(log_entry.clone()).collect();
+            Txn { compares: self.guards.clone(), success, failure: vec![] }
+        };
+        let (sent, reply) = self.context.pair.standby.txn_batch(writes, txn).await;
+        if let Ok(TxnReply { succeeded: true, revision, .. }) = reply {
+            self.commit_log.borrow_mut().release(id, Some(revision));
+        }
+        (sent, reply)
+    }
+}
+
+struct Rewind<'a> {
+    standby: &'a StoppedStandby<'a>,
+    changes: &'a [Change],
+}
+
+impl Fence for Rewind<'_> {
+    /// As in a copy.
+    const TRANSACTIONS_AT_ONCE: usize = 8;
+
+    /// Also deletes the live objects that have another UID.
+    async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>> {
+        let Context { scope, encryption, .. } = self.standby.context;
+        let changes = batch.iter().map(|&index| &self.changes[index]);
+        let replaced: Vec<&Change> =
+            changes.filter(|change| change.replaces_object(scope, &encryption.keyring)).collect();
+        let mut rest = &replaced[..];
+        while !rest.is_empty() {
+            let (_, reply) =
+                self.standby.commit(&mut rest, |change| vec![Op::Delete { key: change.key.clone() }]).await;
+            if !reply?.succeeded {
                 return refuse(Refusal::RewindReleased);
             }
-            self.commit_log.borrow_mut().release(id, Some(reply.revision));
         }
-        Ok(())
+        let write = |&index: &usize| {
+            let Change { key, wanted, .. } = &self.changes[index];
+            Write { index, key: key.clone(), value: wanted.clone().unwrap_or_default().value, expected: None }
+        };
+        Ok(batch.iter().map(write).collect())
     }
+
+    async fn send<'a>(&self, writes: &mut &'a [Write]) -> Sent<'a> {
+        let keys = &self.standby.context.pair.keys;
+        self.standby.commit(writes, |write| self.changes[write.index].ops(keys).collect()).await
+    }
+
+    /// The guards are the only compares, so one of them has failed.
+    async fn ensure_intact(&self) -> Result<()> {
+        refuse(Refusal::RewindReleased)
+    }
+
+    /// Records nothing, because each attempt compares the log with the standby again.
+    fn record(&self, _: usize, _: Outcome) {}
 }

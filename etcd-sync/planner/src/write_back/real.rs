@@ -13,7 +13,7 @@ use super::object::{self, CLAIMS, SERVICES, VOLUMES};
 const JOBS: [&[u8]; 2] = [b"jobs", b"cronjobs"];
 
 /// Whether an object stands for a resource outside the cluster. A Service that cannot be decrypted may.
-pub(super) fn is_real(scope: &Scope, keyring: &Keyring, key: &[u8], value: &Bytes) -> bool {
+pub fn is_real(scope: &Scope, keyring: &Keyring, key: &[u8], value: &Bytes) -> bool {
     let (directory, profiles) = (object::directory(scope, key), scope.profiles());
     match profiles.class(directory) {
         _ if directory == CLAIMS || directory == VOLUMES => true,
@@ -25,7 +25,7 @@ pub(super) fn is_real(scope: &Scope, keyring: &Keyring, key: &[u8], value: &Byte
 }
 
 /// Whether the `earlier` value removes a real object, or returns it to a state without its resource or its binding.
-pub(super) fn destroys(scope: &Scope, keyring: &Keyring, present: &KeyValue, earlier: Option<&Bytes>) -> bool {
+pub fn destroys(scope: &Scope, keyring: &Keyring, present: &KeyValue, earlier: Option<&Bytes>) -> bool {
     if !is_real(scope, keyring, &present.key, &present.value) {
         return false;
     }

@@ -1,4 +1,4 @@
-//! A key and its value, decoded as far as the plans of a rewind need.
+//! A key and its value, decoded as far as the plans need.
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
@@ -9,12 +9,12 @@ use etcd_sync_core::object::object_key::{ObjectKey, resource_of};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, CRDS, NAMESPACES};
 
-pub(super) const SERVICES: &[u8] = b"services/specs";
-pub(super) const CLAIMS: &[u8] = b"persistentvolumeclaims";
-pub(super) const VOLUMES: &[u8] = b"persistentvolumes";
+pub const SERVICES: &[u8] = b"services/specs";
+pub const CLAIMS: &[u8] = b"persistentvolumeclaims";
+pub const VOLUMES: &[u8] = b"persistentvolumes";
 
 /// The header of a value. `None` for a plain key, and for an object that cannot be decrypted or decoded.
-pub(super) fn header(scope: &Scope, keyring: &Keyring, key: &[u8], value: &Bytes) -> Option<Header> {
+pub fn header(scope: &Scope, keyring: &Keyring, key: &[u8], value: &Bytes) -> Option<Header> {
     scope.split(key).and_then(|_| foreign::header(keyring, key, value))
 }
 
@@ -24,35 +24,35 @@ pub fn key_value(key: &Bytes, value: &Bytes) -> KeyValue {
 }
 
 /// The resource directory of an object's key, or an empty one for any other key.
-pub(super) fn directory<'a>(scope: &Scope, key: &'a [u8]) -> &'a [u8] {
+pub fn directory<'a>(scope: &Scope, key: &'a [u8]) -> &'a [u8] {
     relative(scope, key).and_then(resource_of).unwrap_or_default()
 }
 
-pub(super) fn name<'a>(scope: &Scope, key: &'a [u8]) -> Option<ObjectKey<'a>> {
+pub fn name<'a>(scope: &Scope, key: &'a [u8]) -> Option<ObjectKey<'a>> {
     ObjectKey::parse(relative(scope, key)?)
 }
 
-pub(super) fn is_namespace(scope: &Scope, key: &[u8]) -> bool {
+pub fn is_namespace(scope: &Scope, key: &[u8]) -> bool {
     relative(scope, key).is_some_and(|relative| relative.starts_with(NAMESPACES.as_bytes()))
 }
 
-pub(super) fn is_crd(scope: &Scope, key: &[u8]) -> bool {
+pub fn is_crd(scope: &Scope, key: &[u8]) -> bool {
     content::crd_name(scope, key).is_some()
 }
 
 /// Whether the deletion of this object deletes others with it.
-pub(super) fn is_container(scope: &Scope, key: &[u8]) -> bool {
+pub fn is_container(scope: &Scope, key: &[u8]) -> bool {
     is_namespace(scope, key) || is_crd(scope, key)
 }
 
 /// The keys of an object's Namespace and of its CRD. An aggregated API has a group but no CRD, so that key may not exist.
-pub(super) fn containers(scope: &Scope, key: &[u8]) -> impl Iterator<Item = Bytes> + use<> {
+pub fn containers(scope: &Scope, key: &[u8]) -> impl Iterator<Item = Bytes> + use<> {
     let crd = scope.split(key).zip(name(scope, key).filter(|name| name.group.is_some()));
     let crd = crd.map(|((prefix, _), name)| Bytes::from(format!("{prefix}{CRDS}{}", name.resource_name())));
     content::namespace_key(scope, key).into_iter().chain(crd)
 }
 
-pub(super) fn owner_uids(header: Option<&Header>) -> impl Iterator<Item = String> + use<> {
+pub fn owner_uids(header: Option<&Header>) -> impl Iterator<Item = String> + use<> {
     header.map(content::owners).unwrap_or_default().into_iter().map(|owner| owner.uid)
 }
 

@@ -1,0 +1,53 @@
+//! The cluster to which `rewind restore` writes.
+
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::side::{Side, Sides};
+
+use super::fixed::without_follow_roles;
+use super::{ClusterRecord, Purpose, follows, is_promoted_later};
+
+/// The reason why a cluster must not get restored objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotServing {
+    #[error("cannot be read")]
+    Unreadable,
+    #[error("is a standby, and no longer the primary")]
+    Standby,
+    #[error("was demoted, and is no longer the primary")]
+    Demoted,
+    #[error("is no longer the primary, because the other cluster has taken over")]
+    Superseded,
+    #[error("has a role that etcd-sync never writes")]
+    UnknownRole,
+    #[error("is not this standby's primary")]
+    OtherCluster,
+}
+
+/// Returns the side of the cluster that serves users, and whether the records allow a write to it. An unreadable cluster
+/// is `None`. Like `rejoin`, this accepts the configuration from before a switch.
+pub fn serving_side(clusters: &Sides<Option<ClusterRecord>>) -> (Side, Result<(), NotServing>) {
+    let side = match without_follow_roles(clusters, Purpose::NextStandby) {
+        Some(direction) => direction.source(),
+        None if clusters.standby.as_ref().is_some_and(|found| found.role == Role::Primary) => Side::Standby,
+        None => Side::Primary,
+    };
+    (side, check(clusters.get(side).as_ref(), clusters.get(side.other()).as_ref()))
+}
+
+fn check(target: Option<&ClusterRecord>, other: Option<&ClusterRecord>) -> Result<(), NotServing> {
+    let target = target.ok_or(NotServing::Unreadable)?;
+    match target.role {
+        Role::None | Role::Primary => {}
+        Role::Standby => return Err(NotServing::Standby),
+        Role::Demoted { .. } => return Err(NotServing::Demoted),
+        Role::Other(_) => return Err(NotServing::UnknownRole),
+    }
+    let Some(other) = other else { return Ok(()) };
+    match other.role {
+        Role::Standby if other.checkpoint.is_some() && !follows(other, target) => Err(NotServing::OtherCluster),
+        Role::Primary if target.role == Role::None || !is_promoted_later(target, other) => Err(NotServing::Superseded),
+        // The other cluster was demoted in favour of a promoted one.
+        Role::Demoted { .. } if target.role == Role::None => Err(NotServing::OtherCluster),
+        _ => Ok(()),
+    }
+}

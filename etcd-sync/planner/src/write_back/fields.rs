@@ -1,0 +1,103 @@
+//! Reads single fields of a stored object, in protobuf or JSON.
+
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::object::Encoding;
+use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::object::wire::{Field, fields};
+use jiff::Timestamp;
+use serde_json::Value;
+
+/// The magic bytes before the envelope `runtime.Unknown`, and its field with the object.
+const MAGIC_BYTES: usize = 4;
+const RAW: u32 = 2;
+
+/// A field, by its JSON pointer and its protobuf tags. The tags are those of k8s.io/api v0.36.3.
+#[derive(Clone, Copy, Debug)]
+pub struct Path(pub &'static str, pub &'static [u32]);
+
+pub const ANNOTATIONS: Path = Path("/metadata/annotations", &[1, 12]);
+
+/// A decrypted object, or a part of one.
+#[derive(Clone, PartialEq, Eq)]
+pub enum Fields {
+    /// A protobuf message or string.
+    Bytes(Bytes),
+    /// A protobuf number or boolean.
+    Number(u64),
+    Json(Value),
+}
+
+impl Fields {
+    /// Returns `None` if the value cannot be decrypted, or is neither protobuf nor JSON.
+    pub fn of(keyring: &Keyring, kv: &KeyValue) -> Option<Fields> {
+        let plain = keyring.decrypt(&kv.key, &kv.value).ok()?;
+        match Encoding::of(&plain)? {
+            Encoding::Protobuf => Fields::Bytes(plain.slice(MAGIC_BYTES..)).with_tag(RAW).pop(),
+            Encoding::Json => serde_json::from_slice(&plain).ok().map(Fields::Json),
+            Encoding::Cbor => None,
+        }
+    }
+
+    /// The value of a field, or the elements of a list. An empty string counts as absent.
+    pub fn all(&self, Path(pointer, tags): Path) -> Vec<Fields> {
+        let Fields::Json(object) = self else {
+            let descend = |found: Vec<Fields>, tag: &u32| found.iter().flat_map(|one| one.with_tag(*tag)).collect();
+            return tags.iter().fold(vec![self.clone()], descend);
+        };
+        match object.pointer(pointer) {
+            Some(Value::Array(elements)) => elements.iter().cloned().map(Fields::Json).collect(),
+            Some(value) if !value.is_null() && value != "" => vec![Fields::Json(value.clone())],
+            _ => Vec::new(),
+        }
+    }
+
+    /// A string field. Empty if it is absent.
+    pub fn text(&self, path: Path) -> String {
+        self.all(path).last().map(Fields::to_text).unwrap_or_default()
+    }
+
+    /// A number, or a boolean as 0 or 1.
+    pub fn number(&self, path: Path) -> Option<u64> {
+        match self.all(path).pop()? {
+            Fields::Number(number) => Some(number),
+            Fields::Json(value) => value.as_u64().or(value.as_bool().map(u64::from)),
+            Fields::Bytes(_) => None,
+        }
+    }
+
+    /// A timestamp, in Unix seconds.
+    pub fn time(&self, path: Path) -> Option<u64> {
+        match self.all(path).pop()? {
+            Fields::Json(value) => value.as_str()?.parse::<Timestamp>().ok()?.as_second().try_into().ok(),
+            message => message.number(Path("", &[1])),
+        }
+    }
+
+    /// An entry of a map of strings.
+    pub fn entry(&self, map: Path, key: &str) -> Option<String> {
+        self.all(map).iter().find_map(|found| match found {
+            Fields::Json(map) => map[key].as_str().map(str::to_owned),
+            entry => (entry.text(Path("", &[1])) == key).then(|| entry.text(Path("", &[2]))),
+        })
+    }
+
+    pub fn to_text(&self) -> String {
+        match self {
+            Fields::Bytes(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+            Fields::Json(Value::String(text)) => text.clone(),
+            Fields::Number(_) | Fields::Json(_) => String::new(),
+        }
+    }
+
+    fn with_tag(&self, wanted: u32) -> Vec<Fields> {
+        let Fields::Bytes(message) = self else { return Vec::new() };
+        let found = fields(message).map_while(Result::ok).filter(|(tag, _)| *tag == wanted);
+        let decode = |(_, field)| match field {
+            Field::Bytes([]) | Field::Fixed => None,
+            Field::Bytes(bytes) => Some(Fields::Bytes(message.slice_ref(bytes))),
+            Field::Number(number) => Some(Fields::Number(number)),
+        };
+        found.filter_map(decode).collect()
+    }
+}

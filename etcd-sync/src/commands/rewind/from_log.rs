@@ -1,0 +1,270 @@
+//! The undo log as a source of `rewind restore`.
+
+use anyhow::{Context, Result, bail};
+use bytes::Bytes;
+use etcd_sync_config::Config;
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::approval::Topic;
+use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::state::Phase;
+use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_planner::rewind::brake::{UnrelatedDeletions, before_deletions_since, uninstalled_releases};
+use etcd_sync_planner::rewind::time::When;
+use etcd_sync_planner::write_back::Selection;
+use etcd_sync_planner::write_back::plan::{AtUntil, Candidate};
+use etcd_sync_session::BRAKE_WINDOW_MS;
+use etcd_sync_store::link::record::{Record, verify_witness};
+use etcd_sync_undo_log::{EarlierValue, Ending, Moment, Replayed, Target as Asked, Unreachable};
+
+use super::changes::{Changes, Values};
+use super::flags::RestoreArgs;
+use super::logs::{HeldHistory, Logs, brake, is_standby};
+use super::source::Offer;
+use super::target::Target;
+use crate::executor::undo_log;
+use crate::output::{is_refusal, refuse};
+
+const LACKS_LATER_CHANGES: &str =
+    "The standby has not applied the primary's later changes, so it lacks later edits and new objects.";
+
+#[derive(Debug, thiserror::Error)]
+enum Refusal {
+    #[error("--to is missing. `etcd-sync rewind list` shows the moments")]
+    NoMoment,
+    #[error("--until must be later than --to")]
+    EmptyRange,
+}
+
+pub(super) async fn read(config: &Config, target: &Target, options: &RestoreArgs) -> Result<Offer> {
+    let pair = &target.pair;
+    let logs = match target.has_standby() {
+        true => Logs::read(config, &pair.standby, Some(&pair.primary)).await?,
+        false => Logs::read(config, &pair.primary, None).await?,
+    };
+    if let (Err(error), []) = (&target.other, &logs.histories[..]) {
+        bail!("the undo log is in the standby. {error}");
+    }
+    let changes = Changes { pair, scope: &config.scope };
+    let has_same_history = has_same_history(changes, &logs.record).await?;
+    let unapplied = unapplied(changes, &logs.record, has_same_history).await?;
+    let reader = Reader { logs: &logs, changes, unapplied, has_same_history };
+    let mut offer = match &options.to {
+        Some(to) => reader.at_moment(to, options.until.as_ref()).await?,
+        None => reader.after_brake(options, &config.encryption()?.keyring)?,
+    };
+    offer.notes.extend(logs.notes.iter().cloned());
+    offer.paused = logs.record.paused_kinds;
+    Ok(offer)
+}
+
+/// The copies of the keys whose changes have not reached the standby. Empty unless the record is a streaming standby's.
+async fn unapplied(changes: Changes<'_>, record: &Record, has_same_history: bool) -> Result<Values> {
+    match record.checkpoint()?.filter(|checkpoint| is_standby(record) && checkpoint.phase == Phase::Streaming) {
+        Some(checkpoint) => changes.unapplied(checkpoint.applied(), record.revision, has_same_history).await,
+        None => Ok(Values::new()),
+    }
+}
+
+/// Whether neither a pending approval nor the primary itself contradicts the standby's checkpoint.
+async fn has_same_history(changes: Changes<'_>, record: &Record) -> Result<bool> {
+    let Some(checkpoint) = record.checkpoint()?.filter(|_| is_standby(record)) else { return Ok(false) };
+    let primary = &changes.pair.primary;
+    if record.approval_request()?.is_some_and(|request| request.topic != Topic::Brake)
+        || primary.identity().await?.revision < checkpoint.revision
+    {
+        return Ok(false);
+    }
+    let Some(witness) = &checkpoint.witness else { return Ok(true) };
+    Ok(verify_witness(primary, witness).await.context("the primary cannot be read")? != Some(false))
+}
+
+struct Reader<'a> {
+    logs: &'a Logs,
+    changes: Changes<'a>,
+    unapplied: Values,
+    has_same_history: bool,
+}
+
+impl Reader<'_> {
+    async fn at_moment(&self, to: &When, until: Option<&When>) -> Result<Offer> {
+        let (held, asked) = self.logs.find(to)?;
+        let (moment, earlier) = self.values_at(held, asked).await?;
+        let mut offer =
+            Offer { description: format!("to the values of {moment}"), moment: Some(moment), ..Offer::default() };
+        let mut later = Values::new();
+        let mut gap = earlier.gap;
+        let mut otherwise = AtUntil::AsNow;
+        offer.notes.extend(self.logs.other_meaning(held, asked));
+        if let Some(until) = until {
+            let (end, replayed) = self.values_at_end(held, undo_log::target(until, self.logs.earliest())?).await?;
+            if end <= moment.revision {
+                return refuse(Refusal::EmptyRange);
+            }
+            offer.description += &format!(", for the keys that changed up to revision {end}");
+            later = replayed.values;
+            if let Some(gap) = replayed.gap {
+                let promoted = promoted_at(held).filter(|_| gap.ending == Ending::Promotion);
+                otherwise = AtUntil::UnknownAfter(if held.is_current() { end } else { promoted.unwrap_or(0) });
+            }
+            if let Some(gap) = gap.take_if(|gap| gap.after.revision >= end) {
+                offer.notes.push(format!("{gap}. These keys may have changed again then."));
+            }
+        }
+        if let Some(gap) = gap {
+            offer.notes.push(format!("{gap}. Only the keys with a known value are restored; the rest is unknown."));
+            offer.is_incomplete = true;
+        }
+        if !self.unapplied.is_empty() && earlier.values.keys().all(|key| self.unapplied.contains_key(key)) {
+            offer.notes.push(LACKS_LATER_CHANGES.to_owned());
+        }
+        let last = held.history.replay_deletions(moment.revision).or_else(refuse)?.values;
+        offer.candidates = candidates(earlier.values, (&later, &otherwise), &last);
+        Ok(offer)
+    }
+
+    /// Offers the objects that the brake has counted, each with its last value.
+    fn after_brake(&self, options: &RestoreArgs, keyring: &Keyring) -> Result<Offer> {
+        let Some(request) = brake(&self.logs.record) else { return refuse(Refusal::NoMoment) };
+        let checkpoint = self.logs.record.checkpoint()?.context("the standby has no checkpoint")?;
+        let mut moment = Moment { revision: checkpoint.applied(), at_ms: checkpoint.at_ms };
+        let mut offer = Offer::default();
+        let mut values = Values::new();
+        // The brake lets the first deletions pass. Without an undo log, only the ones that it stopped can be restored.
+        if let Some(HeldHistory { history, .. }) = self.logs.histories.last().filter(|held| held.is_current()) {
+            let since_ms = request.asked_ms.saturating_sub(BRAKE_WINDOW_MS);
+            if history.earliest().at_ms > since_ms {
+                offer.notes.push(format!("Deletions before {} are not in the undo log.", history.earliest()));
+            }
+            let revision = before_deletions_since(history, since_ms)?.unwrap_or(history.last().log.latest);
+            moment = history.resolve(Asked::Revision(revision))?;
+            values = history.replay_deletions(revision).or_else(refuse)?.values;
+            values.extend(uninstalled_releases(history, self.changes.scope, keyring, since_ms)?);
+            let gap = history.gaps().find(|gap| gap.after.revision >= revision || gap.after.at_ms >= since_ms);
+            offer.notes.extend(gap.map(|gap| format!("{gap}.")));
+            offer.is_incomplete = gap.is_some();
+        } else {
+            offer.notes.push("Deletions that passed the brake are not restored, because no undo log has them.".into());
+        }
+        if Selection::from(&options.selection).is_empty()
+            && let Some(unrelated) = UnrelatedDeletions::find(self.changes.scope, &request.evidence, &values)
+        {
+            // `--yes` does not answer for the operator.
+            if options.confirm.yes && !options.confirm.dry_run {
+                return refuse(unrelated);
+            }
+            offer.notes.push(format!("{unrelated}."));
+        }
+        if values.values().all(|value| value.is_displaced) {
+            offer.notes.push(LACKS_LATER_CHANGES.to_owned());
+        }
+        offer.candidates =
+            candidates(followed_by(values, &self.unapplied), (&Values::new(), &AtUntil::AsNow), &Values::new());
+        Ok(Offer { description: format!("of the objects deleted after {moment}"), moment: Some(moment), ..offer })
+    }
+
+    /// Finds a moment, and its value for each key that has changed since. etcd's own history fills the gaps if it can.
+    async fn values_at(&self, held: &HeldHistory, asked: Asked) -> Result<(Moment, Replayed)> {
+        let moment = match (held.history.resolve(asked), asked) {
+            (Ok(moment), _) => moment,
+            (Err(Unreachable::InGap { before, .. }), Asked::Revision(revision))
+                if let Some(exact) = self.in_primary_history(held, revision).await? =>
+            {
+                return Ok((Moment { revision, ..before }, exact));
+            }
+            (Err(error), _) => return self.logs.refuse(held, asked, error),
+        };
+        let Replayed { values, mut gap } = held.history.replay(moment.revision).or_else(refuse)?;
+        let mut newest = Values::new();
+        match gap {
+            None => newest = self.unapplied.clone(),
+            Some(_) if let Some(exact) = self.in_primary_history(held, moment.revision).await? => {
+                return Ok((moment, exact));
+            }
+            Some(first) if first.ending == Ending::Promotion && held.history.gaps().last() == gap => {
+                if let Some(promoted) = promoted_at(held)
+                    && let Some(since) = self.changes.in_primary_history(promoted).await
+                {
+                    newest = since;
+                    gap = None;
+                }
+            }
+            Some(_) => {}
+        }
+        Ok((moment, Replayed { values: followed_by(values, &newest), gap }))
+    }
+
+    /// Like [`Reader::values_at`], for `--until`. That may lie beyond the standby's last change.
+    async fn values_at_end(&self, held: &HeldHistory, asked: Asked) -> Result<(Revision, Replayed)> {
+        let nothing = |gap| Replayed { values: Values::new(), gap };
+        let last = &held.history.last().log;
+        match (held.history.resolve(asked), asked) {
+            (Err(Unreachable::TooLate { .. } | Unreachable::NotApplied { .. }), _) if self.unapplied.is_empty() => {
+                Ok((last.latest, nothing(None)))
+            }
+            (Err(Unreachable::NotApplied { .. }), Asked::Revision(revision))
+                if let Some(exact) = self.in_primary_history(held, revision).await? =>
+            {
+                Ok((revision, exact))
+            }
+            // The changes of an unfinished resync have this revision.
+            (Err(Unreachable::InGap { .. }), Asked::Revision(revision)) if revision == last.resync_revision => {
+                Ok((revision, nothing(held.history.gaps().last())))
+            }
+            _ => match self.values_at(held, asked).await {
+                Ok((moment, replayed)) => Ok((moment.revision, replayed)),
+                Err(error) if is_refusal(&error) => {
+                    refuse(format!("--until needs a moment that --to could name: {error}"))
+                }
+                Err(error) => Err(error),
+            },
+        }
+    }
+
+    async fn in_primary_history(&self, held: &HeldHistory, revision: Revision) -> Result<Option<Replayed>> {
+        let is_followed = held.record.checkpoint()?.is_some_and(|found| found.primary == held.history.last().primary);
+        if !(held.is_current() && is_followed && self.has_same_history) {
+            return Ok(None);
+        }
+        Ok(self.changes.in_primary_history(revision).await.map(|values| Replayed { values, gap: None }))
+    }
+}
+
+/// The target's revision of the promotion that has ended a history.
+fn promoted_at(held: &HeldHistory) -> Option<Revision> {
+    let is_target = held.is_last && Role::of_key(held.record.role.as_ref()) == Role::Primary;
+    held.record.promotion.as_ref().filter(|_| is_target).map(Promotion::promoted_at)
+}
+
+/// Adds the values from before `newer` changes. A copy that the standby's clients displaced counts only for such a key.
+fn followed_by(mut values: Values, newer: &Values) -> Values {
+    values.retain(|key, value| !value.is_displaced || (value.version.is_some() && newer.contains_key(key)));
+    for (key, value) in newer {
+        values.entry(key.clone()).or_insert_with(|| value.clone());
+    }
+    values
+}
+
+/// `later` has the values at `--until`, and `otherwise` applies to all other keys. `last` has the values just before the
+/// deletions.
+fn candidates(earlier: Values, (later, otherwise): (&Values, &AtUntil), last: &Values) -> Vec<Candidate> {
+    let value = |found: &EarlierValue| -> Option<Bytes> { found.version.as_ref().map(|version| version.value.clone()) };
+    let candidate = |(key, found): (Bytes, EarlierValue)| {
+        let earlier = value(&found);
+        let at_until = match later.get(&key).map(value) {
+            None => otherwise.clone(),
+            Some(then) if then == earlier => return None,
+            Some(then) => then.map_or(AtUntil::AbsentOrUnknown, AtUntil::Value),
+        };
+        let last = last.get(&key).and_then(value).filter(|last| Some(last) != earlier.as_ref());
+        let is_uncertain = found.is_uncertain;
+        (earlier.is_some() || is_uncertain).then(|| Candidate {
+            key,
+            earlier,
+            last,
+            at_until,
+            is_uncertain,
+            ..Candidate::default()
+        })
+    };
+    earlier.into_iter().filter_map(candidate).collect()
+}

@@ -1,0 +1,103 @@
+//! Saved values as a source of `rewind restore`: a file, or those in etcd.
+
+use std::collections::HashMap;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::link::saved::{Origin, Reason};
+use etcd_sync_core::link::state::cluster_id_text;
+use etcd_sync_planner::restore::delete_saved_txn;
+use etcd_sync_planner::rewind::saved::SavedChoice;
+use etcd_sync_planner::write_back::Selection;
+use etcd_sync_planner::write_back::plan::{Plan, State};
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::saved::{SavedValue, all_saved};
+
+use super::source::Offer;
+use super::target::Target;
+use crate::executor::saved_entries::delete_entries;
+use crate::executor::saved_file::SavedFile;
+use crate::output::refuse;
+
+/// The value of `--from` for the values in etcd. A file of this name is `./saved`.
+const IN_ETCD: &str = "saved";
+
+pub(super) async fn read(from: &Path, target: &Target, selection: &Selection) -> Result<Offer> {
+    if from.as_os_str() == IN_ETCD { read_etcd(target).await } else { read_file(from, target, selection).await }
+}
+
+async fn read_file(path: &Path, target: &Target, selection: &Selection) -> Result<Offer> {
+    let mut all = SavedChoice::default();
+    let mut below = SavedChoice::default();
+    let (_, head) = SavedFile::open(path, async |kv, reason, _| {
+        if selection.below.is_empty() || selection.below.iter().any(|prefix| kv.key.starts_with(prefix)) {
+            below.add(kv.clone(), reason);
+        }
+        all.add(kv, reason);
+    })
+    .await?;
+    let mut is_from_pair = false;
+    for etcd in [Some(&target.pair.primary), target.other.is_ok().then_some(&target.pair.standby)].into_iter().flatten()
+    {
+        is_from_pair |= cluster_id_text(etcd.identity().await?.cluster_id) == head.cluster;
+    }
+    let [cluster, at] = [head.cluster, head.at].map(|text| printable(text.as_bytes()));
+    let foreign = format!("Cluster {cluster} is not known to belong to this pair. Check that this is the right file.");
+    Ok(Offer {
+        description: format!("of the values that were saved from cluster {cluster} at {at}"),
+        // Selected objects bring along others, so the selection applies this early only if memory requires it.
+        candidates: all.finish().or_else(|_| below.finish()).or_else(refuse)?,
+        notes: Vec::from_iter((!is_from_pair).then_some(foreign)),
+        ..Offer::default()
+    })
+}
+
+async fn read_etcd(target: &Target) -> Result<Offer> {
+    let mut offer = Offer { description: "of the values that are saved in etcd".to_owned(), ..Offer::default() };
+    let mut places = vec![target.pair.reversed()];
+    match target.other {
+        Ok(_) => places.push(target.pair.clone()),
+        Err(_) => offer.notes.push("Values that are saved in the other cluster are not included.".to_owned()),
+    }
+    for place in places {
+        let values = all_saved(&place.standby, &place.keys).await.context("the saved values cannot be read")?;
+        offer.entries.push((place, values));
+    }
+    let mut all: Vec<&SavedValue> = offer.entries.iter().flat_map(|(_, values)| values).collect();
+    all.sort_by_key(|saved| (saved.origin.as_ref().and_then(|origin| run_time(&origin.run)), saved.kv.mod_revision));
+    let mut choice = SavedChoice::default();
+    for SavedValue { kv, origin, .. } in all {
+        choice.add(kv.clone(), origin.as_ref().map(|origin| origin.reason));
+    }
+    offer.candidates = choice.finish().or_else(refuse)?;
+    Ok(offer)
+}
+
+/// The end of a run's name, which sorts by time.
+fn run_time(run: &str) -> Option<&str> {
+    run.rsplit('-').next()
+}
+
+/// Deletes the entries whose values were written. Older values of those keys stay, but no longer count as lost writes.
+/// A later restore would otherwise undo a deliberate deletion.
+pub(super) async fn delete_restored(entries: &[(Pair, Vec<SavedValue>)], plan: &Plan) -> Result<()> {
+    let written = plan.items.iter().filter(|item| matches!(item.state, State::Restored | State::Reverted));
+    let written: HashMap<&Bytes, &Bytes> = written.map(|item| (&item.earlier.key, &item.earlier.value)).collect();
+    for (pair, values) in entries {
+        let affected = values.iter().filter(|saved| written.contains_key(&saved.kv.key));
+        let (restored, older): (Vec<&SavedValue>, Vec<_>) =
+            affected.partition(|saved| *written[&saved.kv.key] == saved.kv.value);
+        for SavedValue { kv, entry, origin } in older {
+            let Some(origin) = origin.clone().filter(|origin| origin.reason.is_lost_write()) else { continue };
+            let key = pair.keys.saved_run_entry(&Origin { reason: Reason::Replaced, ..origin }, &kv.key);
+            let mut txn = delete_saved_txn(&pair.keys, entry, kv);
+            txn.success.push(Op::Put { key, value: kv.value.clone(), lease: 0 });
+            pair.standby.txn(txn).await?;
+        }
+        delete_entries(pair, restored.into_iter()).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,123 @@
+//! `etcd-sync rewind list`.
+
+use anyhow::{Context, Result};
+use common_text::wrap;
+use etcd_sync_config::Config;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_planner::rewind::bursts::Source;
+use etcd_sync_planner::rewind::list::Listing;
+use etcd_sync_planner::write_back::{Selection, is_crd, is_release_record, key_value};
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::record::Record;
+use etcd_sync_undo_log::{EntryKind, Reach};
+use serde_json::{Value, json};
+
+use super::flags::ListArgs;
+use super::logs::Logs;
+use super::source::resolve_kinds;
+use crate::executor::undo_log;
+use crate::output::{Report, refuse};
+
+pub(super) struct ListReport {
+    link: String,
+    listing: Listing,
+    reach: Reach,
+    /// The primary's last revision that the standby has applied.
+    latest: Revision,
+    record: Record,
+    /// The changes that the listing cannot see.
+    notes: Vec<String>,
+}
+
+pub(super) async fn run(config: &Config, options: &ListArgs) -> Result<ListReport> {
+    let scope = &config.scope;
+    let pair = Pair::new(config)?;
+    let encryption = config.encryption()?;
+    let logs = Logs::read(config, &pair.standby, Some(&pair.primary)).await?;
+    let newest = logs.newest()?;
+    let since = options.since.as_ref().map(|since| undo_log::target(since, logs.earliest())).transpose()?;
+    let values = values_to_decode(&logs, scope)?;
+    encryption.unwrap_keys(&values).await;
+    let mut selection = Selection::from(&options.selection);
+    let resolved = resolve_kinds(&mut selection, &pair.standby, scope, &encryption, values).await;
+    resolved.context("the standby's CRDs cannot be read")?;
+    let mut listing = Listing::default();
+    for held in &logs.histories {
+        let is_former = !std::ptr::eq(held, newest);
+        let braked_ms = held.brake().map(|request| request.asked_ms);
+        let source = Source { history: &held.history, scope, keyring: &encryption.keyring, is_former, braked_ms };
+        listing.add(source, &selection, since, options.limit).or_else(refuse)?;
+    }
+    let mut notes = [logs.notes.clone(), selection.outside_scope(scope), unapplied_notes(&newest.record)].concat();
+    notes.extend(newest.history.gaps().map(|gap| format!("{gap}.")));
+    notes.extend(newest.reach.warning().map(|warning| format!("{warning}.")));
+    if listing.changes.is_empty() && !selection.kinds.is_empty() {
+        notes.push(format!("If you expect changes, check the spelling of --kind {}.", selection.kinds.join(",")));
+    }
+    let latest = newest.history.last().log.latest;
+    Ok(ListReport {
+        link: config.link.clone(),
+        listing,
+        reach: newest.reach.clone(),
+        latest,
+        record: newest.record.clone(),
+        notes,
+    })
+}
+
+/// The deleted CRDs and Helm's records, whose contents the listing needs.
+fn values_to_decode(logs: &Logs, scope: &Scope) -> Result<Vec<KeyValue>> {
+    let mut values = Vec::new();
+    for held in &logs.histories {
+        let read = held.history.for_each_commit(|commit| {
+            let needed = commit.changes().filter(|entry| {
+                is_release_record(scope, &entry.key)
+                    || (entry.kind() == EntryKind::Deleted && is_crd(scope, &entry.key))
+            });
+            for (key, previous) in needed.filter_map(|entry| Some((&entry.key, entry.previous.as_ref()?))) {
+                // Slices would keep their whole segments in memory.
+                values.push(key_value(&key.to_vec().into(), &previous.value.to_vec().into()));
+            }
+        });
+        read.or_else(refuse)?;
+    }
+    Ok(values)
+}
+
+fn unapplied_notes(record: &Record) -> Vec<String> {
+    let cause = match record.condition {
+        _ if Role::of_key(record.role.as_ref()) != Role::Standby => None,
+        _ if record.candidates.is_empty() => Some("No synchronizer runs"),
+        Some(_) => Some("Replication is paused"),
+        None => record.primary_contact.as_ref().filter(|contact| contact.stalled).map(|_| "Replication is stalled"),
+    };
+    let kinds = record.paused_kinds.0.keys();
+    let kinds = kinds.map(|kind| format!("Changes of {kind} are not listed, because that kind is paused."));
+    cause
+        .map(|cause| format!("{cause}, so the primary's newer changes are not listed."))
+        .into_iter()
+        .chain(kinds)
+        .collect()
+}
+
+impl Report for ListReport {
+    fn text(&self) -> String {
+        let ListReport { link, listing, reach, latest, notes, .. } = self;
+        let mut text = wrap(&format!("Link {link} has applied revision {latest}. Its undo log goes {reach}."), "", "");
+        text.extend(notes.iter().map(|note| wrap(note, "NOTE: ", "      ")));
+        format!("{text}\n{}", listing.text())
+    }
+
+    fn json(&self) -> Value {
+        let Record { condition, paused_kinds, .. } = &self.record;
+        let mut document = json!(self.listing);
+        document["rewind"] = json!(Reach { paused_kinds: paused_kinds.resources(), ..self.reach.clone() });
+        document["latestRevision"] = json!(self.latest);
+        document["paused"] = json!(condition);
+        document["pausedKinds"] = json!(paused_kinds);
+        document["notes"] = json!(self.notes);
+        document
+    }
+}

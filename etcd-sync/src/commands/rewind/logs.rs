@@ -1,0 +1,152 @@
+//! The undo logs of a pair: the standby's, and the one that a promoted cluster keeps for a while.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use common_etcd::Etcd;
+use etcd_sync_config::Config;
+use etcd_sync_core::etcd::kv::Revision;
+use etcd_sync_core::link::approval::{ApprovalRequest, Topic};
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_planner::rewind::time::{When, revision_text};
+use etcd_sync_store::link::compare::CheckError;
+use etcd_sync_store::link::record::Record;
+use etcd_sync_store::link::undo_log::{AllSpans, LogError, load_all};
+use etcd_sync_undo_log::{History, Moment, Reach, Target, Unreachable};
+use tokio::time::timeout;
+
+use crate::executor::undo_log;
+use crate::output::refuse;
+
+/// The time that the second cluster has for its first answer. After a failover, it may be gone.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) struct Logs {
+    /// Oldest first.
+    pub histories: Vec<HeldHistory>,
+    /// The link's record in the first cluster.
+    pub record: Record,
+    reach: Reach,
+    pub notes: Vec<String>,
+}
+
+/// A history, with the state of the cluster that has recorded it.
+pub(super) struct HeldHistory {
+    pub history: History,
+    pub record: Record,
+    pub reach: Reach,
+    /// That cluster has recorded no other history since.
+    pub is_last: bool,
+}
+
+impl Logs {
+    /// Reads the log of `first`, and that of `second` if the pair has switched.
+    pub(super) async fn read(config: &Config, first: &Etcd, second: Option<&Etcd>) -> Result<Logs> {
+        let keys = StateKeys::new(&config.link);
+        let spans = read_one(config, first).await?;
+        if spans.record.checkpoint()?.is_some_and(|checkpoint| !config.scope.matches(&checkpoint.scope)) {
+            return refuse(CheckError::OtherScope);
+        }
+        let mut logs =
+            Logs { histories: Vec::new(), record: spans.record.clone(), reach: spans.reach.clone(), notes: Vec::new() };
+        logs.add(spans);
+        if let Some(second) = second
+            && (!is_standby(&logs.record) || first.get(&keys.rejoin).await?.0.is_some())
+        {
+            match timeout(ANSWER_TIMEOUT, second.identity()).await {
+                Ok(Ok(_)) => logs.add(read_one(config, second).await?),
+                Ok(Err(_)) | Err(_) => {
+                    logs.notes.push("The other cluster does not answer, so its undo log is not included.".to_owned());
+                }
+            }
+        }
+        logs.histories.sort_by_key(|held| (held.is_current(), held.history.last().log.earliest.at_ms));
+        Ok(logs)
+    }
+
+    fn add(&mut self, AllSpans { histories, record, reach }: AllSpans) {
+        let count = histories.len();
+        for (index, history) in histories.into_iter().enumerate() {
+            let is_last = index + 1 == count;
+            self.histories.push(HeldHistory { history, record: record.clone(), reach: reach.clone(), is_last });
+        }
+    }
+
+    /// The history to which a revision refers. Refuses if nothing is recorded.
+    pub(super) fn newest(&self) -> Result<&HeldHistory> {
+        self.histories.last().map_or_else(|| refuse(LogError::Unavailable(Box::new(self.reach.clone()))), Ok)
+    }
+
+    pub(super) fn earliest(&self) -> Moment {
+        self.histories.iter().map(|held| held.history.earliest()).min_by_key(|moment| moment.at_ms).unwrap_or_default()
+    }
+
+    /// Converts the operator's words, and finds the history that they refer to.
+    pub(super) fn find(&self, when: &When) -> Result<(&HeldHistory, Target)> {
+        let newest = self.newest()?;
+        let asked = undo_log::target(when, self.earliest())?;
+        let at_ms = match (asked, when.history_ms()) {
+            (Target::Time(at_ms), _) | (_, Some(at_ms)) => at_ms,
+            (Target::Revision(_), None) => return Ok((newest, asked)),
+        };
+        // After a switch and back, one history continues after the other.
+        let started = self.histories.iter().filter_map(|held| Some((held.history.span_start_before(at_ms)?, held)));
+        match started.max_by_key(|(start_ms, _)| *start_ms) {
+            Some((_, held)) => Ok((held, asked)),
+            None if self.histories.len() == 1 && when.history_ms().is_none() => Ok((newest, asked)),
+            None => refuse(format!("{when} is before the undo log begins. `etcd-sync rewind list` shows the moments")),
+        }
+    }
+
+    /// Says how to name the same revision of a former history, if there is one.
+    pub(super) fn other_meaning(&self, held: &HeldHistory, asked: Target) -> Option<String> {
+        let Target::Revision(revision) = asked else { return None };
+        let mut former = self.histories.iter().rev().skip(1).filter(|other| !std::ptr::eq(*other, held));
+        let other = former.find(|other| other.history.resolve(asked).is_ok())?;
+        Some(format!("If you mean that revision of an earlier primary, pass --to {}.", other.name(revision)))
+    }
+
+    /// Refuses a moment of `held`.
+    pub(super) fn refuse<T>(&self, held: &HeldHistory, asked: Target, error: Unreachable) -> Result<T> {
+        if !std::ptr::eq(held, self.newest()?) {
+            let example = held.name(held.history.last().log.latest);
+            return refuse(format!("{error}. A revision of this earlier primary needs a time, as in --to {example}"));
+        }
+        match self.other_meaning(held, asked) {
+            Some(hint) => refuse(format!("{error}. {}", hint.trim_end_matches('.'))),
+            None => refuse(error),
+        }
+    }
+}
+
+impl HeldHistory {
+    /// Whether the history is that of a standby's present primary.
+    pub(super) fn is_current(&self) -> bool {
+        self.is_last && is_standby(&self.record) && self.history.last().may_continue()
+    }
+
+    fn name(&self, revision: Revision) -> String {
+        revision_text(revision, Some(self.history.last().log.earliest.at_ms))
+    }
+
+    pub(super) fn brake(&self) -> Option<ApprovalRequest> {
+        brake(&self.record).filter(|_| self.is_current())
+    }
+}
+
+/// The pending approval request, if it is the brake's.
+pub(super) fn brake(record: &Record) -> Option<ApprovalRequest> {
+    record.approval_request().ok().flatten().filter(|request| request.topic == Topic::Brake && is_standby(record))
+}
+
+pub(super) fn is_standby(record: &Record) -> bool {
+    Role::of_key(record.role.as_ref()) == Role::Standby
+}
+
+async fn read_one(config: &Config, etcd: &Etcd) -> Result<AllSpans> {
+    match Box::pin(load_all(etcd, &StateKeys::new(&config.link), &config.scope)).await {
+        Err(error @ LogError::Damaged(_)) => refuse(error),
+        read => read.context("the undo log cannot be read"),
+    }
+}

@@ -1,0 +1,31 @@
+//! Deletes values that are saved in etcd.
+
+use anyhow::{Context, Result, bail};
+use common_etcd::WriteError;
+use etcd_sync_planner::restore::delete_saved_txn;
+use etcd_sync_store::link::pair::Pair;
+use etcd_sync_store::link::saved::SavedValue;
+use futures_util::stream::{StreamExt, TryStreamExt, iter};
+
+const DELETIONS_AT_ONCE: usize = 128;
+
+/// The maximum number of attempts to delete an entry.
+const TRIES: usize = 5;
+
+/// Deletes entries in the standby of `pair` that are unchanged since they were read, and returns their number.
+pub async fn delete_entries(pair: &Pair, values: impl Iterator<Item = &SavedValue>) -> Result<u64> {
+    let deleted = iter(values.map(|saved| delete(pair, saved))).buffered(DELETIONS_AT_ONCE);
+    deleted.try_fold(0, async |all, gone| Ok(all + u64::from(gone))).await
+}
+
+async fn delete(pair: &Pair, saved: &SavedValue) -> Result<bool> {
+    for _ in 0..TRIES {
+        match pair.standby.txn(delete_saved_txn(&pair.keys, &saved.entry, &saved.kv)).await {
+            Ok(reply) => return Ok(reply.succeeded),
+            // The deletion is idempotent, so it can be retried.
+            Err(WriteError::NotApplied(error) | WriteError::Unknown(error)) if error.is_transient() => {}
+            Err(error) => return Err(error).context("a saved value cannot be deleted"),
+        }
+    }
+    bail!("a saved value could not be deleted: run the command again")
+}

@@ -1,0 +1,91 @@
+//! Spans: the parts of the undo log that are recorded without interruption.
+
+use etcd_sync_core::etcd::kv::Revision;
+use serde::{Deserialize, Serialize};
+
+use crate::keys::SegmentInfo;
+use crate::moment::Moment;
+
+/// A part of the history that is recorded without interruption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Span {
+    pub earliest: Moment,
+    /// The segments cover the standby's revisions after this one.
+    pub start: Revision,
+    /// The segments cover the standby's revisions up to this one. Later changes are only in the standby's history.
+    pub cursor: Revision,
+}
+
+/// A span that takes no more changes. Releases that know only one span ignore it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EndedSpan {
+    pub span: Span,
+    /// The primary's cluster ID, in hexadecimal. Empty if it was not recorded.
+    pub primary: String,
+    /// The last moment that the span can reconstruct.
+    pub latest: Moment,
+    /// The size of its segments.
+    pub bytes: u64,
+    pub ending: Ending,
+    /// In Unix milliseconds.
+    pub ended_ms: u64,
+    /// The standby's revision of the ending.
+    pub end: Revision,
+    /// The changes after the cursor did not fit, and are only in the standby's history.
+    pub has_unstored: bool,
+    /// The time at which a lease deletes the segments, in Unix milliseconds.
+    pub expires_ms: Option<u64>,
+}
+
+/// The event that ends a span.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ending {
+    /// A resync has finished. Its changes are the last step of the span.
+    #[error("a resync applied the changes as one step")]
+    Resync,
+    #[error("the standby was promoted")]
+    Promotion,
+    #[error("the primary was replaced or restored")]
+    NewHistory,
+    #[error(transparent)]
+    Gap(#[from] GapReason),
+}
+
+/// The reason for a gap. All releases with an undo log decode it, so it cannot get more variants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "kebab-case")]
+pub enum GapReason {
+    #[error("a first sync or a resync copied the primary")]
+    Copy,
+    #[error("the standby compacted changes that were not recorded yet")]
+    Compaction,
+    #[error("a synchronizer without an undo log applied changes")]
+    Unrecorded,
+    #[error("the standby had too little space")]
+    Space,
+}
+
+impl Span {
+    pub fn contains(&self, segment: &SegmentInfo) -> bool {
+        self.start < segment.cursor && segment.cursor <= self.cursor
+    }
+}
+
+impl EndedSpan {
+    pub fn has_expired(&self, now_ms: u64) -> bool {
+        self.expires_ms.is_some_and(|expires_ms| expires_ms <= now_ms)
+    }
+}
+
+impl Ending {
+    /// The reason why the standby cannot be rewound past this ending. A promoted cluster resyncs before it records again.
+    pub fn gap_reason(self) -> GapReason {
+        match self {
+            Ending::Resync | Ending::Promotion | Ending::NewHistory => GapReason::Copy,
+            Ending::Gap(reason) => reason,
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The part of a write-back that differs between commands.
+
+use anyhow::Result;
+use bytes::Bytes;
+use common_etcd::WriteError;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
+
+/// One key to write.
+pub struct Write {
+    /// The index of the writer's item.
+    pub index: usize,
+    pub key: Bytes,
+    pub value: Bytes,
+    /// The `mod_revision` that the key must have, or 0 if it must be absent. `None` if the key is not compared.
+    pub expected: Option<Revision>,
+}
+
+/// The writes of one transaction, and its reply.
+pub type Sent<'a> = (&'a [Write], Result<TxnReply, WriteError>);
+
+pub enum Outcome {
+    Written,
+    /// Another client has changed or deleted the key since it was read.
+    Changed(Option<KeyValue>),
+}
+
+/// A command's conditions and records around its writes.
+#[expect(async_fn_in_trait, reason = "the writer is generic, so its future is `Send` if the fence's are")]
+pub trait Fence {
+    /// The number of transactions that may be in flight within an unordered stage.
+    const TRANSACTIONS_AT_ONCE: usize = 1;
+
+    /// Returns the writes for those items of a batch that are still wanted.
+    async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>>;
+
+    /// Sends the first writes with [`common_etcd::Etcd::txn_batch`], inside the command's fence.
+    async fn send<'a>(&self, writes: &mut &'a [Write]) -> Sent<'a>;
+
+    /// Fails if the fence no longer allows writes. It is called after a transaction has failed.
+    async fn ensure_intact(&self) -> Result<()>;
+
+    fn record(&self, index: usize, outcome: Outcome);
+
+    /// Returns whether to continue without an item that is too large for etcd.
+    fn skips_too_large(&self, _index: usize) -> bool {
+        false
+    }
+}
+
+/// A fence whose command does not read the cluster's history, and so must watch its own keys for the garbage collector.
+pub trait Collected: Fence {
+    /// The written items that have owners.
+    fn dependents(&self) -> Vec<usize>;
+
+    /// Records the present value of a dependent.
+    fn on_found(&self, _index: usize, _found: &KeyValue) {}
+
+    /// Records that a dependent was deleted again. Unless `is_final`, the item is wanted once more.
+    fn on_collected(&self, index: usize, is_final: bool);
+}
+
+/// The transaction that writes values if their keys are as expected.
+pub fn put_if_unchanged(writes: &[Write]) -> Txn {
+    let unchanged = |write: &Write| Some(Compare::ModRevision { key: write.key.clone(), revision: write.expected? });
+    let put = |write: &Write| Op::Put { key: write.key.clone(), value: write.value.clone(), lease: 0 };
+    Txn {
+        compares: writes.iter().filter_map(unchanged).collect(),
+        success: writes.iter().map(put).collect(),
+        failure: Vec::new(),
+    }
+}
