@@ -90,6 +90,7 @@ fn list_keys(keys: &[Bytes]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use etcd_sync_core::etcd::kv::KeyValue;
     use etcd_sync_core::link::foreign::DamageKind;
 
     use super::*;

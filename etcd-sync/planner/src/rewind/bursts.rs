@@ -159,7 +159,7 @@ impl<'a> Draft<'a> {
         self.all.extend(next.all);
     }
 
-    /// Leaves out a few plain keys of other directories if they come from a backlog, whose times prove no relation.
+    /// Omits a few plain keys of other directories if they come from a backlog, whose times prove no relation.
     fn drop_bystanders(&mut self) {
         let Place::Prefix(prefix) = self.place else { return };
         let directory = |one: &'a Deletion| top_directory(&one.key[prefix.len()..]);

@@ -18,7 +18,7 @@ use etcd_sync_undo_log::{EarlierValue, Ending, Moment, Replayed, Target as Asked
 
 use super::changes::{Changes, Values};
 use super::flags::RestoreArgs;
-use super::logs::{HeldHistory, Logs, brake, is_standby};
+use super::logs::{Logs, StoredHistory, brake, is_standby};
 use super::source::Offer;
 use super::target::Target;
 use crate::executor::undo_log;
@@ -87,24 +87,24 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     async fn at_moment(&self, to: &When, until: Option<&When>) -> Result<Offer> {
-        let (held, asked) = self.logs.find(to)?;
-        let (moment, earlier) = self.values_at(held, asked).await?;
+        let (stored, asked) = self.logs.find(to)?;
+        let (moment, earlier) = self.values_at(stored, asked).await?;
         let mut offer =
             Offer { description: format!("to the values of {moment}"), moment: Some(moment), ..Offer::default() };
         let mut later = Values::new();
         let mut gap = earlier.gap;
         let mut otherwise = AtUntil::AsNow;
-        offer.notes.extend(self.logs.other_meaning(held, asked));
+        offer.notes.extend(self.logs.other_meaning(stored, asked));
         if let Some(until) = until {
-            let (end, replayed) = self.values_at_end(held, undo_log::target(until, self.logs.earliest())?).await?;
+            let (end, replayed) = self.values_at_end(stored, undo_log::target(until, self.logs.earliest())?).await?;
             if end <= moment.revision {
                 return refuse(Refusal::EmptyRange);
             }
             offer.description += &format!(", for the keys that changed up to revision {end}");
             later = replayed.values;
             if let Some(gap) = replayed.gap {
-                let promoted = promoted_at(held).filter(|_| gap.ending == Ending::Promotion);
-                otherwise = AtUntil::UnknownAfter(if held.is_current() { end } else { promoted.unwrap_or(0) });
+                let promoted = promoted_at(stored).filter(|_| gap.ending == Ending::Promotion);
+                otherwise = AtUntil::UnknownAfter(if stored.is_current() { end } else { promoted.unwrap_or(0) });
             }
             if let Some(gap) = gap.take_if(|gap| gap.after.revision >= end) {
                 offer.notes.push(format!("{gap}. These keys may have changed again then."));
@@ -117,7 +117,7 @@ impl Reader<'_> {
         if !self.unapplied.is_empty() && earlier.values.keys().all(|key| self.unapplied.contains_key(key)) {
             offer.notes.push(LACKS_LATER_CHANGES.to_owned());
         }
-        let last = held.history.replay_deletions(moment.revision).or_else(refuse)?.values;
+        let last = stored.history.replay_deletions(moment.revision).or_else(refuse)?.values;
         offer.candidates = candidates(earlier.values, (&later, &otherwise), &last);
         Ok(offer)
     }
@@ -130,16 +130,20 @@ impl Reader<'_> {
         let mut offer = Offer::default();
         let mut values = Values::new();
         // The brake lets the first deletions pass. Without an undo log, only the ones that it stopped can be restored.
-        if let Some(HeldHistory { history, .. }) = self.logs.histories.last().filter(|held| held.is_current()) {
-            let since_ms = request.asked_ms.saturating_sub(BRAKE_WINDOW_MS);
-            if history.earliest().at_ms > since_ms {
-                offer.notes.push(format!("Deletions before {} are not in the undo log.", history.earliest()));
+        if let Some(StoredHistory { history, .. }) = self.logs.histories.last().filter(|stored| stored.is_current()) {
+            let mut since_ms = request.asked_ms.saturating_sub(BRAKE_WINDOW_MS);
+            // The brake counts from zero after a resync or a promotion.
+            let start_ms = history.span_start_before(request.asked_ms).unwrap_or(history.earliest().at_ms);
+            if start_ms > since_ms {
+                since_ms = start_ms;
+                let start = common_text::moment(start_ms);
+                offer.notes.push(format!("Deletions before {start} are not included; see `etcd-sync rewind list`."));
             }
             let revision = before_deletions_since(history, since_ms)?.unwrap_or(history.last().log.latest);
             moment = history.resolve(Asked::Revision(revision))?;
             values = history.replay_deletions(revision).or_else(refuse)?.values;
             values.extend(uninstalled_releases(history, self.changes.scope, keyring, since_ms)?);
-            let gap = history.gaps().find(|gap| gap.after.revision >= revision || gap.after.at_ms >= since_ms);
+            let gap = history.gaps().find(|gap| gap.after.revision >= revision);
             offer.notes.extend(gap.map(|gap| format!("{gap}.")));
             offer.is_incomplete = gap.is_some();
         } else {
@@ -163,25 +167,25 @@ impl Reader<'_> {
     }
 
     /// Finds a moment, and its value for each key that has changed since. etcd's own history fills the gaps if it can.
-    async fn values_at(&self, held: &HeldHistory, asked: Asked) -> Result<(Moment, Replayed)> {
-        let moment = match (held.history.resolve(asked), asked) {
+    async fn values_at(&self, stored: &StoredHistory, asked: Asked) -> Result<(Moment, Replayed)> {
+        let moment = match (stored.history.resolve(asked), asked) {
             (Ok(moment), _) => moment,
             (Err(Unreachable::InGap { before, .. }), Asked::Revision(revision))
-                if let Some(exact) = self.in_primary_history(held, revision).await? =>
+                if let Some(exact) = self.in_primary_history(stored, revision).await? =>
             {
                 return Ok((Moment { revision, ..before }, exact));
             }
-            (Err(error), _) => return self.logs.refuse(held, asked, error),
+            (Err(error), _) => return self.logs.refuse(stored, asked, error),
         };
-        let Replayed { values, mut gap } = held.history.replay(moment.revision).or_else(refuse)?;
+        let Replayed { values, mut gap } = stored.history.replay(moment.revision).or_else(refuse)?;
         let mut newest = Values::new();
         match gap {
             None => newest = self.unapplied.clone(),
-            Some(_) if let Some(exact) = self.in_primary_history(held, moment.revision).await? => {
+            Some(_) if let Some(exact) = self.in_primary_history(stored, moment.revision).await? => {
                 return Ok((moment, exact));
             }
-            Some(first) if first.ending == Ending::Promotion && held.history.gaps().last() == gap => {
-                if let Some(promoted) = promoted_at(held)
+            Some(first) if first.ending == Ending::Promotion && stored.history.gaps().last() == gap => {
+                if let Some(promoted) = promoted_at(stored)
                     && let Some(since) = self.changes.in_primary_history(promoted).await
                 {
                     newest = since;
@@ -194,23 +198,23 @@ impl Reader<'_> {
     }
 
     /// Like [`Reader::values_at`], for `--until`. That may lie beyond the standby's last change.
-    async fn values_at_end(&self, held: &HeldHistory, asked: Asked) -> Result<(Revision, Replayed)> {
+    async fn values_at_end(&self, stored: &StoredHistory, asked: Asked) -> Result<(Revision, Replayed)> {
         let nothing = |gap| Replayed { values: Values::new(), gap };
-        let last = &held.history.last().log;
-        match (held.history.resolve(asked), asked) {
+        let last = &stored.history.last().log;
+        match (stored.history.resolve(asked), asked) {
             (Err(Unreachable::TooLate { .. } | Unreachable::NotApplied { .. }), _) if self.unapplied.is_empty() => {
                 Ok((last.latest, nothing(None)))
             }
             (Err(Unreachable::NotApplied { .. }), Asked::Revision(revision))
-                if let Some(exact) = self.in_primary_history(held, revision).await? =>
+                if let Some(exact) = self.in_primary_history(stored, revision).await? =>
             {
                 Ok((revision, exact))
             }
             // The changes of an unfinished resync have this revision.
             (Err(Unreachable::InGap { .. }), Asked::Revision(revision)) if revision == last.resync_revision => {
-                Ok((revision, nothing(held.history.gaps().last())))
+                Ok((revision, nothing(stored.history.gaps().last())))
             }
-            _ => match self.values_at(held, asked).await {
+            _ => match self.values_at(stored, asked).await {
                 Ok((moment, replayed)) => Ok((moment.revision, replayed)),
                 Err(error) if is_refusal(&error) => {
                     refuse(format!("--until needs a moment that --to could name: {error}"))
@@ -220,9 +224,10 @@ impl Reader<'_> {
         }
     }
 
-    async fn in_primary_history(&self, held: &HeldHistory, revision: Revision) -> Result<Option<Replayed>> {
-        let is_followed = held.record.checkpoint()?.is_some_and(|found| found.primary == held.history.last().primary);
-        if !(held.is_current() && is_followed && self.has_same_history) {
+    async fn in_primary_history(&self, stored: &StoredHistory, revision: Revision) -> Result<Option<Replayed>> {
+        let is_followed =
+            stored.record.checkpoint()?.is_some_and(|found| found.primary == stored.history.last().primary);
+        if !(stored.is_current() && is_followed && self.has_same_history) {
             return Ok(None);
         }
         Ok(self.changes.in_primary_history(revision).await.map(|values| Replayed { values, gap: None }))
@@ -230,9 +235,9 @@ impl Reader<'_> {
 }
 
 /// The target's revision of the promotion that has ended a history.
-fn promoted_at(held: &HeldHistory) -> Option<Revision> {
-    let is_target = held.is_last && Role::of_key(held.record.role.as_ref()) == Role::Primary;
-    held.record.promotion.as_ref().filter(|_| is_target).map(Promotion::promoted_at)
+fn promoted_at(stored: &StoredHistory) -> Option<Revision> {
+    let is_target = stored.is_last && Role::of_key(stored.record.role.as_ref()) == Role::Primary;
+    stored.record.promotion.as_ref().filter(|_| is_target).map(Promotion::promoted_at)
 }
 
 /// Adds the values from before `newer` changes. A copy that the standby's clients displaced counts only for such a key.

@@ -44,10 +44,10 @@ pub(super) async fn run(config: &Config, options: &ListArgs) -> Result<ListRepor
     let resolved = resolve_kinds(&mut selection, &pair.standby, scope, &encryption, values).await;
     resolved.context("the standby's CRDs cannot be read")?;
     let mut listing = Listing::default();
-    for held in &logs.histories {
-        let is_former = !std::ptr::eq(held, newest);
-        let braked_ms = held.brake().map(|request| request.asked_ms);
-        let source = Source { history: &held.history, scope, keyring: &encryption.keyring, is_former, braked_ms };
+    for stored in &logs.histories {
+        let is_former = !std::ptr::eq(stored, newest);
+        let braked_ms = stored.brake().map(|request| request.asked_ms);
+        let source = Source { history: &stored.history, scope, keyring: &encryption.keyring, is_former, braked_ms };
         listing.add(source, &selection, since, options.limit).or_else(refuse)?;
     }
     let mut notes = [logs.notes.clone(), selection.outside_scope(scope), unapplied_notes(&newest.record)].concat();
@@ -70,8 +70,8 @@ pub(super) async fn run(config: &Config, options: &ListArgs) -> Result<ListRepor
 /// The deleted CRDs and Helm's records, whose contents the listing needs.
 fn values_to_decode(logs: &Logs, scope: &Scope) -> Result<Vec<KeyValue>> {
     let mut values = Vec::new();
-    for held in &logs.histories {
-        let read = held.history.for_each_commit(|commit| {
+    for stored in &logs.histories {
+        let read = stored.history.for_each_commit(|commit| {
             let needed = commit.changes().filter(|entry| {
                 is_release_record(scope, &entry.key)
                     || (entry.kind() == EntryKind::Deleted && is_crd(scope, &entry.key))

@@ -24,7 +24,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct Logs {
     /// Oldest first.
-    pub histories: Vec<HeldHistory>,
+    pub histories: Vec<StoredHistory>,
     /// The link's record in the first cluster.
     pub record: Record,
     reach: Reach,
@@ -32,7 +32,7 @@ pub(super) struct Logs {
 }
 
 /// A history, with the state of the cluster that has recorded it.
-pub(super) struct HeldHistory {
+pub(super) struct StoredHistory {
     pub history: History,
     pub record: Record,
     pub reach: Reach,
@@ -61,7 +61,7 @@ impl Logs {
                 }
             }
         }
-        logs.histories.sort_by_key(|held| (held.is_current(), held.history.last().log.earliest.at_ms));
+        logs.histories.sort_by_key(|stored| (stored.is_current(), stored.history.last().log.earliest.at_ms));
         Ok(logs)
     }
 
@@ -69,21 +69,25 @@ impl Logs {
         let count = histories.len();
         for (index, history) in histories.into_iter().enumerate() {
             let is_last = index + 1 == count;
-            self.histories.push(HeldHistory { history, record: record.clone(), reach: reach.clone(), is_last });
+            self.histories.push(StoredHistory { history, record: record.clone(), reach: reach.clone(), is_last });
         }
     }
 
     /// The history to which a revision refers. Refuses if nothing is recorded.
-    pub(super) fn newest(&self) -> Result<&HeldHistory> {
+    pub(super) fn newest(&self) -> Result<&StoredHistory> {
         self.histories.last().map_or_else(|| refuse(LogError::Unavailable(Box::new(self.reach.clone()))), Ok)
     }
 
     pub(super) fn earliest(&self) -> Moment {
-        self.histories.iter().map(|held| held.history.earliest()).min_by_key(|moment| moment.at_ms).unwrap_or_default()
+        self.histories
+            .iter()
+            .map(|stored| stored.history.earliest())
+            .min_by_key(|moment| moment.at_ms)
+            .unwrap_or_default()
     }
 
     /// Converts the operator's words, and finds the history that they refer to.
-    pub(super) fn find(&self, when: &When) -> Result<(&HeldHistory, Target)> {
+    pub(super) fn find(&self, when: &When) -> Result<(&StoredHistory, Target)> {
         let newest = self.newest()?;
         let asked = undo_log::target(when, self.earliest())?;
         let at_ms = match (asked, when.history_ms()) {
@@ -91,36 +95,37 @@ impl Logs {
             (Target::Revision(_), None) => return Ok((newest, asked)),
         };
         // After a switch and back, one history continues after the other.
-        let started = self.histories.iter().filter_map(|held| Some((held.history.span_start_before(at_ms)?, held)));
+        let started =
+            self.histories.iter().filter_map(|stored| Some((stored.history.span_start_before(at_ms)?, stored)));
         match started.max_by_key(|(start_ms, _)| *start_ms) {
-            Some((_, held)) => Ok((held, asked)),
+            Some((_, stored)) => Ok((stored, asked)),
             None if self.histories.len() == 1 && when.history_ms().is_none() => Ok((newest, asked)),
             None => refuse(format!("{when} is before the undo log begins. `etcd-sync rewind list` shows the moments")),
         }
     }
 
     /// Says how to name the same revision of a former history, if there is one.
-    pub(super) fn other_meaning(&self, held: &HeldHistory, asked: Target) -> Option<String> {
+    pub(super) fn other_meaning(&self, stored: &StoredHistory, asked: Target) -> Option<String> {
         let Target::Revision(revision) = asked else { return None };
-        let mut former = self.histories.iter().rev().skip(1).filter(|other| !std::ptr::eq(*other, held));
+        let mut former = self.histories.iter().rev().skip(1).filter(|other| !std::ptr::eq(*other, stored));
         let other = former.find(|other| other.history.resolve(asked).is_ok())?;
         Some(format!("If you mean that revision of an earlier primary, pass --to {}.", other.name(revision)))
     }
 
-    /// Refuses a moment of `held`.
-    pub(super) fn refuse<T>(&self, held: &HeldHistory, asked: Target, error: Unreachable) -> Result<T> {
-        if !std::ptr::eq(held, self.newest()?) {
-            let example = held.name(held.history.last().log.latest);
+    /// Refuses a moment of `stored`.
+    pub(super) fn refuse<T>(&self, stored: &StoredHistory, asked: Target, error: Unreachable) -> Result<T> {
+        if !std::ptr::eq(stored, self.newest()?) {
+            let example = stored.name(stored.history.last().log.latest);
             return refuse(format!("{error}. A revision of this earlier primary needs a time, as in --to {example}"));
         }
-        match self.other_meaning(held, asked) {
+        match self.other_meaning(stored, asked) {
             Some(hint) => refuse(format!("{error}. {}", hint.trim_end_matches('.'))),
             None => refuse(error),
         }
     }
 }
 
-impl HeldHistory {
+impl StoredHistory {
     /// Whether the history is that of a standby's present primary.
     pub(super) fn is_current(&self) -> bool {
         self.is_last && is_standby(&self.record) && self.history.last().may_continue()

@@ -180,7 +180,7 @@ fn volume_without_its_claim_and_object_that_was_being_deleted_are_skipped() {
 }
 
 #[test]
-fn job_is_left_out_only_after_its_ttl() {
+fn job_is_omitted_only_after_its_ttl() {
     let state = |ttl: u64| {
         let ended = json!({"type": "Complete", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"});
         let job =

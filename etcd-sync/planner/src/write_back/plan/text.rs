@@ -25,10 +25,10 @@ impl State {
             State::Reverted => "reverted",
             State::Edited => "edited since, and left as they are. To revert them, pass --revert-edits",
             State::NotLost => {
-                "left out: not known to be lost writes. They may be outdated, deleted on purpose, or from a test. To \
+                "omitted: not known to be lost writes. They may be outdated, deleted on purpose, or from a test. To \
                  restore some, select them"
             }
-            State::Expired => "left out: the TTL of these finished Jobs has passed, so they would be deleted again",
+            State::Expired => "omitted: the TTL of these finished Jobs has passed, so they would be deleted again",
             State::ChangedLater => {
                 "skipped: changed again after --until. To restore one anyway, select only that key, and omit --until"
             }
@@ -44,7 +44,9 @@ impl State {
                 "NOT reverted: that would destroy a load balancer or release a volume. If you want that, use kubectl"
             }
             State::Recreated => "skipped: another object has the name now, and is never overwritten",
-            State::Terminating => "NOT restored: still being deleted. Run the command again when they are gone",
+            State::Terminating => {
+                "NOT restored: still being deleted. Protect any disks named above, then repeat the command when they are gone"
+            }
             State::OwnerGone => {
                 "NOT restored: the owner is gone, so the garbage collector would delete them. Restore it too"
             }
@@ -153,7 +155,7 @@ impl Plan {
                       delete them with their next owner. Restart the primary's kube-controller-manager afterwards";
         let unselected = match self.unselected {
             0 => String::new(),
-            keys => format!("The selection leaves out {}.\n", count(keys, "other deleted key")),
+            keys => format!("The selection omits {}.\n", count(keys, "other deleted key")),
         };
         text + &self.recreated_text(scope, limit)
             + &section(shared, &written(|item| object::owner_uids(item.header.as_ref()).count() > 1), limit)
