@@ -135,6 +135,8 @@ pass conflicts no conflicts were found. Values that could not be decrypted or de
 pass api-versions not checked \
 pass etcd-versions no member runs a version with known problems \
 pass quota the primary uses N MiB, and the standby uses N MiB of its N MiB quota \
+pass quota the standby has never compacted its history; unless it is new, enable auto-compaction on both clusters, \
+for example with --auto-compaction-retention=Nh \
 pass alarms the standby's etcd has raised no alarm \
 pass revisions not checked: the standby's etcd holds no Kubernetes data \
 pass members the primary has one member, the standby has one member \
