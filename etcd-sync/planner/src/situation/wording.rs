@@ -141,7 +141,10 @@ impl Installation {
                 format!("Promote {this}. Writes that only {other} has are lost.{caveat}")
             }
             Action::FailoverTo(_) => {
-                format!("Promote {this} as it was before the deletions. All later writes are lost, also the good ones.")
+                format!(
+                    "Promote {this} as it was before the deletions. All later writes to {other} are lost, also the \
+                     good ones."
+                )
             }
             Action::RestoreDeleted => {
                 format!("Restore the deleted objects on {other}, from the values on {this}. The brake then releases.")
