@@ -169,6 +169,8 @@ impl Life {
         let mut premises = vec![format!("If users work on {endpoint}")];
         if self.model.is_other_rebuilt {
             premises.push("If the change is intended".to_owned());
+            premises.push(format!("If {endpoint} was its primary, and was rebuilt"));
+            premises.push(format!("If {endpoint} was rebuilt or restored"));
         }
         match situation["choices"].as_array().map(Vec::as_slice) {
             Some([only]) if only["when"].is_null() => steps(only),

@@ -101,3 +101,17 @@ async fn standby_restored_from_the_backup_of_a_replaced_primary_rejoins() -> Res
     ];
     take_steps(Setup { follows_roles: false, in_pods: true }, 0, &[&switch[..], &loss].concat()).await
 }
+
+/// The backup has the role of a standby, and its checkpoint names a cluster that no longer exists.
+#[tokio::test]
+async fn standby_restored_from_before_its_primary_was_replaced_follows_it() -> Result<()> {
+    let switch = [Step::Switchover(Users::Move), Step::Reunite];
+    let replacement = [
+        Step::Backup,
+        Step::Failover { outage: Outage::Crash, loses_writes: false },
+        Step::Return(Fate::Replaced),
+        Step::Reunite,
+    ];
+    let steps = [&switch[..], &replacement, &switch, &[Step::LoseStandby(Fate::Restored)]].concat();
+    take_steps(Setup { follows_roles: true, in_pods: false }, 0, &steps).await
+}
