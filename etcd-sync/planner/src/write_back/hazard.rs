@@ -37,13 +37,13 @@ pub enum Hazard {
 #[derive(Clone, Copy)]
 enum Mutability {
     Never,
-    /// It can be set once.
+    /// The field can be set once.
     WhileUnset,
-    /// It can be changed, but not removed.
+    /// The field can be changed, but not removed.
     ExceptRemoval,
-    /// It can be set or removed, but not changed.
+    /// The field can be set or removed, but not changed.
     OnlyPresence,
-    /// It can be changed until this boolean is set.
+    /// The field can be changed until this boolean is set.
     Until(Path),
 }
 
