@@ -41,6 +41,11 @@ impl Life {
                     }
                 }
             }
+            // A service that follows the roles never starts a first sync from a promoted cluster, so the advised
+            // commands replace it.
+            if situation["name"] == "not-started" {
+                self.operator.stop_services_with_follow_roles_flag().await?;
+            }
             let mut must_wait = true;
             for step in self.true_choice(situation) {
                 match step["action"].as_str().context("a step has no action")? {

@@ -115,3 +115,12 @@ async fn standby_restored_from_before_its_primary_was_replaced_follows_it() -> R
     let steps = [&switch[..], &replacement, &switch, &[Step::LoseStandby(Fate::Restored)]].concat();
     take_steps(Setup { follows_roles: true, in_pods: false }, 0, &steps).await
 }
+
+/// The services still have `--follow-roles` from the first switch, and the operator's configuration does not.
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn standby_replaced_after_a_switch_back_gets_a_first_sync() -> Result<()> {
+    let switch = [Step::Switchover(Users::Move), Step::Reunite];
+    let steps = [&switch[..], &switch, &[Step::LoseStandby(Fate::Replaced)]].concat();
+    take_steps(Setup { follows_roles: false, in_pods: false }, 0, &steps).await
+}

@@ -58,6 +58,12 @@ pub struct Reply {
     pub document: Value,
 }
 
+impl Service {
+    fn has_follow_roles_flag(&self) -> bool {
+        self.arguments.iter().any(|word| word == "--follow-roles")
+    }
+}
+
 impl Operator {
     pub fn new(setup: Setup, sites: &Sites) -> Result<Operator> {
         let operator = Operator {
@@ -136,7 +142,7 @@ impl Operator {
     pub async fn start(&mut self, installation: Name, program: Program, arguments: Vec<String>) -> Result<()> {
         if let Some(service) = self.services.get(&(installation, program))
             && service.daemon.exited()?.is_none()
-            && (service.arguments == arguments || service.arguments.iter().any(|word| word == "--follow-roles"))
+            && (service.arguments == arguments || service.has_follow_roles_flag())
         {
             return Ok(());
         }
@@ -159,6 +165,12 @@ impl Operator {
             }
         }
         Ok(())
+    }
+
+    pub async fn stop_services_with_follow_roles_flag(&mut self) -> Result<()> {
+        let flagged = self.services.iter().filter(|(_, service)| service.has_follow_roles_flag());
+        let flagged: Vec<(Name, Program)> = flagged.map(|(key, _)| *key).collect();
+        self.stop(|site, program| flagged.contains(&(site, program))).await
     }
 
     /// Kills the services that run in the cluster of `site`.

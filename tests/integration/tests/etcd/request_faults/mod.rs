@@ -5,6 +5,7 @@
 mod pair;
 mod proxy;
 mod scenarios;
+mod shard;
 mod state;
 mod trial;
 
@@ -17,6 +18,7 @@ use etcd_sync_harness::{isolation, soak};
 use self::pair::{A, B, Image, Pair};
 use self::proxy::Fault;
 use self::scenarios::Scenario;
+use self::shard::Shard;
 use self::trial::{Behaviour, Trial};
 
 /// The most connections that fail in a row. A command that waits for a cluster would use any number of them.
@@ -59,9 +61,15 @@ impl Tally {
         Ok(true)
     }
 
-    /// Runs the faults of one kind, from 1 until the command no longer reaches the fault or `last` is done.
-    async fn run_each(&mut self, trial: &mut Trial<'_>, cluster: usize, kind: FaultKind, last: usize) -> Result<()> {
-        for number in 1..=last {
+    /// Runs the faults of one kind, in ascending order, until the command no longer reaches the fault.
+    async fn run_each(
+        &mut self,
+        trial: &mut Trial<'_>,
+        cluster: usize,
+        kind: FaultKind,
+        numbers: impl Iterator<Item = usize>,
+    ) -> Result<()> {
+        for number in numbers {
             if !self.run(trial, cluster, kind(number)).await? {
                 break;
             }
@@ -115,7 +123,7 @@ async fn sample(scenarios: &[Scenario]) -> Result<()> {
         // The direction of a rejoin depends on its first reads. Without B's promotion, A's older one seems to be the last.
         if is_rejoin {
             for cluster in [A, B] {
-                tally.run_each(&mut trial, cluster, Fault::FirstConnections, 2).await?;
+                tally.run_each(&mut trial, cluster, Fault::FirstConnections, 1..=2).await?;
             }
         }
     }
@@ -136,6 +144,7 @@ async fn commands_that_change_keys_survive_sampled_faults() -> Result<()> {
 
 /// Runs every fault of a scenario.
 async fn run_every_fault(scenario: Scenario, follows_roles: bool) -> Result<()> {
+    let shard = Shard::from_environment()?;
     let (mut pair, initial) = start().await?;
     let mut trial = Trial::prepare(&mut pair, &initial, scenario, scenario.settings(follows_roles)).await?;
     let mut tally = Tally::default();
@@ -144,10 +153,10 @@ async fn run_every_fault(scenario: Scenario, follows_roles: bool) -> Result<()> 
             continue;
         }
         let connections = if scenario.is_refused() { CONNECTIONS_MAX_TO_LIVE_PRIMARY } else { CONNECTIONS_MAX };
-        tally.run_each(&mut trial, cluster, Fault::FirstConnections, connections).await?;
-        tally.run_each(&mut trial, cluster, Fault::LostReply, traffic.writes).await?;
+        tally.run_each(&mut trial, cluster, Fault::FirstConnections, shard.numbers(connections)).await?;
+        tally.run_each(&mut trial, cluster, Fault::LostReply, shard.numbers(traffic.writes)).await?;
         // The number of requests varies with the timing, so one that is not reached does not end the loop.
-        for number in 1..=traffic.requests {
+        for number in shard.numbers(traffic.requests) {
             tally.run(&mut trial, cluster, Fault::RejectedRequest(number)).await?;
         }
     }
