@@ -17,10 +17,15 @@ pub fn check_switch(model: &Model, document: &Value) -> Result<()> {
     let lost: Keys =
         changed.filter(|key| primary.data.get(*key) != standby.data.get(*key)).map(String::as_str).collect();
 
+    // The standby cannot know that the unreachable primary has also deleted a key that a client deleted there.
+    let is_deleted_on_both = |key: &str| {
+        [primary, standby].iter().all(|cluster| cluster.unshared.contains_key(key) && !cluster.data.contains_key(key))
+    };
     let mut named = Keys::new();
     for entry in list(&account["entries"])?.iter().filter(|entry| entry["effect"] == "loss") {
         let names: Keys = list(&entry["names"])?.iter().filter_map(Value::as_str).collect();
-        ensure!(names.is_subset(&lost), "the account names keys that were not lost: {entry}. Lost: {lost:?}");
+        let is_true = names.difference(&lost).all(|key| is_deleted_on_both(key));
+        ensure!(is_true, "the account names keys that were not lost: {entry}. Lost: {lost:?}");
         ensure!(entry["count"] == names.len(), "the account counts keys that it does not name: {entry}");
         named.extend(names);
     }

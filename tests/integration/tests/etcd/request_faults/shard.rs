@@ -1,4 +1,4 @@
-//! Divides the faults of a long test among several processes, because most of its time is spent waiting.
+//! Divides the faults of a long test among several processes, because the test mostly waits.
 
 use anyhow::{Context, Result, ensure};
 
