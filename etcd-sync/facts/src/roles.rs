@@ -130,7 +130,7 @@ pub async fn follow(
     if !config.follow_roles {
         return Ok(DirectedConfig { stop: reload::on_new_rules(&config, stop), config, roles: None, is_idle: false });
     }
-    let mut observed = poll(&config).await?;
+    let mut observed = poll(&config, |roles| select(roles, None).is_none()).await?;
     let first = observed.borrow().roles;
     let current = select(first, None);
     let config = config.with_direction(first.direction);
@@ -148,9 +148,14 @@ pub async fn follow(
 }
 
 /// Reads the roles now, and then again until the last receiver is dropped.
-async fn poll(config: &Config) -> Result<watch::Receiver<Observation>, Error> {
+async fn poll(config: &Config, is_idle: impl Fn(Roles) -> bool) -> Result<watch::Receiver<Observation>, Error> {
     let mut reader = PairReader::new(config, Logging::Off)?;
-    let (sender, receiver) = watch::channel(reader.read(FIRST_TIMEOUT).await);
+    let mut first = reader.read(FIRST_TIMEOUT).await;
+    // If only the later readings waited long enough for a slow cluster, each of them would restart the process.
+    if is_idle(first.roles) && first.errors().is_some() {
+        first = reader.read(LATER_TIMEOUT).await;
+    }
+    let (sender, receiver) = watch::channel(first);
     tokio::spawn(async move {
         while !sender.is_closed() {
             sleep(INTERVAL).await;

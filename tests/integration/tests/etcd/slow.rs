@@ -194,3 +194,14 @@ async fn surplus_key_scan_completes_despite_standby_compactions() -> Result<()> 
         synced = syncing => synced,
     }
 }
+
+/// A new connection needs several round trips, which together exceed the time limit of the first reading of the roles.
+#[tokio::test]
+async fn synchronizer_that_follows_the_roles_starts_with_a_slow_primary() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let proxy = start_proxy(&link.primary, 1_800, 1_000_000).await?;
+    let daemon = daemon_over(&link, Side::Primary, &proxy, &["--follow-roles"])?;
+    let line = daemon.wait_line("the roles of the clusters", WAIT_TIMEOUT).await?;
+    ensure!(line.contains("following the roles"), "{}", daemon.tail());
+    Ok(())
+}
