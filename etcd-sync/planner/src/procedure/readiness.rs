@@ -22,7 +22,7 @@ pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String
 }
 
 /// Renders the comparison and all failures. Warnings take one line each in a failover, and include their remedy in a
-/// switchover.
+/// switchover. A failover omits a comparison that passed, because READY already means that no key is missing.
 ///
 /// A failure of a check in `accepted` counts as a warning. Findings that only say that the primary is down are omitted.
 pub(super) fn findings_text(command: Command, findings: &[Finding], accepted: &[String], palette: Palette) -> String {
@@ -32,7 +32,8 @@ pub(super) fn findings_text(command: Command, findings: &[Finding], accepted: &[
         let label = if level == Level::Fail { "FAIL" } else { level.name() };
         let head = format!("{}  {name:13}  ", palette.paint(level.tone(), label));
         let is_in_full = command == Command::Switchover && level == Level::Warn;
-        if is_in_full || level == Level::Fail || finding.check == Check::Comparison {
+        let is_implied = command == Command::Failover && level == Level::Pass;
+        if is_in_full || level == Level::Fail || (finding.check == Check::Comparison && !is_implied) {
             in_full += &wrap(&finding.evidence, &head, INDENT);
             in_full.extend(finding.fix.iter().map(|fix| wrap(&format!("-> {fix}"), INDENT, INDENT)));
         } else if level == Level::Warn {
@@ -79,7 +80,6 @@ mod tests {
         ];
         let expected = [
             "READY. Full report: `etcd-sync preflight --for failover`",
-            "pass  check          no key is missing",
             "warn  revisions      the standby's revision is lower",
             "warn  machines       the Machines of the standby cannot be checked …",
             &format!("warn  outside        {}…", "é".repeat(58)),

@@ -1,4 +1,4 @@
-//! `preflight` while the primary is down.
+//! The reports of `preflight` and `failover` while the primary is down.
 
 use anyhow::ensure;
 
@@ -69,5 +69,20 @@ async fn preflight_does_not_call_the_primary_down_while_the_synchronizer_reaches
     let output = run_command_with(&args, &[], WAIT_TIMEOUT).await?;
     ensure!(output.stdout.starts_with("THE PRIMARY CANNOT BE READ. A failover would refuse"), "{}", output.stdout);
     ensure!(output.contains_text("Connection refused"), "{}", output.stdout);
+    Ok(())
+}
+
+#[tokio::test]
+async fn failover_of_a_plain_pair_prints_at_most_25_lines() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    link.primary.put("/app/a", "first").await?;
+    let daemon = link.daemon(&["--all-keys"])?;
+    link.await_contact(WAIT_TIMEOUT).await?;
+    link.record_check_result(&["--all-keys"]).await?;
+    kill_leader(&link, &daemon).await?;
+    link.primary.kill_all()?;
+    let folder = tempfile::tempdir()?;
+    let output = run(&link, "failover", folder.path(), &["--all-keys", "--yes"]).await?;
+    ensure!(output.is_complete() && output.stdout.lines().count() <= 25, "{output:?}");
     Ok(())
 }
