@@ -134,7 +134,10 @@ async fn look_up_in_pod(context: &Context<'_>, scratch: &Dns) -> Part {
     let Ok(cluster) = &context.standby else {
         return Part::skipped(PartName::DnsInside, "no API server is configured for the standby");
     };
-    let looked_up = match await_lookup_in_pod(scratch, cluster, &context.procedure.restart.lookup_pod).await {
+    let Some(pod) = context.lookup_pod() else {
+        return Part::skipped(PartName::DnsInside, "--lookup-pod is not set");
+    };
+    let looked_up = match await_lookup_in_pod(scratch, cluster, pod).await {
         Ok(Outcome::Done(details) | Outcome::Skipped(details)) => trial(name, Level::Pass, details),
         Ok(Outcome::Warned(details)) => trial(name, Level::Warn, details),
         Ok(Outcome::Failed(details)) => trial(name, Level::Fail, details),

@@ -43,10 +43,19 @@ async fn a_healthy_pair_passes_and_nothing_is_changed() -> Result<()> {
         check_without_domain(&fixture).await?;
         check_with_service_account(&sites).await?;
         check_cleanup_on_sigterm(&sites).await?;
+        check_without_platform(&sites).await?;
         check_kind_counts_are_batched(&fixture).await
     };
     let outcome = outcome.await;
     fixture.pair.explain(Some(&daemon), outcome)
+}
+
+async fn check_without_platform(sites: &Sites<'_>) -> Result<()> {
+    sites.b.plane.kubectl(&["-n", SYSTEM, "delete", "deployments", "--all"]).await?;
+    let output = drill(sites, &[]).await?;
+    ensure!(output.code == Some(0) && !output.stdout.contains("sentry"), "{output:?}");
+    ensure!(output.contains_text("--restart-labels is not set"), "{output:?}");
+    Ok(())
 }
 
 async fn check_passing_drill(fixture: &Fixture, sites: &Sites<'_>) -> Result<()> {
