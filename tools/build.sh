@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.6.11 demo-etcd-3.6
+tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.5.21 etcd-3.6.5 demo-etcd-3.6
   kubernetes-1.36 kubernetes-1.34 kwok-0.8 informer-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
   kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
 

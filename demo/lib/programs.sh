@@ -10,8 +10,8 @@ is_supported_version() {
   [[ "$1" =~ ^3\.([0-9]+)\.([0-9]+)$ ]] || return 1
   local minor="${BASH_REMATCH[1]}" patch="${BASH_REMATCH[2]}"
   case "$minor" in
-    5) [ "$patch" -ge 28 ] ;;
-    6) [ "$patch" -ge 9 ] ;;
+    5) [ "$patch" -ge 21 ] ;;
+    6) [ "$patch" -ge 5 ] ;;
     7) true ;;
     *) false ;;
   esac

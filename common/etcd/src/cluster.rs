@@ -15,6 +15,7 @@ use crate::connection::{Connection, Dialer, Method, Token};
 use crate::endpoint::{self, Address};
 use crate::error::Error;
 use crate::fault::{CallContext, Fault};
+use crate::highest_revision::HighestRevision;
 use crate::labels::Labels;
 use crate::options::Options;
 use crate::pool::{Member, Pool};
@@ -55,6 +56,7 @@ pub(crate) struct Inner {
     pub(crate) connect_timeout: Duration,
     pub(crate) watch_silence: Duration,
     heads: Mutex<RevisionSamples>,
+    pub(crate) highest_revision: HighestRevision,
     auth: Option<Authenticator>,
     cluster: OnceLock<u64>,
     pub(crate) txn_limits: TxnLimits,
@@ -108,6 +110,7 @@ impl Etcd {
                 connect_timeout: options.connect_timeout,
                 watch_silence: options.watch_silence,
                 heads: Mutex::default(),
+                highest_revision: HighestRevision::default(),
                 auth,
                 cluster: OnceLock::new(),
                 txn_limits: TxnLimits::default(),
@@ -380,6 +383,7 @@ impl Inner {
     /// Records the revision from the response to a linearizable read or a write.
     pub(crate) fn record_head(&self, header: Option<&ResponseHeader>) {
         if let Some(header) = header {
+            self.highest_revision.record(header.revision);
             self.heads().record(header.revision, Instant::now(), self.watch_silence);
         }
     }

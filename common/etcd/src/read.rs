@@ -155,13 +155,14 @@ impl Etcd {
     async fn range(&self, method: Method, request: RangeRequest) -> Result<RangeResponse, Error> {
         let timeouts = Timeouts::while_receiving(self.inner.request_timeout);
         let (start, end) = (request.key.clone(), request.range_end.clone());
-        let response: RangeResponse = self.inner.call(method, request, timeouts).await.map_err(|error| {
-            error.with_denied_range(&match &end[..] {
-                [] => KeyRange::single(start),
-                [0] => KeyRange::all().from(start),
-                _ => KeyRange { start, end },
-            })
-        })?;
+        let response: RangeResponse =
+            self.inner.call_linearizable(method, request, timeouts).await.map_err(|error| {
+                error.with_denied_range(&match &end[..] {
+                    [] => KeyRange::single(start),
+                    [0] => KeyRange::all().from(start),
+                    _ => KeyRange { start, end },
+                })
+            })?;
         self.inner.record_head(response.header.as_ref());
         Ok(response)
     }

@@ -59,11 +59,12 @@ impl Etcd {
     async fn read_batch(&self, batch: &[ReadRange]) -> Result<Vec<Page>, Error> {
         let request = TxnRequest { compare: vec![], success: batch.iter().map(operation).collect(), failure: vec![] };
         let timeouts = Timeouts::while_receiving(self.inner.request_timeout);
-        let response: TxnResponse = self.inner.call(BATCH, request, timeouts).await.inspect_err(|error| {
-            if matches!(error, Error::TooManyOps { .. }) {
-                self.inner.txn_limits.ops.fetch_min((batch.len() / 2).max(1), Ordering::Relaxed);
-            }
-        })?;
+        let response: TxnResponse =
+            self.inner.call_linearizable(BATCH, request, timeouts).await.inspect_err(|error| {
+                if matches!(error, Error::TooManyOps { .. }) {
+                    self.inner.txn_limits.ops.fetch_min((batch.len() / 2).max(1), Ordering::Relaxed);
+                }
+            })?;
         self.inner.record_head(response.header.as_ref());
         let revision = response.header.unwrap_or_default().revision;
         let pages = response.responses.into_iter().filter_map(|op| op.range).map(|range| Page {

@@ -10,6 +10,7 @@ use crate::connection::Method;
 use crate::error::Error;
 use crate::pool::Member;
 use crate::proto::{ALARM_NOSPACE, AlarmRequest, AlarmResponse, StatusRequest, StatusResponse};
+use crate::version::quota_bytes;
 
 const ALARM: Method = Method::new("/etcdserverpb.Maintenance/Alarm", "the alarm list");
 
@@ -82,12 +83,12 @@ impl Inner {
         }
         let header = status.header.unwrap_or_default();
         Ok(MemberStatus {
+            db_quota_bytes: quota_bytes(&status.version, status.db_size_quota),
             version: status.version,
             cluster_id: header.cluster_id,
             member_id: header.member_id,
             db_size_bytes: status.db_size,
             db_size_in_use_bytes: status.db_size_in_use,
-            db_quota_bytes: (status.db_size_quota > 0).then_some(status.db_size_quota),
             is_learner: status.is_learner,
             leader: status.leader,
             revision: header.revision,

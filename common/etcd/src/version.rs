@@ -1,6 +1,7 @@
 //! Features and known bugs of etcd versions.
 
-/// Returns a warning if a server version has known bugs, is untested or is unsupported.
+/// Returns a warning if a server version is unsupported or untested. docs/planning/limits.md describes the bugs
+/// of supported versions.
 ///
 /// `version` is what `Maintenance.Status` reports, such as `3.5.21`. Versions below 3.4 are refused, because they lack
 /// progress requests and fragments. Sources: etcd's changelogs for 3.4 to 3.6.
@@ -20,11 +21,11 @@ pub fn version_warning(version: &str) -> Option<String> {
             "etcd {version} is newer than {major}.{minor}, the newest tested version: upgrade this program, or test a switch first"
         ));
     }
-    let reasons: Vec<&str> =
-        KNOWN_BUGS.iter().filter(|(_, fixed)| lacks_fix(have, fixed)).map(|&(reason, _)| reason).collect();
-    if reasons.is_empty() {
+    if !lacks_fix(have, OLDEST_SUPPORTED) {
         return None;
     }
+    let reasons: Vec<&str> =
+        KNOWN_BUGS.iter().filter(|(_, fixed)| lacks_fix(have, fixed)).map(|&(reason, _)| reason).collect();
     Some(format!(
         "etcd {version} has known bugs that matter here: {}; upgrade to {RECOMMENDED_VERSIONS} or later",
         reasons.join(", ")
@@ -39,6 +40,20 @@ pub(crate) fn omits_leases(version: &str) -> bool {
 pub(crate) fn has_range_stream(version: &str) -> bool {
     parse(version).is_some_and(|version| version >= (3, 7, 0))
 }
+
+/// Interprets the quota in a member's status. etcd 3.5 reports none, and 3.6.0 to 3.6.5 report the default as 0
+/// (etcd-io/etcd#20790). A negative quota is turned off.
+pub(crate) fn quota_bytes(version: &str, reported: i64) -> Option<i64> {
+    match reported {
+        1.. => Some(reported),
+        0 if parse(version).is_some_and(|version| version >= (3, 6, 0)) => Some(DEFAULT_QUOTA_BYTES),
+        _ => None,
+    }
+}
+
+const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
+
+const OLDEST_SUPPORTED: &[Version] = &[(3, 5, 21), (3, 6, 5)];
 
 const NEWEST_TESTED: (u64, u64) = (3, 7);
 
@@ -72,11 +87,19 @@ fn parse(version: &str) -> Option<Version> {
 
 #[cfg(test)]
 mod tests {
-    use super::version_warning;
+    use super::{quota_bytes, version_warning};
 
     #[test]
-    fn versions_without_known_bugs_get_no_warning() {
-        for version in ["3.5.28", "3.5.35", "3.6.9", "3.6.16", "3.7.0", "v3.6.10+vendor"] {
+    fn quota_of_zero_is_the_default_only_where_quotas_are_reported() {
+        assert_eq!(quota_bytes("3.6.5", 0), Some(2 << 30));
+        assert_eq!(quota_bytes("3.6.5", 1 << 20), Some(1 << 20));
+        assert_eq!(quota_bytes("3.6.5", -1), None);
+        assert_eq!(quota_bytes("3.5.21", 0), None);
+    }
+
+    #[test]
+    fn supported_versions_get_no_warning() {
+        for version in ["3.5.21", "3.5.35", "3.6.5", "3.6.16", "3.7.0", "v3.6.10+vendor"] {
             assert_eq!(version_warning(version), None, "{version}");
         }
     }
@@ -91,8 +114,8 @@ mod tests {
     #[test]
     fn warnings_for_old_versions_name_their_bugs() {
         let reasons = |version| version_warning(version).unwrap();
-        assert!(reasons("3.5.27").contains("stale") && !reasons("3.5.27").contains("lose"));
-        assert!(reasons("3.6.8").contains("stale") && !reasons("3.6.8").contains("lose"));
+        assert!(reasons("3.5.20").contains("stale") && !reasons("3.5.20").contains("lose"));
+        assert!(reasons("3.6.4").contains("stale") && !reasons("3.6.4").contains("lose"));
         assert!(reasons("3.6.0-rc.1").contains("stale"));
         assert!(reasons("3.5.17").contains("lose deletes") && !reasons("3.5.17").contains("lose events"));
         assert!(reasons("3.5.7").contains("progress ahead"));

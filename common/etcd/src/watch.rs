@@ -165,6 +165,7 @@ impl Etcd {
                             return Ok(WatchStream::new(
                                 self.clone(),
                                 Arc::clone(member),
+                                wanted,
                                 health,
                                 connection,
                                 responses,

@@ -48,6 +48,8 @@ pub enum WatchMessage {
 pub(crate) struct WatchStream {
     etcd: Etcd,
     member: Arc<Member>,
+    /// The requested start revision.
+    start: Revision,
     health: WatchHealth,
     responses: Streaming<WatchResponse>,
     requests: mpsc::Sender<WatchRequest>,
@@ -61,12 +63,13 @@ impl WatchStream {
     pub(crate) fn new(
         etcd: Etcd,
         member: Arc<Member>,
+        start: Revision,
         health: WatchHealth,
         connection: Arc<Connection>,
         responses: Streaming<WatchResponse>,
         requests: mpsc::Sender<WatchRequest>,
     ) -> Self {
-        WatchStream { etcd, member, health, responses, requests, _connection: connection }
+        WatchStream { etcd, member, start, health, responses, requests, _connection: connection }
     }
 
     /// Forwards messages until the watch ends or the receiver is dropped. Reads only when the channel has room, so that
@@ -136,13 +139,17 @@ impl WatchStream {
             });
         }
         if !response.events.is_empty() {
+            let received = response.events.into_iter().filter_map(convert::event);
+            // A lagging member of etcd 3.5.21 can send events from before the start (etcd-io/etcd#20286).
             let (events, mut previous): (Vec<Event>, Vec<_>) =
-                response.events.into_iter().filter_map(convert::event).unzip();
+                received.filter(|(event, _)| event.revision() >= self.start).unzip();
+            let Some(last) = events.last().map(Event::revision) else { return Ok(None) };
+            inner.highest_revision.record(last);
             if previous.iter().all(Option::is_none) {
                 previous = Vec::new();
             }
             let newest = response.header.map_or(0, |header| header.revision);
-            self.health.on_events(events.last().map_or(0, Event::revision), newest, !response.fragment);
+            self.health.on_events(last, newest, !response.fragment);
             return Ok(Some(WatchMessage::Events { events, previous, complete: !response.fragment }));
         }
         // Only a response without events is a progress notification. The header of a response with events may be ahead

@@ -34,7 +34,7 @@ impl Etcd {
         let txn = Txn { success: keys.into_iter().map(|key| Op::Get { key }).collect(), ..Txn::default() };
         let method = Method { call: "a read", ..TXN };
         let keys = KeySpan::of(&txn);
-        let response = self.inner.call(method, convert::txn(txn), self.inner.request_timeout).await;
+        let response = self.inner.call_linearizable(method, convert::txn(txn), self.inner.request_timeout.into()).await;
         Ok(self.reply(response.map_err(|error| error.with_denied_span(keys))?))
     }
 

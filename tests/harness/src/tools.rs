@@ -18,8 +18,10 @@ pub enum EtcdVersion {
     V3_5,
     /// The newest supported version.
     V3_7,
-    /// A patch release whose Status call needs the root role; only in `make soak`.
-    V3_6_11,
+    /// The oldest supported 3.5; only in `make soak`.
+    V3_5_21,
+    /// The oldest supported 3.6, whose Status call needs the root role; only in `make soak`.
+    V3_6_5,
 }
 
 impl EtcdVersion {
@@ -29,7 +31,8 @@ impl EtcdVersion {
             EtcdVersion::V3_6 => "3.6",
             EtcdVersion::V3_5 => "3.5",
             EtcdVersion::V3_7 => "3.7",
-            EtcdVersion::V3_6_11 => "3.6.11",
+            EtcdVersion::V3_5_21 => "3.5.21",
+            EtcdVersion::V3_6_5 => "3.6.5",
         }
     }
 

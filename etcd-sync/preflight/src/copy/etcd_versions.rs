@@ -23,7 +23,7 @@ pub fn decide(members: &Members) -> Vec<Finding> {
         warned.push(Finding::warn(Check::EtcdVersions, warning, evidence, fix));
     }
     match warned.is_empty() {
-        true => vec![Finding::pass(Check::EtcdVersions, "no member runs a version with known problems")],
+        true => vec![Finding::pass(Check::EtcdVersions, "no member runs an unsupported version")],
         false => warned,
     }
 }

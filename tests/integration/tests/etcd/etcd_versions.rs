@@ -1,4 +1,4 @@
-//! etcd 3.7, whose key-only reads have no leases.
+//! The oldest supported versions of etcd, and 3.7, whose key-only reads have no leases.
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::etcd::Cluster;
@@ -43,4 +43,34 @@ async fn leased_keys_are_detected_on_etcd_3_7_primary() -> Result<()> {
 #[tokio::test]
 async fn leased_keys_are_detected_on_etcd_3_7_standby() -> Result<()> {
     check_leased_keys_are_detected(EtcdVersion::V3_6, EtcdVersion::V3_7).await
+}
+
+/// Replicates, checks that the preflight prints `expected`, switches over and rejoins.
+async fn switch_over(primary: EtcdVersion, standby: EtcdVersion, expected: &str) -> Result<()> {
+    let link = Link::start(single(primary), single(standby)).await?;
+    let _daemon = link.daemon(&[])?;
+    for key in config_keys(40) {
+        link.primary.put(&key, "first").await?;
+    }
+    link.await_equal(WAIT_TIMEOUT).await?;
+    let preflight = link.run("preflight", &[]).await?;
+    ensure!(preflight.contains_text("no member runs an unsupported version"), "{preflight:?}");
+    ensure!(preflight.contains_text(expected), "{preflight:?}");
+    let switchover = link.run("switchover", &["--yes", "--stop-writers-command=true"]).await?;
+    ensure!(switchover.is_complete() && switchover.contains_text("nothing was lost"), "{switchover:?}");
+    let rejoin = link.run("rejoin", &["--yes"]).await?;
+    ensure!(rejoin.code == Some(0), "{rejoin:?}");
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn oldest_3_6_standby_has_the_default_quota() -> Result<()> {
+    switch_over(EtcdVersion::V3_5_21, EtcdVersion::V3_6_5, "of its 2048 MiB quota").await
+}
+
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn oldest_3_5_standby_takes_over() -> Result<()> {
+    switch_over(EtcdVersion::V3_6_5, EtcdVersion::V3_5_21, "no key is missing").await
 }

@@ -133,7 +133,7 @@ pass prefix the primary holds no Kubernetes data below the configured prefixes \
 pass filtered no user data is filtered by its key, its lease or your rules \
 pass conflicts no conflicts were found. Values that could not be decrypted or decoded, and were not checked: N \
 pass api-versions not checked \
-pass etcd-versions no member runs a version with known problems \
+pass etcd-versions no member runs an unsupported version \
 pass quota the primary uses N MiB, and the standby uses N MiB of its N MiB quota \
 pass quota the standby has never compacted its history; unless it is new, enable auto-compaction on both clusters, \
 for example with --auto-compaction-retention=Nh \

@@ -115,7 +115,7 @@ async fn documented_permissions_are_sufficient_and_minimal() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs in make soak"]
 async fn read_only_user_can_replicate_even_if_etcd_status_rpc_requires_root() -> Result<()> {
-    let primary = ClusterOptions { version: EtcdVersion::V3_6_11, auth: true, ..ClusterOptions::default() };
+    let primary = ClusterOptions { version: EtcdVersion::V3_6_5, auth: true, ..ClusterOptions::default() };
     let (link, folder) = (Link::start(primary, ClusterOptions::default()).await?, tempfile::tempdir()?);
     link.primary.put(&config_keys(1)[0], "first").await?;
     let mut flags =
