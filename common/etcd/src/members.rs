@@ -24,6 +24,7 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 /// A member as the cluster lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberEntry {
+    pub id: u64,
     /// Empty until the member first starts.
     pub name: String,
     pub peer_urls: Vec<String>,
@@ -33,7 +34,8 @@ pub struct MemberEntry {
 impl Etcd {
     pub async fn members(&self) -> Result<Vec<MemberEntry>, Error> {
         let (_, _, response) = self.inner.member_list().await?;
-        let entry = |ListedMember { name, peer_urls, is_learner, .. }| MemberEntry { name, peer_urls, is_learner };
+        let entry =
+            |ListedMember { id, name, peer_urls, is_learner, .. }| MemberEntry { id, name, peer_urls, is_learner };
         Ok(response.members.into_iter().map(entry).collect())
     }
 }

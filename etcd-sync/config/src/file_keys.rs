@@ -202,6 +202,7 @@ pub const FILE_KEYS: &[&str] = &[
     "rules-file",
     "save-to",
     "saved",
+    "script",
     "secrets",
     "secure-port",
     "selector",

@@ -24,6 +24,7 @@ impl CommandConfig {
             CommandConfig::Accept(accept) => &accept.backup,
             CommandConfig::Failover(failover) => &failover.rewind.backup,
             CommandConfig::Rewind(RewindArgs::Restore(restore)) => &restore.backup,
+            CommandConfig::Revisions(revisions) if revisions.prepare => &revisions.script,
             _ => &None,
         };
         let streams_data = *backup == Some(BackupDestination::Stdout);

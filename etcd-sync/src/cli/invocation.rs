@@ -138,7 +138,7 @@ impl Invocation {
             CommandArgs::Plan(args) => CommandConfig::Plan(args),
             CommandArgs::Check(args) => CommandConfig::Check(args),
             CommandArgs::Preflight(args) => CommandConfig::Preflight(PreflightConfig::new(args)?),
-            CommandArgs::Revisions(args) => CommandConfig::Revisions(args),
+            CommandArgs::Revisions(args) => CommandConfig::Revisions(args.with_environment(environment)),
             CommandArgs::Bootstrap(args) => CommandConfig::Bootstrap(args.with_environment(environment)),
             CommandArgs::Sign(args) => CommandConfig::Sign(args),
             CommandArgs::Config(args) => CommandConfig::Config(args.with_environment(environment)),

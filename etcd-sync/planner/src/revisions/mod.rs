@@ -1,6 +1,7 @@
 //! Decides whether clients can resume their watches after a switch, and how to raise the standby's revision above the
 //! primary's ([`etcd_sync_core::link::revision_bump_marker`]).
 
+mod script;
 mod steps;
 
 use etcd_sync_core::etcd::kv::Revision;
@@ -10,6 +11,7 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::state::StateKeys;
 use serde_json::{Value, json};
 
+pub use self::script::{SCRIPT_NAME, Script, ScriptOutput};
 pub use self::steps::{Layout, Member, Step, steps};
 use common_text::wrap;
 
@@ -64,7 +66,7 @@ impl Revisions {
     }
 
     /// Renders the report. `marked` is whether the restore was announced.
-    pub fn text(&self, steps: &[Step], marked: bool) -> String {
+    pub fn text(&self, steps: &[Step], marked: bool, script: Option<&ScriptOutput>) -> String {
         let mut text = format!("Revisions: {}.\n", self.line());
         if self.watches_can_resume() {
             return text;
@@ -80,6 +82,11 @@ impl Revisions {
         );
         if marked {
             text += "The synchronizer expects this restore within the next hour.\n";
+        }
+        if let Some(script) = script {
+            let members = steps.iter().map(|step| step.on.len()).max().unwrap_or(0);
+            text +=
+                &format!("\n{}\nOr run these steps, which do not check the cluster:\n", script.instructions(members));
         }
         for (index, step) in steps.iter().enumerate() {
             text += "\n";

@@ -20,6 +20,7 @@ pub enum Layout {
 /// A member of the standby's etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
+    pub id: u64,
     pub name: String,
     pub peer_urls: Vec<String>,
     /// `false` for a learner.
@@ -47,8 +48,12 @@ impl Step {
 }
 
 /// The data directory and the stop and start commands of a layout.
-struct Host {
-    data: &'static str,
+pub(super) struct Host {
+    pub data: &'static str,
+    /// The systemd service. `None` for static pods.
+    pub service: Option<&'static str>,
+    /// A shell word that expands to the CA certificate, a client certificate and its key.
+    pub certificates: Option<&'static str>,
     stop: &'static [&'static str],
     start: &'static str,
 }
@@ -57,10 +62,12 @@ struct Host {
 const WORK_DIR: &str = "/root/etcd-band";
 
 impl Layout {
-    fn host(self) -> Host {
+    pub(super) fn host(self) -> Host {
         match self {
             Layout::Kubeadm => Host {
                 data: "/var/lib/etcd",
+                service: None,
+                certificates: Some("/etc/kubernetes/pki/etcd/{ca.crt,healthcheck-client.crt,healthcheck-client.key}"),
                 stop: &[
                     "mv /etc/kubernetes/manifests/kube-apiserver.yaml /etc/kubernetes/manifests/etcd.yaml /root/etcd-band/",
                     // Match only this cluster's control plane, because pods may run other etcd processes.
@@ -68,11 +75,17 @@ impl Layout {
                 ],
                 start: "mv /root/etcd-band/kube-apiserver.yaml /root/etcd-band/etcd.yaml /etc/kubernetes/manifests/",
             },
-            Layout::Systemd => {
-                Host { data: "/var/lib/etcd", stop: &["systemctl stop etcd"], start: "systemctl start --no-block etcd" }
-            }
+            Layout::Systemd => Host {
+                data: "/var/lib/etcd",
+                service: Some("etcd"),
+                certificates: None,
+                stop: &["systemctl stop etcd"],
+                start: "systemctl start --no-block etcd",
+            },
             Layout::K3s => Host {
                 data: "/var/lib/rancher/k3s/server/db/etcd",
+                service: Some("k3s"),
+                certificates: Some("/var/lib/rancher/k3s/server/tls/etcd/{server-ca.crt,client.crt,client.key}"),
                 stop: &["systemctl stop k3s"],
                 // Do not block: the first member waits for a quorum.
                 start: "systemctl start --no-block k3s",
@@ -94,7 +107,7 @@ pub fn steps(
         let name = if joining.name.is_empty() { joining.peer_urls.join(",") } else { joining.name.clone() };
         return Err(Refusal::Joining(name));
     }
-    let Host { data, stop, start } = layout.host();
+    let Host { data, stop, start, .. } = layout.host();
     let mut members: Vec<&Member> = members.iter().collect();
     members.sort_by_key(|member| &member.name);
     let all: Vec<String> = members.iter().map(|member| member.name.clone()).collect();
@@ -146,11 +159,8 @@ pub fn steps(
         };
         steps.push(Step { on: vec![last.name.clone()], what: step_title, commands });
     }
-    let urls =
-        |member: &Member| member.peer_urls.iter().map(|url| format!("{}={url}", member.name)).collect::<Vec<_>>();
-    let cluster = members.iter().flat_map(|member| urls(member)).collect::<Vec<_>>().join(",");
-    // Use a new cluster token, so that a member that was not restored cannot join with its old data.
-    let token = format!("band-{}", (revision + bump) / BAND);
+    let cluster = initial_cluster(members.iter().copied());
+    let token = cluster_token(revision, bump);
     for member in &members {
         // The restore and the moves are one command, because an etcd that starts without data creates an empty cluster.
         // The copied database is deleted, so that it cannot be restored again later.
@@ -172,8 +182,19 @@ pub fn steps(
     Ok(steps)
 }
 
+/// The value of `--initial-cluster`.
+pub(super) fn initial_cluster<'a>(members: impl IntoIterator<Item = &'a Member>) -> String {
+    let entries = |member: &'a Member| member.peer_urls.iter().map(move |url| format!("{}={url}", member.name));
+    members.into_iter().flat_map(entries).collect::<Vec<_>>().join(",")
+}
+
+/// A new cluster token, so that a member that was not restored cannot join with its old data.
+pub(super) fn cluster_token(revision: Revision, bump: Revision) -> String {
+    format!("band-{}", (revision + bump) / BAND)
+}
+
 /// The host in a member's peer URL, as scp takes it.
-fn address(member: &Member) -> &str {
+pub(super) fn address(member: &Member) -> &str {
     let url = member.peer_urls.first().map_or("", String::as_str);
     let host = url.split_once("://").map_or(url, |(_, rest)| rest);
     host.rsplit_once(':').map_or(host, |(host, _)| host)
@@ -185,7 +206,7 @@ mod tests {
 
     fn member(name: &str) -> Member {
         let number = name.trim_start_matches("cp-");
-        Member { name: name.into(), peer_urls: vec![format!("https://10.0.0.{number}:2380")], votes: true }
+        Member { id: 1, name: name.into(), peer_urls: vec![format!("https://10.0.0.{number}:2380")], votes: true }
     }
 
     fn all(steps: &[Step]) -> Vec<&str> {

@@ -1,18 +1,29 @@
 //! The flags of `revisions`.
 
+use std::path::PathBuf;
+
 use clap::{Args, ValueEnum};
+use common_runtime::config::Environment;
 use common_runtime::flags::Switch;
 
-use crate::flags::output::TableOutput;
+use crate::flags::output::{BackupDestination, TableOutput, backup_destination};
+use crate::flags::procedure::journal_folder;
 
 /// `etcd-sync revisions`.
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct RevisionsArgs {
     /// Announce a restore of the standby's etcd.
     ///
     /// For the next hour, the synchronizer expects the standby's etcd to be restored with higher revisions.
     #[arg(long, switch = false)]
     pub prepare: bool,
+
+    /// File for the script of --prepare, or - for stdout.
+    ///
+    /// The script raises the revisions on the standby's etcd hosts. An existing file is replaced. Default:
+    /// etcd-sync/raise-revisions.sh in the state directory of the user (`$XDG_STATE_HOME` or ~/.local/state).
+    #[arg(long, value_name = "FILE", value_parser = backup_destination)]
+    pub script: Option<BackupDestination>,
 
     /// How the standby's etcd runs: kubeadm, k3s or systemd.
     ///
@@ -23,6 +34,17 @@ pub struct RevisionsArgs {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "table", help_heading = "Output")]
     pub output: TableOutput,
+
+    /// The default directory of the script.
+    #[arg(skip)]
+    pub state_folder: Option<PathBuf>,
+}
+
+impl RevisionsArgs {
+    pub fn with_environment(mut self, environment: &Environment) -> Self {
+        self.state_folder = journal_folder(environment);
+        self
+    }
 }
 
 /// How an etcd runs.

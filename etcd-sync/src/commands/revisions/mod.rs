@@ -3,7 +3,9 @@
 
 pub mod flags;
 
-use anyhow::{Context, Result};
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
 use common_etcd::{Etcd, MemberEntry};
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
@@ -12,13 +14,17 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::links::links;
 use etcd_sync_facts::roles::directed;
 use etcd_sync_planner::direction::Purpose;
-use etcd_sync_planner::revisions::{Layout, Member, Refusal, Revisions, Step, announce_restore_txn, steps};
+use etcd_sync_planner::revisions::{
+    Layout, Member, Refusal, Revisions, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn, steps,
+};
 use etcd_sync_preflight::is_plain_pair;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 
 use self::flags::{EtcdLayout, RevisionsArgs};
-use crate::output::{Ending, Outcome, Report, refuse};
+use crate::executor::private_file;
+use crate::flags::output::BackupDestination;
+use crate::output::{Ending, Outcome, Report, print, refuse};
 
 /// Reports both clusters' revisions. Exits with code 1 if the standby's is too low.
 pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
@@ -28,35 +34,54 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     let primary = pair.primary.identity().await.context("the primary's revision cannot be read")?;
     let record = Record::read(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let revisions = Revisions { primary: primary.revision, standby: record.revision };
-    let (mut marked, mut to_do) = (false, vec![]);
-    let role = Role::of_key(record.role.as_ref());
-    if !revisions.watches_can_resume() && !matches!(role, Role::None | Role::Standby) {
+    if revisions.watches_can_resume() {
+        let report = RevisionsReport { revisions, steps: Vec::new(), is_announced: false, script: None };
+        return Ok(Ending::new(report, Ok(Outcome::Success)));
+    }
+    if !matches!(Role::of_key(record.role.as_ref()), Role::None | Role::Standby) {
         return refuse(Refusal::NotAStandby);
     }
-    if !revisions.watches_can_resume() {
-        let announced = record
-            .revision_bump_marker()
-            .ok()
-            .flatten()
-            .filter(|mark| mark.is_valid_at(now_ms()) && mark.bump == revisions.bump());
-        marked = announced.is_some();
-        if options.prepare {
-            announce_restore_to_links(&pair.standby, &revisions).await?;
-            marked = true;
-        }
-        let members = pair.standby.members().await.context("the members of the standby's etcd cannot be read")?;
-        let members: Vec<Member> = members.into_iter().map(member).collect();
-        to_do = steps(
-            layout(&config, &pair.standby, options.layout).await?,
-            &members,
-            revisions.standby,
-            revisions.bump(),
-            marked,
-        )
-        .or_else(refuse)?;
+    let marker = record.revision_bump_marker().ok().flatten();
+    let is_announced =
+        options.prepare || marker.is_some_and(|mark| mark.is_valid_at(now_ms()) && mark.bump == revisions.bump());
+    let members = pair.standby.members().await.context("the members of the standby's etcd cannot be read")?;
+    let members: Vec<Member> = members.into_iter().map(member).collect();
+    let layout = layout(&config, &pair.standby, options.layout).await?;
+    let steps = steps(layout, &members, revisions.standby, revisions.bump(), is_announced).or_else(refuse)?;
+
+    let mut report = RevisionsReport { revisions, steps, is_announced, script: None };
+    if options.prepare {
+        let cluster_id = pair.standby.identity().await.context("the standby's cluster ID cannot be read")?.cluster_id;
+        let role_revision =
+            record.role.as_ref().filter(|role| role.key == pair.keys.role).map(|role| role.mod_revision);
+        announce_restore_to_links(&pair.standby, &revisions).await?;
+        let script = Script { layout, members: &members, revisions, cluster_id, role_revision };
+        report.script = Some(write_script(&script.text(), &options)?);
     }
-    let outcome = Outcome::success_if(revisions.watches_can_resume() || options.prepare);
-    Ok(Ending::new(RevisionsReport { revisions, steps: to_do, is_announced: marked }, Ok(outcome)))
+    Ok(Ending::new(report, Ok(Outcome::success_if(options.prepare))))
+}
+
+/// Writes the script. It is no error if the default directory cannot be written, because a pod has none.
+fn write_script(text: &str, options: &RevisionsArgs) -> Result<ScriptOutput> {
+    let write = |path: &Path| {
+        private_file::replace(path, text.as_bytes()).map(|()| ScriptOutput::File(path.display().to_string()))
+    };
+    match (&options.script, &options.state_folder) {
+        (Some(BackupDestination::Stdout), _) => {
+            print(text);
+            Ok(ScriptOutput::Stdout)
+        }
+        (Some(BackupDestination::File(path)), _) => {
+            let is_special = path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file());
+            ensure!(!is_special, "--script must name a regular file, or be - for stdout");
+            write(path).with_context(|| format!("cannot write {}. Choose another --script", path.display()))
+        }
+        (None, Some(folder)) => {
+            let written = std::fs::create_dir_all(folder).and_then(|()| write(&folder.join(SCRIPT_NAME)));
+            Ok(written.unwrap_or(ScriptOutput::Unwritten))
+        }
+        (None, None) => Ok(ScriptOutput::Unwritten),
+    }
 }
 
 struct RevisionsReport {
@@ -64,15 +89,20 @@ struct RevisionsReport {
     /// The steps that raise the standby's revision.
     steps: Vec<Step>,
     is_announced: bool,
+    script: Option<ScriptOutput>,
 }
 
 impl Report for RevisionsReport {
     fn text(&self) -> String {
-        self.revisions.text(&self.steps, self.is_announced)
+        self.revisions.text(&self.steps, self.is_announced, self.script.as_ref())
     }
 
     fn json(&self) -> serde_json::Value {
-        self.revisions.json(&self.steps, self.is_announced)
+        let mut document = self.revisions.json(&self.steps, self.is_announced);
+        if let Some(ScriptOutput::File(path)) = &self.script {
+            document["script"] = path.as_str().into();
+        }
+        document
     }
 }
 
@@ -91,8 +121,8 @@ async fn announce_restore_to_links(standby: &Etcd, revisions: &Revisions) -> Res
     }
 }
 
-fn member(MemberEntry { name, peer_urls, is_learner }: MemberEntry) -> Member {
-    Member { name, peer_urls, votes: !is_learner }
+fn member(MemberEntry { id, name, peer_urls, is_learner }: MemberEntry) -> Member {
+    Member { id, name, peer_urls, votes: !is_learner }
 }
 
 async fn layout(config: &Config, standby: &Etcd, given: Option<EtcdLayout>) -> Result<Layout> {

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::band::BAND;
 use etcd_sync_harness::daemon::{Daemon, Output};
-use etcd_sync_harness::etcd::ClusterOptions;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use serde_json::Value;
@@ -139,5 +139,77 @@ async fn revision_bump_is_refused_on_promoted_cluster() -> Result<()> {
         refused.stdout.is_empty() && link.standby.get(&link.keys.revision_bump_marker).await?.is_none(),
         "{refused:?}"
     );
+    Ok(())
+}
+
+async fn prepare_script(link: &Link) -> Result<String> {
+    let output = link.run("revisions", &["--prepare", "--script=-"]).await?;
+    ensure!(output.code == Some(0) && output.stderr.contains("raise-revisions.sh restore"), "{output:?}");
+    Ok(output.stdout)
+}
+
+async fn run_on_each_host(cluster: &Cluster, script: &str, phase: &str) -> Result<()> {
+    for index in 0..cluster.members() {
+        cluster.run_script_phase(index, script, phase).await.with_context(|| format!("{phase} on host {index}"))?;
+    }
+    Ok(())
+}
+
+async fn ensure_phase_refused(cluster: &Cluster, script: &str, phase: &str, reason: &str) -> Result<()> {
+    let error = cluster.run_script_phase(0, script, phase).await.err().with_context(|| format!("{phase} ran"))?;
+    ensure!(error.to_string().contains(reason), "{phase}: {error}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn script_raises_the_revisions_of_three_members() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::three()).await?;
+    fill(&link, 0..30).await?;
+    let daemon = link.daemon(&[])?;
+    link.await_equal(WAIT_TIMEOUT).await?;
+    let folder = tempfile::tempdir()?;
+    let (reported, _) = revisions(&link, &["--prepare", &format!("--script={}/a.sh", folder.path().display())]).await?;
+    let script = std::fs::read_to_string(reported["script"].as_str().context("no script")?)?;
+
+    run_on_each_host(&link.standby, &script, "stop").await?;
+    ensure_phase_refused(&link.standby, &script, "restore", "Run copy").await?;
+    link.standby.run_script_phase(2, &script, "copy").await?;
+    run_on_each_host(&link.standby, &script, "restore").await?;
+    link.standby.await_hosts().await?;
+    run_on_each_host(&link.standby, &script, "finish").await?;
+    let _daemon = await_resumed(&link, daemon).await?;
+    ensure!(revisions(&link, &[]).await?.1 == Some(0));
+    Ok(())
+}
+
+#[tokio::test]
+async fn script_refuses_another_or_a_promoted_cluster_and_its_rollback_keeps_the_data() -> Result<()> {
+    let (link, daemon) = start_synchronized_link().await?;
+    ensure!(daemon.terminate(WAIT_TIMEOUT).await?.success());
+    let script = prepare_script(&link).await?;
+    for phase in ["stop", "copy", "restore", "finish", "rollback"] {
+        ensure_phase_refused(&link.primary, &script, phase, "the prepared cluster").await?;
+    }
+    link.standby.put(&link.keys.role, "primary").await?;
+    ensure_phase_refused(&link.standby, &script, "stop", "was promoted").await?;
+    link.standby.put(&link.keys.role, "standby").await?;
+    ensure_phase_refused(&link.standby, &script, "stop", "the role has changed").await?;
+
+    let script = prepare_script(&link).await?;
+    for phase in ["stop", "restore", "restore"] {
+        run_on_each_host(&link.standby, &script, phase).await?;
+    }
+    link.standby.await_hosts().await?;
+    ensure!(link.standby.put(&link.keys.role, "primary").await? > BAND);
+    for phase in ["finish", "rollback", "rollback --not-promoted"] {
+        ensure_phase_refused(&link.standby, &script, phase, "was promoted").await?;
+    }
+
+    link.standby.put(&link.keys.role, "standby").await?;
+    run_on_each_host(&link.standby, &script, "rollback").await?;
+    link.standby.await_hosts().await?;
+    ensure!(link.standby.revision().await? < BAND && link.difference().await?.is_empty());
+    let directories = std::fs::read_dir(link.standby.data_dir(0))?.collect::<Result<Vec<_>, _>>()?;
+    assert_eq!(directories.iter().filter(|entry| entry.path().join("snap/db").exists()).count(), 2);
     Ok(())
 }
