@@ -76,6 +76,8 @@ catalog:
 active_cluster_vip: ""
 active_cluster_etcd_endpoints: ""
 standby_cluster_etcd_endpoints: ""
+sites: {}
+site: ""
 link: default
 
 # The pods mount the Secrets that the synchronizer's chart creates.

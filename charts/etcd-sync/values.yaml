@@ -23,8 +23,18 @@ monitor_check_interval: 1
 # Log a line for every key that is written, deleted or buffered. Values are never logged.
 detail: false
 
-# The token itself. The chart stores it in the Secret etcd-sync-active-cluster-token.
+# The token itself. The chart stores it in the Secret etcd-sync-active-cluster-token. A JWT may be in base64.
+# Ignored if active_cluster_token_secret_ref is set.
 active_cluster_token: ""
+
+# Both clusters by name, so that one file serves both installations. It replaces the first three values, and the console's
+# dns-address and dns-from. Each site has:
+#   vip: its address, as in active_cluster_vip
+#   etcdEndpoints: optional URLs of its etcd members, which both clusters must reach
+#   dnsAddress: optional list of the domain's addresses while it serves. Default: the vip
+sites: {}
+# The name of this cluster in sites.
+site: ""
 
 global:
   registry:

@@ -61,16 +61,50 @@ imagePullSecrets:
 {{ join "," $clean }}
 {{- end }}
 
+{{/*
+The two clusters as JSON: `own` is this one, and `peer` the other. Each has vip, etcdEndpoints and dnsAddress, if they are set.
+They come from `sites` and `site`, or else from the values of the platform's form.
+*/}}
+{{- define "etcd-sync.sites" -}}
+{{- $values := .Values -}}
+{{- $own := dict "etcdEndpoints" $values.standby_cluster_etcd_endpoints -}}
+{{- $peer := dict "vip" $values.active_cluster_vip "etcdEndpoints" $values.active_cluster_etcd_endpoints -}}
+{{- if or $values.sites $values.site }}
+{{- $names := keys ($values.sites | default dict) | sortAlpha }}
+{{- if ne (len $names) 2 }}{{ fail (printf "sites: describe exactly two sites, not %d" (len $names)) }}{{ end }}
+{{- if not (has $values.site $names) }}{{ fail (printf "site: set it to this cluster's name in sites, %s" (join " or " $names)) }}{{ end }}
+{{- range list "active_cluster_vip" "active_cluster_etcd_endpoints" "standby_cluster_etcd_endpoints" }}
+{{- if get $values . }}{{ fail (printf "%s: remove this value, because sites describes both clusters" .) }}{{ end }}
+{{- end }}
+{{- $own = get $values.sites $values.site }}
+{{- $peer = get $values.sites (first (without $names $values.site)) }}
+{{- if eq $own.vip $peer.vip }}{{ fail "sites: both sites have the same vip. Give each the address of its own cluster" }}{{ end }}
+{{- end -}}
+{{ toJson (dict "own" $own "peer" $peer) }}
+{{- end }}
+
+{{/* The address of the other cluster, or nothing. */}}
+{{- define "etcd-sync.primaryVip" -}}
+{{- (include "etcd-sync.sites" . | fromJson).peer.vip | default "" -}}
+{{- end }}
+
 {{- define "etcd-sync.primaryEndpoints" -}}
-{{- $given := include "etcd-sync.list" .Values.active_cluster_etcd_endpoints -}}
+{{- $peer := (include "etcd-sync.sites" . | fromJson).peer -}}
+{{- $given := include "etcd-sync.list" ($peer.etcdEndpoints | default "") -}}
 {{- if $given }}{{ $given }}
-{{- else if .Values.active_cluster_vip }}https://{{ include "etcd-sync.host" .Values.active_cluster_vip }}:2379
+{{- else if $peer.vip }}https://{{ include "etcd-sync.host" $peer.vip }}:2379
 {{- else }}{{ fail "active_cluster_vip is not set: set it to the address of the primary cluster, or set active_cluster_etcd_endpoints to the URLs of its etcd" }}
 {{- end }}
 {{- end }}
 
 {{- define "etcd-sync.standbyEndpoints" -}}
-{{- include "etcd-sync.list" .Values.standby_cluster_etcd_endpoints -}}
+{{- include "etcd-sync.list" ((include "etcd-sync.sites" . | fromJson).own.etcdEndpoints | default "") -}}
+{{- end }}
+
+{{/* The domain's addresses while a site serves, as a JSON list. */}}
+{{- define "etcd-sync.dnsAddress" -}}
+{{- if and (not .dnsAddress) (not (regexMatch "^[0-9.]+$|:" .vip)) }}{{ fail (printf "sites: set dnsAddress beside the vip %s, because that is not an IP address" .vip) }}{{ end -}}
+{{ toJson (.dnsAddress | default (list (trimAll "[]" .vip))) }}
 {{- end }}
 
 {{/* Whether the bootstrap Job writes the Secret of the standby's certificates: "true" or nothing. */}}
@@ -96,13 +130,13 @@ true{{ end }}
 
 {{/* The Secret with the token of the primary's API server; nothing where the address of that server is not known. */}}
 {{- define "etcd-sync.tokenSecret" -}}
-{{- if .Values.active_cluster_vip }}{{ .Values.active_cluster_token_secret_ref | default "etcd-sync-active-cluster-token" }}{{ end }}
+{{- if include "etcd-sync.primaryVip" . }}{{ .Values.active_cluster_token_secret_ref | default "etcd-sync-active-cluster-token" }}{{ end }}
 {{- end }}
 
 {{/* Whether the bootstrap Job creates missing Secrets for the primary's etcd: "true" or nothing. */}}
 {{- define "etcd-sync.makesPrimary" -}}
 {{- $values := .Values -}}
-{{- if and $values.bootstrap.enabled $values.active_cluster_vip $values.primary.caSecret $values.primary.clientSecret (not $values.certManager.enabled) }}true{{ end }}
+{{- if and $values.bootstrap.enabled (include "etcd-sync.primaryVip" .) $values.primary.caSecret $values.primary.clientSecret (not $values.certManager.enabled) }}true{{ end }}
 {{- end }}
 
 {{/* Whether a CronJob renews the bootstrap Job's Secrets: "true" or nothing. */}}
@@ -140,8 +174,8 @@ true{{ end }}
 {{- else if include "etcd-sync.fromHost" . }}{{ fail "standby.secret is not set: set it to the name of the Secret for the node's certificates" }}
 {{- end -}}
 {{- with include "etcd-sync.standbyEndpoints" . }}{{ $_ := set $config "standby-endpoints" (splitList "," .) }}{{ end -}}
-{{- with .Values.active_cluster_vip }}{{ $_ := set $config "active-cluster-vip" (include "etcd-sync.host" .) }}{{ end -}}
-{{- if and (or .Values.active_cluster_token_secret_ref .Values.active_cluster_token) (not .Values.active_cluster_vip) }}{{ fail "active_cluster_vip is not set: active_cluster_token_secret_ref is for the API server at that address" }}{{ end -}}
+{{- with include "etcd-sync.primaryVip" . }}{{ $_ := set $config "active-cluster-vip" (include "etcd-sync.host" .) }}{{ end -}}
+{{- if and (or .Values.active_cluster_token_secret_ref .Values.active_cluster_token) (not (include "etcd-sync.primaryVip" .)) }}{{ fail "active_cluster_vip is not set: active_cluster_token_secret_ref is for the API server at that address" }}{{ end -}}
 {{- with include "etcd-sync.tokenSecret" . }}{{ $_ := set $config "active-cluster-token-file" (printf "%s/active-cluster/token" $files) }}{{ end -}}
 {{- with .Values.primary.caSecret }}{{ $_ := set $config "primary-cacert" (printf "%s/primary/ca.crt" $files) }}{{ end -}}
 {{- with .Values.primary.clientSecret }}
@@ -195,6 +229,13 @@ true{{ end }}
 {{- if has $flag (list "dns-command" "stop-writers-command" "before-elasticsearch-command") }}{{ fail (printf "console.flags.%s: this flag cannot be used, because the image has no shell" $flag) }}{{ end }}
 {{- if or (hasKey $config $flag) (has $flag (list "config" "listen" "holder" "standby-endpoints" "exclude-namespace")) }}{{ fail (printf "console.flags.%s: the chart sets this flag from another value" $flag) }}{{ end }}
 {{- $_ := set $config $flag $value }}
+{{- end }}
+{{- if and .Values.sites $config.domain }}
+{{- $sites := include "etcd-sync.sites" . | fromJson }}
+{{- range $flag, $site := dict "dns-address" $sites.own "dns-from" $sites.peer }}
+{{- if hasKey $config $flag }}{{ fail (printf "%s differs between the clusters: remove it, and set dnsAddress in sites" $flag) }}{{ end }}
+{{- $_ := set $config $flag (include "etcd-sync.dnsAddress" $site | fromJsonArray) }}
+{{- end }}
 {{- end }}
 {{- if not (hasKey $config "restart-namespace") }}{{ $_ := set $config "restart-namespace" .Release.Namespace }}{{ end -}}
 {{ toYaml $config }}

@@ -46,7 +46,7 @@ spec:
         {{- $ports := list }}
         {{- range $etcd }}{{ $ports = append $ports (regexFind "[0-9]+$" . | int) }}{{ end }}
         {{- range $values.networkPolicy.apiServerPorts }}{{ $ports = append $ports (int .) }}{{ end }}
-        {{- if $values.active_cluster_vip }}{{ $ports = append $ports 6443 }}{{ end }}
+        {{- if include "etcd-sync.primaryVip" $.root }}{{ $ports = append $ports 6443 }}{{ end }}
         {{- with get ($values.config | default dict) "otlp-endpoint" }}{{ $ports = append $ports (trimSuffix "/" . | regexFind ":[0-9]+$" | trimPrefix ":" | default 80 | int) }}{{ end }}
         {{- with include "etcd-sync.proxyUrl" .root }}{{ $ports = append $ports (regexFind "[0-9]+$" . | int) }}{{ end }}
         {{- range uniq $ports }}

@@ -31,8 +31,12 @@ data:
 ---
 {{ include "etcd-sync.networkPolicy" (dict "root" . "app" "etcd-sync-bootstrap" "hook" (list $when "-10")) }}
 {{- end }}
-{{- with .Values.active_cluster_token }}
-{{- if $.Values.active_cluster_token_secret_ref }}{{ fail "active_cluster_token and active_cluster_token_secret_ref are both set: set only one of them" }}{{ end }}
+{{- /* Both values are set while the platform's users move the token into a Secret. That Secret is never replaced. */}}
+{{- with and (not .Values.active_cluster_token_secret_ref) .Values.active_cluster_token }}
+{{- /* The platform's guide passes a JWT in base64. Other tokens may look like base64 too, and stay as they are. */}}
+{{- $decoded := b64dec . | trim }}
+{{- $token := regexMatch "^eyJ[-_A-Za-z0-9]+([.][-_A-Za-z0-9]+){2}$" $decoded | ternary $decoded . }}
+{{- $vip := include "etcd-sync.primaryVip" $ }}
 {{- $there := lookup "v1" "Secret" $.Release.Namespace (include "etcd-sync.tokenSecret" $) | default dict }}
 ---
 apiVersion: v1
@@ -47,8 +51,8 @@ metadata:
     helm.sh/hook: {{ $when }}
     helm.sh/hook-weight: "-10"
     helm.sh/hook-delete-policy: before-hook-creation
-    etcd-sync/active-cluster-vip: {{ quote $.Values.active_cluster_vip }}
-{{- if eq (dig "metadata" "annotations" "etcd-sync/active-cluster-vip" "" $there) (toString $.Values.active_cluster_vip) }}
+    etcd-sync/active-cluster-vip: {{ quote $vip }}
+{{- if eq (dig "metadata" "annotations" "etcd-sync/active-cluster-vip" "" $there) $vip }}
 {{- with dig "data" "ca.crt" "" $there }}
 data:
   # Keep the API server's CA certificate, which the bootstrap Job added.
@@ -56,7 +60,7 @@ data:
 {{- end }}
 {{- end }}
 stringData:
-  token: {{ quote . }}
+  token: {{ quote $token }}
 {{- end }}
 {{- if or $fromHost (include "etcd-sync.makesPrimary" .) }}
 ---

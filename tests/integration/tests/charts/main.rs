@@ -15,6 +15,7 @@ mod install;
 mod jobs;
 mod live;
 mod others;
+mod pair_values;
 mod plugin;
 mod pods;
 mod readme;

@@ -1,4 +1,4 @@
-//! Runs the README's commands for Kubernetes, as they are printed, on the control planes of other tests.
+//! Runs the README's and the installation page's commands, as they are printed, on the control planes of other tests.
 
 use std::fs;
 
@@ -9,8 +9,9 @@ use etcd_sync_harness::sites::{ENCRYPTION_FILE, Sites};
 use etcd_sync_harness::tools::{self, HelmVersion};
 use serde_json::Value;
 
-/// The primary's virtual IP in the README.
+/// The virtual IPs in the manual.
 pub const PRIMARY_VIP: [u8; 4] = [10, 0, 0, 10];
+pub const STANDBY_VIP: [u8; 4] = [10, 1, 0, 10];
 
 /// Starts a shell with kubectl, Helm and these kubeconfig contexts. The first is the current one.
 pub async fn shell_with_contexts(contexts: &[(&str, &ControlPlane)]) -> Result<Shell> {
@@ -43,6 +44,17 @@ pub async fn install_chart(sites: &Sites) -> Result<()> {
     ensure!(fs::read_to_string(readme())?.contains(&encryption), "the README lacks {encryption}");
     shell.run(&format!("{install} {encryption}")).await?;
     shell.run_until(&check, "LOCAL ETCD missed keys: 0").await
+}
+
+/// Installs on both clusters, and then uninstalls from the primary.
+pub async fn install_on_both_clusters(sites: &Sites) -> Result<()> {
+    let shell = shell_with_contexts(&[("site-a", &sites.pair.primary), ("site-b", &sites.pair.standby)]).await?;
+    fs::write(shell.home().join("tsig.key"), "key")?;
+    shell.run_block(&crate::file("docs/install.md"), "both-clusters").await?;
+    let check = "kubectl --context site-b -n cpaas-system exec deploy/etcd-sync-console -- etcd-sync check";
+    shell.run_until(check, "LOCAL ETCD missed keys: 0").await?;
+    shell.run_until("kubectl -n cpaas-system logs -l app=etcd-sync", "this cluster serves users").await?;
+    shell.run("helm -n cpaas-system uninstall etcd-sync --wait").await.map(drop)
 }
 
 /// Lists a fleet that has one registered cluster and no links.

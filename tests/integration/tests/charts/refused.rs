@@ -68,7 +68,6 @@ const WRONG: &[(&str, &str)] = &[
         "--set=active_cluster_vip=,active_cluster_etcd_endpoints=a:1,active_cluster_token_secret_ref=b",
         "active_cluster_vip",
     ),
-    ("--set=active_cluster_token=a,active_cluster_token_secret_ref=b", "active_cluster_token"),
     ("--set=active_cluster_token=two words", "active_cluster_token"),
     ("--set=bootstrap.primaryImage=two words", "primaryImage"),
     ("--set=global.registry.address=https://registry.example.com", "address"),

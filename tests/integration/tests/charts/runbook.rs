@@ -14,8 +14,11 @@ pub async fn prepare_node(sites: &Sites) -> Result<()> {
     let shell = Shell::start(&[])?;
     shell.run(&format!("cp '{}' /etc/kubernetes/admin.conf", sites.pair.standby.kubeconfig_file().display())).await?;
     shell.run_block(&runbook(), "prepare-node").await?;
-    // Run the command from the cron entry that the runbook installed, with an empty environment apart from `HOME`.
-    shell.run(r#"env -i HOME="$HOME" /bin/sh -ec "$(cut -d' ' -f7- /etc/cron.d/etcd-sync)""#).await?;
+    // Runs the command from the cron entry, with an empty environment apart from `HOME`.
+    let cron = r#"env -i HOME="$HOME" /bin/sh -ec "$(cut -d' ' -f7- /etc/cron.d/etcd-sync)""#;
+    shell.run(cron).await?;
+    shell.run("rm -r /etc/etcd-sync/* /etc/cron.d/etcd-sync && sh <scripts/prepare-node").await?;
+    shell.run(cron).await?;
     shell.run_block(&runbook(), "host-environment").await?;
     shell.run_until("/usr/local/bin/etcd-sync check", "LOCAL ETCD missed keys: 0").await
 }

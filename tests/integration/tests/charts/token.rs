@@ -39,7 +39,8 @@ const CERT_MANAGER_COMMANDS: [&str; 2] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn token_bootstraps_credentials_with_the_ca_key_on_nodes() -> Result<()> {
-    let mut sites = Sites::at([VirtualIp::at(readme::PRIMARY_VIP.into())?, VirtualIp::new()]).await?;
+    let vips = [VirtualIp::at(readme::PRIMARY_VIP.into())?, VirtualIp::at(readme::STANDBY_VIP.into())?];
+    let mut sites = Sites::at(vips).await?;
     let outcome = install_and_upgrade_with_ca_key_on_nodes(&mut sites).await;
     sites.pair.explain(None, outcome)
 }
@@ -86,6 +87,7 @@ async fn install_with_ca_key_on_nodes(sites: &Sites) -> Result<LiveCluster> {
         format!("kubectl -n {NAMESPACE} delete secret --ignore-not-found {SECRET} remote-etcd-ca remote-etcd-client");
     standby.run_script(&delete_secrets).await?;
     readme::install_chart(sites).await.with_context(|| standby.logs(""))?;
+    readme::install_on_both_clusters(sites).await.with_context(|| standby.logs(""))?;
     standby.uninstall(&helm).await?;
     standby.run_script(&delete_secrets).await?;
 
