@@ -15,3 +15,4 @@ pub mod saved;
 pub mod situation;
 pub mod start;
 pub mod verdict;
+pub mod volumes;

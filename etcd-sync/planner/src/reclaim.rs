@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::procedure::ManualTask;
 use crate::procedure::liveness::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
+use crate::volumes::Cordons;
 
 /// A demoted cluster that becomes the primary again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +19,8 @@ pub struct Plan {
     pub run: String,
     /// The time of an earlier reclaim that is still in effect, in Unix milliseconds.
     pub reclaimed_at_ms: Option<u64>,
+    /// The nodes of the demoted cluster.
+    pub cordons: Cordons,
 }
 
 /// The reason why nothing is reclaimed.
@@ -76,7 +79,7 @@ impl Plan {
 
     fn tasks(&self) -> Vec<ManualTask> {
         let Plan { reclaimed, lost, .. } = self;
-        vec![
+        let mut tasks = vec![
             ManualTask::urgent(format!("Start the API servers of {reclaimed} if they were stopped.")),
             ManualTask::urgent(format!("Point your domain and clients at the cluster of {reclaimed}.")),
             ManualTask::later(format!(
@@ -86,6 +89,9 @@ impl Plan {
             ManualTask::later(format!(
                 "Set up a new standby. If {lost} returns, keep its API servers stopped and run `etcd-sync rejoin`."
             )),
-        ]
+        ];
+        tasks.extend(self.cordons.uncordon_task(reclaimed).map(ManualTask::into_urgent));
+        tasks.sort_by_key(|task| !task.urgent);
+        tasks
     }
 }

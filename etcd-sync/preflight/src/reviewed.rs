@@ -24,6 +24,14 @@ pub fn apply_reviews(findings: &mut Vec<Finding>, reviewed: &[String]) {
     }
 }
 
+/// Whether an entry of `--reviewed` selects a warning of this check.
+pub fn is_reviewed(reviewed: &[String], check: Check, warning: &Warning) -> bool {
+    reviewed.iter().any(|entry| {
+        let (name, selector) = entry.split_once(':').unwrap_or((entry, ""));
+        name.trim() == check.name() && selects(selector.trim(), warning)
+    })
+}
+
 fn selects(selector: &str, warning: &Warning) -> bool {
     let (id, after_id) = selector.split_once(':').unwrap_or((selector, ""));
     let subject = if id.trim() == warning.id.name() { after_id.trim() } else { selector };

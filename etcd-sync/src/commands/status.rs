@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use common_runtime::clock::now_ms;
+use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
@@ -13,6 +14,7 @@ use etcd_sync_facts::situation::Observer;
 use etcd_sync_planner::situation::Report as Advice;
 use etcd_sync_planner::status::{Candidate, Head, Status};
 use etcd_sync_planner::verdict::CheckRecord;
+use etcd_sync_planner::volumes::VolumePods;
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::{Record, damaged_keys, waiting_keys};
 use etcd_sync_store::link::reverted::reverted_edits;
@@ -20,6 +22,7 @@ use etcd_sync_store::link::saved::count_saved;
 use etcd_sync_store::link::undo_log;
 use serde_json::{Value, json};
 
+use crate::executor::volumes::standby_pods;
 use crate::output::{Ending, Outcome, Report, palette};
 
 /// The timeout for reading the primary, so that an outage does not delay the report.
@@ -38,7 +41,10 @@ pub async fn run(config: Config) -> Result<Ending> {
     let rewind = undo_log::reach(&pair.standby, &pair.keys, &record).await.context("the undo log cannot be read")?;
     let mut observer = Observer::for_command(&config)?.with_standby_record(record.clone());
     let is_standby = Role::of_key(record.role.as_ref()) == Role::Standby;
-    let (primary, advice) = tokio::join!(read_primary(&pair, is_standby), observer.report());
+    let read_pods = async {
+        if is_standby && !waiting.is_empty() { standby_pods(&config, &pair).await } else { VolumePods::default() }
+    };
+    let (primary, advice, volume_pods) = tokio::join!(read_primary(&pair, is_standby), observer.report(), read_pods);
     let (primary, demoted_source) = match primary {
         Ok((head, demoted_source)) => (Ok(head), demoted_source),
         Err(error) => (Err(error), None),
@@ -72,7 +78,7 @@ pub async fn run(config: Config) -> Result<Ending> {
         now_ms: now_ms(),
     };
     let outcome = Outcome::success_if(status.is_replicating());
-    Ok(Ending::new(StatusReport { status, advice }, Ok(outcome)))
+    Ok(Ending::new(StatusReport { status, advice, volume_pods }, Ok(outcome)))
 }
 
 /// Reads the primary's position and, for a standby, whether that primary was demoted.
@@ -95,16 +101,24 @@ async fn read_primary(pair: &Pair, is_standby: bool) -> Result<(Head, Option<Str
 struct StatusReport {
     status: Status,
     advice: Advice,
+    /// The pods that run on the standby with a waiting volume.
+    volume_pods: VolumePods,
 }
 
 impl Report for StatusReport {
     fn text(&self) -> String {
-        format!("{}\n{}", self.status.table(palette()), self.advice.text())
+        let mut text = format!("{}\n{}", self.status.table(palette()), self.advice.text());
+        if !self.volume_pods.is_empty() {
+            text += &wrap(&self.volume_pods.standby_summary(), "WARNING: ", "         ");
+            text += &format!("         -> {}\n", self.volume_pods.standby_remedy());
+        }
+        text
     }
 
     fn json(&self) -> Value {
         let mut document = etcd_sync_compat::output::status(self.status.json());
         document["situation"] = json!(self.advice);
+        document["standbyVolumePods"] = json!(self.volume_pods);
         document
     }
 }

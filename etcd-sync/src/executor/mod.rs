@@ -14,3 +14,4 @@ pub mod saved_file;
 pub mod shell;
 pub mod sign;
 pub mod undo_log;
+pub mod volumes;

@@ -1,12 +1,11 @@
 //! The manual tasks that remain after a switch.
 
-use common_text::style::{Palette, Tone};
-use common_text::{WIDTH, wrap};
-use serde::{Deserialize, Serialize, Serializer};
-use serde_json::json;
+use common_text::style::Palette;
+use serde::Deserialize;
 
 use super::{Action, Command, Outcome, RestartNote, Run, State, Step};
 use crate::restart::{COMBINED_SELECTOR, ELASTICSEARCH};
+use crate::task::ManualTask;
 
 /// The script that the platform requires before each restart of Elasticsearch.
 const SCRIPT: &str = "ensure-asm-template.sh";
@@ -15,34 +14,13 @@ const SCRIPT: &str = "ensure-asm-template.sh";
 pub const STOP_API_SERVER: &str =
     "mkdir -p /etc/kubernetes/stopped && mv /etc/kubernetes/manifests/kube-apiserver.yaml /etc/kubernetes/stopped/";
 
-/// Formats a shell command as indented lines. A long command is split only at places where the shell still accepts it
-/// when pasted.
-pub fn command_text(command: &str, indent: &str) -> String {
-    // kubectl accepts a line break inside a label selector, so the command may also be split after `in`.
-    let broken = match indent.len() + command.len() > WIDTH {
-        true => command.replace(" && ", " &&\n").replace(" in (", " in\n("),
-        false => command.to_owned(),
-    };
-    broken.lines().map(|line| format!("{indent}{line}\n")).collect()
-}
-
-/// A task that the operator must do after the command.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ManualTask {
-    pub description: String,
-    /// Users are affected until the task is done.
-    pub urgent: bool,
-    /// A shell command that does the task.
-    command: Option<String>,
-}
-
 impl Run {
     /// The manual tasks, urgent ones first. Empty until the run is complete.
     pub fn manual_tasks(&self) -> Vec<ManualTask> {
         if self.state != State::Completed || !self.command.is_switch() {
             return Vec::new();
         }
-        let mut tasks = Vec::new();
+        let mut tasks = Vec::from_iter(self.unstopped_pods.unstopped_task());
 
         let is_not_planned = |step| self.plan.iter().any(|planned| planned.step == step && planned.is_skipped());
         let warned = |step| match self.outcome(step) {
@@ -97,6 +75,9 @@ impl Run {
         if self.command == Command::Failover {
             tasks.push(ManualTask::later("If users stayed on the old primary, run `etcd-sync status`, not `rejoin`."));
         }
+        if !matches!(self.outcome(Step::StopWriters), Some(Outcome::Done(_))) {
+            tasks.extend(self.volume_pods.fencing_task());
+        }
         tasks.push(match self.without_kubernetes {
             true => ManualTask::later("Keep clients from writing to the old primary."),
             false => ManualTask::later(
@@ -138,46 +119,5 @@ impl Run {
 
     pub fn manual_tasks_text(&self, palette: Palette) -> String {
         ManualTask::text(&self.manual_tasks(), palette)
-    }
-}
-
-impl ManualTask {
-    /// A task that users are waiting for.
-    pub fn urgent(description: impl Into<String>) -> ManualTask {
-        ManualTask { description: description.into(), urgent: true, command: None }
-    }
-
-    pub fn later(description: impl Into<String>) -> ManualTask {
-        ManualTask { urgent: false, ..ManualTask::urgent(description) }
-    }
-
-    fn with_command(self, command: impl Into<String>) -> ManualTask {
-        ManualTask { command: Some(command.into()), ..self }
-    }
-
-    /// Renders a numbered list, or nothing if there are no tasks.
-    pub fn text(tasks: &[ManualTask], palette: Palette) -> String {
-        let mut text = if tasks.is_empty() {
-            String::new()
-        } else {
-            format!("\n{}\n", palette.paint(Tone::Warning, "LEFT TO YOU"))
-        };
-        for (index, ManualTask { description, urgent, command }) in tasks.iter().enumerate() {
-            let now = if *urgent { "NOW: " } else { "" };
-            let command = command.as_deref().unwrap_or_default();
-            text += &wrap(&format!("{now}{description}"), &format!("  {}  ", index + 1), "     ");
-            text += &command_text(command, "       ");
-        }
-        if tasks.iter().any(|task| task.urgent) {
-            text += "Exit code 3: users are affected until the steps marked NOW are done.\n";
-        }
-        text
-    }
-}
-
-impl Serialize for ManualTask {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let command = self.command.as_ref().map(|command| format!(" {command}")).unwrap_or_default();
-        json!({ "what": self.description.clone() + &command, "urgent": self.urgent }).serialize(serializer)
     }
 }

@@ -20,10 +20,11 @@ mod step;
 mod tests;
 mod verdict;
 
+pub use crate::task::{ManualTask, command_text};
 pub use decide::Confirmation;
 pub use liveness::Liveness;
 pub use loss::Loss;
-pub use manual_tasks::{ManualTask, STOP_API_SERVER, command_text};
+pub use manual_tasks::STOP_API_SERVER;
 pub use missing::MissingKeys;
 pub use orphans::Orphans;
 pub use outage::Outage;

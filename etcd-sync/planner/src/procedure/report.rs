@@ -38,7 +38,11 @@ impl Run {
             SkipReason::NoApiServer if self.without_kubernetes => format!("{} (no Kubernetes)", steps.join(", ")),
             _ => format!("{} ({reason})", steps.join(", ")),
         });
-        text + &skipped_line(&groups.collect::<Vec<_>>().join("; "))
+        text += &skipped_line(&groups.collect::<Vec<_>>().join("; "));
+        if !self.volume_pods.pods.is_empty() && !self.is_finished(Step::Promote) {
+            text += &wrap(&self.volume_pods.primary_summary(), "  volumes  ", "           ");
+        }
+        text
     }
 
     /// Renders a step that has just ended. It is empty for a skipped step, which [`Self::skipped_text`] lists, and for

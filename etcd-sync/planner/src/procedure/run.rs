@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::account::{Account, Cause};
 use super::{Action, Command, Loss, PlannedStep, Replanned, RewindTarget, SkipReason, Step};
+use crate::volumes::VolumePods;
 
 /// The maximum size of the lost keys' names in a journal entry, which must fit into one etcd request.
 const STORED_NAMES_BYTES: usize = 32 * 1024;
@@ -47,6 +48,12 @@ pub struct Run {
     /// Other data that is not synchronized or not compared: excluded on purpose, or reviewed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded: Vec<String>,
+    /// The primary's pods that used waiting volumes at the preflight. They are unknown if the primary was down.
+    #[serde(default, skip_serializing_if = "VolumePods::is_empty")]
+    pub volume_pods: VolumePods,
+    /// Such pods that remained after `stop-writers`, unless the operator has confirmed or reviewed them.
+    #[serde(default, skip_serializing_if = "VolumePods::is_empty")]
+    pub unstopped_pods: VolumePods,
     /// One entry for each call of the command.
     pub attempts: Vec<Attempt>,
     /// The steps in the order in which they started. A repeated step has several entries.
@@ -200,6 +207,8 @@ impl Run {
             without_kubernetes: false,
             filtered: Vec::new(),
             excluded: Vec::new(),
+            volume_pods: VolumePods::default(),
+            unstopped_pods: VolumePods::default(),
             attempts: Vec::new(),
             steps: Vec::new(),
             state: State::Open,

@@ -10,9 +10,9 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use serde::Serialize;
 
-use super::fields::{ANNOTATIONS, Fields, Path};
 use super::object::{self, CLAIMS, SERVICES, VOLUMES};
 use super::relations::RECLAIM_POLICY;
+use crate::fields::{ANNOTATIONS, Fields, Path};
 
 /// The reason why an earlier value must not be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

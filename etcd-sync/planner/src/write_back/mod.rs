@@ -6,7 +6,6 @@
 //! 4. [`order::stages`] sorts the writes, and the crate `etcd-sync-write-back` sends them.
 
 pub mod families;
-mod fields;
 pub mod hazard;
 mod kinds;
 pub(crate) mod object;

@@ -7,8 +7,8 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 
-use super::fields::{ANNOTATIONS, Fields, Path};
 use super::object::{self, VOLUMES};
+use crate::fields::{ANNOTATIONS, Fields, Path};
 
 /// The start of the names of Helm's Secrets or ConfigMaps. They record a release, and grant no access.
 const RELEASE_RECORD: &str = "sh.helm.release.v1.";

@@ -2,6 +2,7 @@
 
 mod alarms;
 mod api_versions;
+mod cluster_api;
 mod context;
 mod encryption;
 mod etcd_versions;
@@ -41,6 +42,7 @@ async fn run_checks(context: &CopyContext<'_>) -> Vec<Finding> {
         check(prefix::gather(context), prefix::decide),
         check(links::gather(context), links::decide),
         check(rules::gather(context), rules::decide),
+        check(cluster_api::gather(context), cluster_api::decide),
         check(api_versions::gather(context), api_versions::decide),
         check(networks::gather(context), networks::decide),
         check(tokens::gather(context), tokens::decide),

@@ -8,3 +8,4 @@ pub mod etcds;
 pub mod members;
 pub mod prefixes;
 pub mod samples;
+pub mod volumes;

@@ -1,6 +1,7 @@
 //! The clients and shared reads of the checks before a switch.
 
 use anyhow::Result;
+use etcd_sync_planner::volumes::VolumePods;
 use etcd_sync_store::link::pair::Pair;
 use tokio::sync::OnceCell;
 
@@ -11,6 +12,7 @@ use crate::sources::comparison;
 use crate::sources::comparison::ComparisonOutcome;
 use crate::sources::connections::{Inspection, inspect_all};
 use crate::sources::etcds::Etcds;
+use crate::sources::volumes::{self, VolumesFact};
 
 /// Runs each shared read once, when a check first needs it.
 pub struct SwitchContext<'a> {
@@ -22,6 +24,7 @@ pub struct SwitchContext<'a> {
     compatibility: OnceCell<Compatibility>,
     comparison: OnceCell<ComparisonOutcome>,
     connections: OnceCell<Inspection>,
+    volumes: OnceCell<VolumesFact>,
 }
 
 impl<'a> SwitchContext<'a> {
@@ -41,6 +44,7 @@ impl<'a> SwitchContext<'a> {
             compatibility: OnceCell::new(),
             comparison: OnceCell::new(),
             connections: OnceCell::new(),
+            volumes: OnceCell::new(),
         })
     }
 
@@ -62,6 +66,16 @@ impl<'a> SwitchContext<'a> {
         let etcds = self.etcds().await;
         let served = async { self.compatibility().await.served.as_ref() };
         self.comparison.get_or_init(|| Box::pin(comparison::read(self.options, &self.pair, etcds, served))).await
+    }
+
+    pub async fn volumes(&self) -> &VolumesFact {
+        let etcds = self.etcds().await;
+        self.volumes.get_or_init(|| Box::pin(volumes::read(self.options, &self.pair, etcds))).await
+    }
+
+    /// The primary's pods that use waiting volumes. They are unknown until [`Self::volumes`] has finished.
+    pub fn primary_volume_pods(&self) -> VolumePods {
+        self.volumes.get().map_or_else(VolumePods::unknown, |volumes| volumes.pods.primary.clone())
     }
 
     pub fn into_comparison(self) -> Option<ComparisonOutcome> {

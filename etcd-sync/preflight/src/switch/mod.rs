@@ -27,6 +27,7 @@ mod synchronizer;
 #[cfg(test)]
 mod tests;
 mod users;
+mod volumes;
 
 use anyhow::Result;
 use common_runtime::clock::now_ms;
@@ -59,6 +60,7 @@ fn checks<'a>(context: &'a SwitchContext<'_>) -> Vec<LocalBoxFuture<'a, Decide>>
         check(certificates::gather(context), certificates::decide),
         check(clocks::gather(context), clocks::decide),
         check(machines::gather(context), machines::decide),
+        check(volumes::gather(context), volumes::decide),
         check(outside::gather(context), outside::decide),
         check(conflicts::gather(context), conflicts::decide),
         check_facts(filtered::decide),

@@ -6,6 +6,7 @@ use etcd_sync_compare::check::Report;
 use etcd_sync_planner::preflight::switch::{Compared, Comparison, FilteredFact, LastComparison};
 use etcd_sync_planner::preflight::{Check, Finding, Level, worst};
 use etcd_sync_planner::procedure::{HistoryCheck, Outage, Run, add_failover_findings};
+use etcd_sync_planner::volumes::VolumePods;
 use etcd_sync_store::link::compare::Baseline;
 use etcd_sync_store::link::follow::FollowError;
 use serde_json::{Value, json};
@@ -23,12 +24,15 @@ pub struct Readiness {
     pub facts: Facts,
     /// Set if `etcd-sync preflight` finds the primary down, and the standby may be promoted.
     pub outage: Option<Outage>,
+    /// The primary's pods that use waiting volumes.
+    volume_pods: VolumePods,
 }
 
 impl Readiness {
     pub(super) fn new(context: SwitchContext<'_>, findings: Vec<Finding>, facts: Facts) -> Readiness {
+        let volume_pods = context.primary_volume_pods();
         let comparison = context.into_comparison().expect("the facts include the comparison");
-        Readiness { findings, report: comparison.report, base: comparison.base, facts, outage: None }
+        Readiness { findings, report: comparison.report, base: comparison.base, facts, outage: None, volume_pods }
     }
 
     /// The findings, and every other reason why a failover would refuse because keys may be missing.
@@ -39,6 +43,7 @@ impl Readiness {
     /// Stores in a run the results that its final report needs.
     pub fn record_in(&self, run: &mut Run) {
         run.accepted.stale_clients = self.facts.stale_clients();
+        run.volume_pods = self.volume_pods.clone().truncated();
         run.without_kubernetes = self.facts.is_plain;
         // If the filtered keys could not be counted, report that even if the warning was reviewed.
         let is_reported = |finding: &&Finding| {

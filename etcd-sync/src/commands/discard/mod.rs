@@ -34,6 +34,7 @@ use super::rejoin::unused_save_path;
 use crate::executor::handover::hand_over;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::{AttemptResult, Executor, PreparedRun};
+use crate::executor::volumes;
 use crate::output::{Ending, OnRefusal, Outcome, is_refusal, palette, refuse, show};
 
 /// Confirms the plan, saves the differences, changes the role, copies and compares. Exits with code 1 after a refusal,
@@ -187,7 +188,10 @@ impl Discard<'_> {
             Err(error) => (None, Some(error)),
         };
         if error.is_none() {
-            hand_over(self.shared.config, &self.shared.pair, steps.rejoin_outcome_mut()).await;
+            let Rejoin { config, pair, .. } = self.shared;
+            hand_over(config, pair, steps.rejoin_outcome_mut()).await;
+            report.manual_tasks.extend(volumes::new_standby_task(config, pair).await);
+            report.manual_tasks.extend(volumes::cordons(config, &pair.primary).await.uncordon_task("the primary"));
         }
         // Report even after an error, because the role may have changed and values may be saved.
         let done = steps.rejoin_outcome();
@@ -198,7 +202,7 @@ impl Discard<'_> {
             journal_copy: run.as_ref().map(|run| self.executor.journal_copy(run)).unwrap_or_default(),
         });
         report.run = run;
-        report.manual_tasks = self.manual_tasks();
+        report.manual_tasks.extend(self.manual_tasks());
         error.map_or(Ok(Outcome::success_if(done.is_good())), Err)
     }
 

@@ -9,7 +9,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_planner::procedure::{Command, Outcome as StepOutcome, Run, State, Step, table};
+use etcd_sync_planner::procedure::{Command, ManualTask, Outcome as StepOutcome, Run, State, Step, table};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use serde_json::{Value, json};
@@ -20,6 +20,7 @@ use crate::executor::procedure::PRIMARY_TIMEOUT;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::lock::RunLock;
 use crate::executor::procedure::steps::{EarlierMark, Released, clear_demoted, demoted_by, release_rewind};
+use crate::executor::volumes;
 use crate::output::{Ending, Outcome, Report, palette, refuse};
 
 /// Shows all runs, or one. Exits with code 1 if a run is unfinished or not found.
@@ -104,7 +105,7 @@ async fn abandon(config: &Config, options: &JournalArgs) -> Result<Ending> {
     // Fail early on a wrong endpoint, because taking the lock would retry for minutes.
     pair.standby.identity().await?;
     let run_lock = RunLock::acquire(&pair.standby, &pair.keys, &options.by).await?;
-    let abandoned = run_lock.while_locked(abandon_open_run(&pair, options)).await;
+    let abandoned = run_lock.while_locked(abandon_open_run(config, &pair, options)).await;
     run_lock.release().await;
     let (run, message) = abandoned?;
     Ok(Ending::new(JournalReport::Abandoned { run, message }, Ok(Outcome::Success)))
@@ -131,7 +132,7 @@ enum Refusal {
 }
 
 /// Returns the abandoned run and a message for the operator. Refuses if there is nothing to abandon.
-async fn abandon_open_run(pair: &Pair, options: &JournalArgs) -> Result<(Option<Run>, String)> {
+async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -> Result<(Option<Run>, String)> {
     let folder = options.journal_folder.as_deref();
     // This comes first, so that an interruption cannot leave replication stopped without a run to abandon.
     let rewind_note = release_rewind(pair).await?.map(|released| match released {
@@ -191,6 +192,10 @@ async fn abandon_open_run(pair: &Pair, options: &JournalArgs) -> Result<(Option<
         if run.last(Step::MarkPrimaryDemoted).is_some_and(|step| !matches!(step.outcome, Some(StepOutcome::Skipped(_))))
         {
             append(&clear_mark(pair, &run.id).await);
+        }
+        if run.last(Step::StopWriters).is_some() && !run.without_kubernetes {
+            let uncordon = volumes::cordons(config, &pair.primary).await.uncordon_task("the primary");
+            message += &ManualTask::text(uncordon.as_slice(), palette());
         }
     }
     Ok((Some(run), message))

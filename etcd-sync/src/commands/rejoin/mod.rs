@@ -33,6 +33,7 @@ use self::steps::{EntryPoint, RejoinSteps};
 use crate::executor::handover::hand_over;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::{AttemptResult, Executor, PreparedRun};
+use crate::executor::volumes;
 use crate::output::{self, Confirmation, Ending, OnRefusal, Outcome, Unconfirmed, is_refusal, palette, refuse, show};
 
 /// The maximum number of files from interrupted attempts.
@@ -167,7 +168,10 @@ impl Command<'_> {
             Err(error) => (None, Some(error)),
         };
         if error.is_none() {
-            hand_over(self.rejoin.config, &self.rejoin.pair, &mut steps.done).await;
+            let Rejoin { config, pair, .. } = self.rejoin;
+            hand_over(config, pair, &mut steps.done).await;
+            report.manual_tasks.extend(volumes::new_standby_task(config, pair).await);
+            report.manual_tasks.extend(volumes::cordons(config, &pair.standby).await.uncordon_task("the standby"));
         }
         // Report even after an error, because the role may have changed and values may be saved.
         let outcome = Outcome::success_if(steps.done.is_good());

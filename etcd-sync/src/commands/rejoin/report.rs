@@ -2,7 +2,7 @@
 
 use common_text::wrap;
 use etcd_sync_compat::output::rejoin_plan;
-use etcd_sync_planner::procedure::Run;
+use etcd_sync_planner::procedure::{ManualTask, Run};
 use etcd_sync_planner::rejoin::{Outcome as Done, Plan, WritesOfBoth};
 use serde_json::{Value, json};
 
@@ -17,6 +17,7 @@ pub(super) struct RejoinReport {
     pub run: Option<Run>,
     pub skipped: Option<Skipped>,
     pub attempt: Option<Attempt>,
+    pub manual_tasks: Vec<ManualTask>,
 }
 
 /// There is nothing to do.
@@ -40,7 +41,8 @@ impl Report for RejoinReport {
         }
         let Some(Attempt { done, has_failed, journal_copy }) = &self.attempt else { return String::new() };
         let status = done.status_text(self.run.as_ref(), *has_failed);
-        format!("\n{}{}\n{status}", done.text(palette()), journal_copy.text())
+        let tasks = ManualTask::text(&self.manual_tasks, palette());
+        format!("\n{}{}\n{status}{tasks}", done.text(palette()), journal_copy.text())
     }
 
     fn json(&self) -> Value {
@@ -52,6 +54,7 @@ impl Report for RejoinReport {
             "refused": null,
             "error": null,
             "result": self.attempt.as_ref().map(|attempt| attempt.done.json()),
+            "leftToYou": self.manual_tasks,
         })
     }
 }

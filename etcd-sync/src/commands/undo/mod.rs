@@ -31,6 +31,7 @@ use self::report::{UndoReport, Undone};
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::lock::RunLock;
 use crate::executor::procedure::steps::clear_demoted;
+use crate::executor::volumes;
 use crate::output::{Ending, Outcome, refuse, show};
 
 /// The maximum number of keys that are listed.
@@ -137,6 +138,9 @@ async fn undo(
     if matches!(old_role, Role::Demoted { .. }) {
         tasks.push(ManualTask::urgent("Start the old primary's API servers if they were stopped."));
     }
+    let stop_pods = volumes::new_standby_task(&config, &pair).await;
+    let uncordon = volumes::cordons(&config, &pair.primary).await.uncordon_task("the old primary");
+    tasks.extend(stop_pods.into_iter().chain(uncordon).map(ManualTask::into_urgent));
     match restore_dns(dns, run.as_ref()).await {
         DnsRestore::Restored(addresses) => {
             show(&format!("\nThe domain points at the old primary again: {addresses}.\n"))

@@ -20,6 +20,7 @@ use super::flags::ReclaimArgs;
 use super::report::ReclaimReport;
 use crate::executor::procedure::liveness::{probe_primary, probe_primary_for};
 use crate::executor::procedure::partition::probe_workloads;
+use crate::executor::volumes;
 use crate::flags::confirm::ConfirmArgs;
 use crate::output::{self, Confirmation, Ending, Outcome, palette, refuse, show};
 
@@ -31,7 +32,9 @@ pub async fn run(config: Config, options: &ReclaimArgs, confirm: ConfirmArgs) ->
     let config = if side == Side::Primary { config.reversed() } else { config };
     let pair = Pair::new(&config)?;
     let roles = stored_roles(&pair.standby, 0).await.context("the demoted cluster cannot be read")?;
+    let cordons = volumes::cordons(&config, &pair.standby).await;
     let plan = |run: &str| Plan {
+        cordons: cordons.clone(),
         reclaimed: config.standby.endpoints().join(", "),
         lost: config.primary.endpoints().join(", "),
         run: run.to_owned(),

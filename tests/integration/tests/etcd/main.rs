@@ -9,6 +9,7 @@ mod brake;
 mod check;
 mod cli;
 mod clock;
+mod cluster_api;
 mod connections;
 mod controllers;
 mod daemon;

@@ -7,6 +7,7 @@ use etcd_sync_planner::procedure::{Action, Outcome, STOP_API_SERVER, command_tex
 use etcd_sync_planner::redact::redacted_command;
 use tracing::info;
 
+use super::volume_pods::SharedVolumes;
 use crate::executor::procedure::Context;
 use crate::executor::procedure::idle::{IDLE_TIME, IdleResult, await_idle};
 use crate::executor::procedure::journal::Journal;
@@ -22,6 +23,10 @@ pub fn plan(flags: Option<&WriterFlags>) -> Action {
 /// Runs `--stop-writers-command` or asks the operator to stop the writers, then waits until the primary is idle.
 pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &mut Journal) -> Result<Outcome> {
     let WriterFlags { stop_writers_command: command, writers_timeout, .. } = flags;
+    let volumes = Box::pin(SharedVolumes::read(context)).await?;
+    if let Confirmation::No(reason) = Box::pin(volumes.ask_to_stop_pods(command.is_some())).await? {
+        return Ok(Outcome::Failed(reason.to_string()));
+    }
     match command {
         // Run it in every attempt, because the writers may have been started again.
         Some(command) => {
@@ -59,8 +64,12 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             info!("the primary still receives writes, so the wait starts again: {last}")
         })
         .await?;
-    Ok(match quiet {
-        IdleResult::Idle(revision) => Outcome::Done(format!("writes stopped at revision {revision}")),
-        IdleResult::TimedOut(timed_out) => Outcome::Failed(timed_out.text(*writers_timeout)),
+    let revision = match quiet {
+        IdleResult::Idle(revision) => revision,
+        IdleResult::TimedOut(timed_out) => return Ok(Outcome::Failed(timed_out.text(*writers_timeout))),
+    };
+    Ok(match Box::pin(volumes.confirm_pods_stopped(journal)).await? {
+        Confirmation::Yes => Outcome::Done(format!("writes stopped at revision {revision}")),
+        Confirmation::No(reason) => Outcome::Failed(format!("pods may still use the volumes: {reason}")),
     })
 }

@@ -29,6 +29,7 @@ mod switchover;
 mod transcripts;
 mod undo;
 mod verdict;
+mod volumes;
 
 use std::path::Path;
 use std::time::Duration;

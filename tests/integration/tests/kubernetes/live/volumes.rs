@@ -8,7 +8,7 @@ use etcd_sync_core::etcd::kv::Event;
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::namespace;
-use etcd_sync_harness::kube::{ControlPlane, DriverCall, VolumeDriver, path, static_volume, storage_class};
+use etcd_sync_harness::kube::{ControlPlane, DriverCall, NODE, VolumeDriver, path, static_volume, storage_class};
 use etcd_sync_harness::link::history;
 use serde_json::{Value, json};
 
@@ -82,13 +82,14 @@ async fn check_volume_failover(fixture: &Fixture) -> Result<()> {
 
     let expected = await_claims_bound(a.plane, 15).await?;
     fixture.pair.caught_up().await?;
+    check_preflight_finds_pods_and_cordons(&sites).await?;
     drop(primary);
     a.plane.kill_controllers()?;
     a.plane.kill_apiserver()?;
     a.etcd.kill_all()?;
     drop(daemon);
     let output = sites.command("failover", a, b, &["--yes", "--accept-unchecked"]).await?;
-    ensure!(output.is_complete(), "{output:?}");
+    ensure!(output.is_complete() && output.contains_text("cut its access to the storage"), "{output:?}");
     await_until("every claim has the primary's volume", WAIT_TIMEOUT / 3, || async {
         let found = bound_claims(b.plane).await?;
         let other = expected.iter().filter(|(claim, volume)| found.get(*claim) != Some(volume));
@@ -157,6 +158,15 @@ async fn discard(fixture: &Fixture) -> Result<()> {
     ensure_no_primary_volume_deleted(&standby, "after the discard")?;
     ensure!(bound_claims(b.plane).await?.is_empty(), "a volume is live on the standby");
     Ok(())
+}
+
+/// Checks the decoding of pods and nodes as an API server stores them.
+async fn check_preflight_finds_pods_and_cordons(sites: &Sites<'_>) -> Result<()> {
+    sites.b.plane.kubectl(&["cordon", NODE]).await?;
+    let output = sites.command("preflight", sites.a, sites.b, &[]).await?;
+    ensure!(output.contains_text(&format!("will activate: at-once/new-0 on {NODE}, ")), "{output:?}");
+    ensure!(output.contains_text(&format!("kubectl uncordon {NODE}")), "{output:?}");
+    sites.b.plane.kubectl(&["uncordon", NODE]).await.map(drop)
 }
 
 /// A StatefulSet with two replicas and a claim for each.

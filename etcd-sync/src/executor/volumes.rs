@@ -1,0 +1,49 @@
+//! Finds the pods and cordons that a change of roles leaves behind. A failed read gives an unknown result, and never
+//! fails the command.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use common_etcd::Etcd;
+use etcd_sync_config::Config;
+use etcd_sync_facts::volumes::VolumeReader;
+use etcd_sync_planner::procedure::ManualTask;
+use etcd_sync_planner::volumes::{Cordons, VolumePods};
+use etcd_sync_store::link::pair::Pair;
+use tracing::debug;
+
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pods that run on the standby with a waiting volume.
+pub async fn standby_pods(config: &Config, pair: &Pair) -> VolumePods {
+    let pods = try_read(config, async |reader| {
+        let claims = reader.waiting_claims(pair).await?;
+        Ok(reader.pods(&pair.standby, &claims).await?)
+    });
+    pods.await.map_or_else(VolumePods::unknown, VolumePods::started)
+}
+
+/// The task that stops the pods of a cluster that has just become the standby.
+pub async fn new_standby_task(config: &Config, pair: &Pair) -> Option<ManualTask> {
+    if config.scope.has_live_volumes() {
+        return None;
+    }
+    let pods = try_read(config, async |reader| {
+        let claims = reader.primary_claims(pair).await?;
+        Ok(reader.pods(&pair.standby, &claims).await?)
+    });
+    pods.await.unwrap_or_else(VolumePods::unknown).new_standby_task()
+}
+
+pub async fn cordons(config: &Config, etcd: &Etcd) -> Cordons {
+    try_read(config, async |reader| Ok(reader.cordons(etcd).await?)).await.unwrap_or_else(Cordons::unknown)
+}
+
+async fn try_read<T>(config: &Config, read: impl AsyncFnOnce(VolumeReader<'_>) -> Result<T>) -> Option<T> {
+    let attempt = async {
+        let encryption = config.encryption()?;
+        let reader = VolumeReader { scope: &config.scope, encryption: &encryption };
+        tokio::time::timeout(READ_TIMEOUT, read(reader)).await?
+    };
+    Box::pin(attempt).await.inspect_err(|error| debug!(%error, "pods or nodes cannot be read")).ok()
+}
