@@ -8,7 +8,8 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.5.21 etcd-3.6.5 demo-etcd-3.6
-  kubernetes-1.36 kubernetes-1.34 kwok-0.8 informer-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
+  kubernetes-1.36 kubernetes-1.31 kubernetes-1.34 kubernetes-1.37 kubeadm-1.34 coredns-1
+  kwok-0.8 informer-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
   kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
 
 cache="${ETCD_SYNC_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/etcd-sync/tools}"
@@ -23,9 +24,9 @@ build_program() {
   [ -x "$target" ] && return
   echo "building $(basename "$target") (once, into $(dirname "$target"))" >&2
   mkdir -p "$(dirname "$target")"
-  # Compiling these is most of a first run. Nobody debugs them, and only the servers need the speed that inlining gives.
+  # Compiling these is most of a first run. Nobody debugs them, and only the servers of many tests need the speed that inlining gives.
   case "$module" in
-    etcd-* | kubernetes-* | toxiproxy) compiler="-dwarf=false" ;;
+    etcd-* | kubernetes-1.3[46] | toxiproxy) compiler="-dwarf=false" ;;
     *) compiler="-dwarf=false -l" ;;
   esac
   (cd "$module" && CGO_ENABLED=0 GOGC=300 go build -trimpath -gcflags "all=$compiler" "$@" -o "$target.$$" "$package")
@@ -71,16 +72,22 @@ build_demo_etcd() {
 }
 
 # The version is stamped as a release build does it; without it a server calls itself v0.0.0-master.
-build_kubernetes() {
-  local line="$1" version dir program stamp=k8s.io/component-base/version
+# Usage: build_kubernetes_programs LINE DIRECTORY PROGRAM...
+build_kubernetes_programs() {
+  local line="$1" dir="$2" version program stamp=k8s.io/component-base/version
   version="$(pinned_version "kubernetes-$line" k8s.io/kubernetes)"
-  dir="$cache/kubernetes-$version"
-  for program in kube-apiserver kube-controller-manager kubectl; do
+  for program in "${@:3}"; do
     build_program "kubernetes-$line" "k8s.io/kubernetes/cmd/$program" "$dir/$program" \
       -ldflags "-s -w -X $stamp.gitVersion=$version -X $stamp.gitMajor=${line%.*} -X $stamp.gitMinor=${line#*.} -X $stamp.gitTreeState=clean"
   done
+}
+
+build_kubernetes() {
+  local line="$1" dir
+  dir="$cache/kubernetes-$(pinned_version "kubernetes-$line" k8s.io/kubernetes)"
+  build_kubernetes_programs "$line" "$dir" kube-apiserver kube-controller-manager kubectl
   # Our own program over the module's packages: an object of every kind.
-  build_program "kubernetes-$line" ./objects "$dir/objects" -ldflags "-s -w"
+  build_program "kubernetes-$line" ../kubernetes-1.36/objects/main.go "$dir/objects" -ldflags "-s -w"
   echo "kubernetes-$line $dir"
 }
 
@@ -210,17 +217,43 @@ build_schema() {
   echo "schema-1 $dir"
 }
 
+# Installs ready builds into the new directory, below bin/. Fails if micromamba is missing or cannot get them.
+# Usage: from_conda_forge DIRECTORY PACKAGE...
+from_conda_forge() {
+  local dir="$1"
+  shift
+  if ! { command -v micromamba && micromamba create -q -y -p "$dir.$$" --override-channels -c conda-forge "$@"; } >/dev/null; then
+    rm -rf "$dir.$$"
+    return 1
+  fi
+  mv "$dir.$$" "$dir"
+}
+
+# All programs of a kubeadm node. Those that conda-forge has not supplied are built from source.
+build_kubeadm() {
+  local line="$1" dir="$cache/kubeadm-$1"
+  [ -d "$dir" ] || from_conda_forge "$dir" kubernetes-{server,node,client}="$line" || true
+  build_kubernetes_programs "$line" "$dir/bin" kubeadm kubelet kubectl kube-{apiserver,controller-manager,scheduler,proxy}
+  echo "kubeadm-$line $dir/bin"
+}
+
+build_coredns() {
+  local dir="$cache/coredns-$1"
+  [ -x "$dir/bin/coredns" ] || from_conda_forge "$dir" "coredns=$1" ||
+    CGO_ENABLED=0 GOBIN="$dir/bin" go install github.com/coredns/coredns@v1.13.2
+  echo "coredns-$1 $dir/bin"
+}
+
 # Takes conda-forge's build of a Cargo subcommand if micromamba can get it, which saves minutes. Otherwise builds it from source.
 build_cargo_command() {
   local name="$1" version="$2" dir="$cache/$1-$2"
   if [ ! -x "$dir/bin/$name" ]; then
     echo "installing $name (once, into $dir)" >&2
     rm -rf "$dir"
-    if ! { command -v micromamba && micromamba create -q -y -p "$dir.$$" --override-channels -c conda-forge "$name=$version"; } >/dev/null; then
-      rm -rf "$dir.$$"
+    if ! from_conda_forge "$dir" "$name=$version"; then
       CARGO_PROFILE_DEV_DEBUG=false cargo install --locked --debug --root "$dir.$$" "$name@$version" >&2
+      mv "$dir.$$" "$dir"
     fi
-    mv "$dir.$$" "$dir"
   fi
   echo "$name-$version $dir/bin"
 }

@@ -51,9 +51,12 @@ impl EtcdVersion {
 /// A Kubernetes release line that tests run; each is pinned to one release under `tools/`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum KubernetesVersion {
-    /// The newest line, used by default.
     #[default]
     V1_36,
+    /// The oldest supported line; only in `make soak`.
+    V1_31,
+    /// The newest supported line; only in `make soak`.
+    V1_37,
     /// Built only by `make soak`.
     V1_34,
     /// The programs of 1.36 with `--emulated-version=1.34`: the APIs, feature gates and storage versions of 1.34.
@@ -74,7 +77,9 @@ impl KubernetesVersion {
     /// The release line as `tools/build.sh` prints it.
     pub fn line(self) -> &'static str {
         match self {
+            KubernetesVersion::V1_31 => "1.31",
             KubernetesVersion::V1_36 => "1.36",
+            KubernetesVersion::V1_37 => "1.37",
             KubernetesVersion::V1_34 | KubernetesVersion::Emulated1_34 => "1.34",
         }
     }

@@ -1,7 +1,7 @@
 //! Maps resources to their directories below the Kubernetes prefix.
 
-/// Built-in API groups with a dot in their name, up to Kubernetes 1.36. All groups without a dot are built in.
-const BUILT_IN_GROUPS: [&str; 16] = [
+/// Built-in API groups with a dot in their name, up to Kubernetes 1.37. All groups without a dot are built in.
+const BUILT_IN_GROUPS: [&str; 17] = [
     "admissionregistration.k8s.io",
     "authentication.k8s.io",
     "authorization.k8s.io",
@@ -11,6 +11,7 @@ const BUILT_IN_GROUPS: [&str; 16] = [
     "events.k8s.io",
     "flowcontrol.apiserver.k8s.io",
     "internal.apiserver.k8s.io",
+    "lifecycle.k8s.io",
     "networking.k8s.io",
     "node.k8s.io",
     "rbac.authorization.k8s.io",
@@ -20,7 +21,7 @@ const BUILT_IN_GROUPS: [&str; 16] = [
     "storagemigration.k8s.io",
 ];
 
-/// Whether a built-in kind is cluster-scoped, up to Kubernetes 1.36.
+/// Whether a built-in kind is cluster-scoped, up to Kubernetes 1.37.
 pub fn is_cluster_scoped(kind: &str) -> bool {
     const KINDS: [&str; 14] = [
         "CSIDriver",

@@ -9,9 +9,10 @@ use crate::scope::profile::{BUILT_IN, Class, Profile};
 
 /// The local patterns that each release added, oldest first. List new patterns here, so that the links of earlier
 /// releases resume without a resync.
-const ADDED_PATTERNS: [&[&str]; 2] = [
+const ADDED_PATTERNS: [&[&str]; 3] = [
     &["configmaps/*/etcd-sync-role", "apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io"],
     &["namespaces/clusternet-system*", "*/clusternet-system*/**", "*/*/clusternet-system*/**"],
+    &["compositepodgroups/**", "evictionrequests/**", "evictions/**", "podschedulingcontexts/**"],
 ];
 
 /// Profiles indexed by resource directory, which is relative to the Kubernetes prefix and has no trailing slash.

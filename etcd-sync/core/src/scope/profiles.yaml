@@ -105,6 +105,21 @@
   label: pod
   why: The running instance of a group of pods; local controllers and the scheduler keep their own.
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/registry/scheduling/podgroup
+- keys: [compositepodgroups/**]
+  class: local
+  label: pod
+  why: The running instance of several pod groups; local controllers keep their own.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.37.3/pkg/registry/scheduling/compositepodgroup
+- keys: [evictionrequests/**, evictions/**]
+  class: local
+  label: pod
+  why: Each evicts one pod of this cluster, which it names by its UID.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.37.3/pkg/registry/lifecycle
+- keys: [podschedulingcontexts/**]
+  class: local
+  label: pod
+  why: The scheduler's choice of a node for one pod of this cluster.
+  source: https://github.com/kubernetes/kubernetes/tree/v1.31.14/pkg/registry/resource/podschedulingcontext
 - keys: [leases/**]
   class: local
   label: lease_holder

@@ -30,7 +30,7 @@ struct SampleObject {
 type Row = (BTreeSet<&'static str>, bool, String);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn resource_table_matches_the_newest_release() -> Result<()> {
+async fn resource_table_matches_the_default_release() -> Result<()> {
     let (version, page) = (KubernetesVersion::default(), fs::read_to_string(docs::page("reference/resources.md"))?);
     let rows = page.lines().filter_map(|line| {
         let cells: Vec<&str> = line.strip_prefix("| `")?.strip_suffix(" |")?.splitn(4, " | ").collect();
@@ -52,7 +52,9 @@ async fn resource_table_matches_the_newest_release() -> Result<()> {
 #[ignore = "runs in make soak"]
 async fn resource_table_matches_all_releases() -> Result<()> {
     let mut rows: BTreeMap<String, Row> = BTreeMap::new();
-    for version in [KubernetesVersion::V1_34, KubernetesVersion::V1_36] {
+    for version in
+        [KubernetesVersion::V1_31, KubernetesVersion::V1_34, KubernetesVersion::V1_36, KubernetesVersion::V1_37]
+    {
         for (resource, (synchronized, reason)) in sync_outcomes(version).await.with_context(|| version.line())? {
             let row = rows.entry(resource.clone()).or_insert_with(|| (BTreeSet::new(), synchronized, reason.clone()));
             ensure!((row.1, &row.2) == (synchronized, &reason), "{resource}: another verdict in {}", version.line());

@@ -24,6 +24,20 @@ async fn newer_primary_replicates_to_older_standby() -> Result<()> {
         .await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
+async fn oldest_supported_versions_replicate() -> Result<()> {
+    let versions = (KubernetesVersion::V1_31, EtcdVersion::V3_5_21);
+    check_mixed_versions(versions, versions).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
+async fn newest_supported_versions_replicate() -> Result<()> {
+    let versions = (KubernetesVersion::V1_37, EtcdVersion::V3_7);
+    check_mixed_versions(versions, versions).await
+}
+
 async fn check_mixed_versions(
     primary: (KubernetesVersion, EtcdVersion),
     standby: (KubernetesVersion, EtcdVersion),

@@ -66,6 +66,17 @@ async fn decoded_objects_match_api_server_1_34_with_static_keys() -> Result<()> 
     Ok(())
 }
 
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn decoded_objects_match_the_oldest_and_the_newest_api_server() -> Result<()> {
+    for version in [KubernetesVersion::V1_31, KubernetesVersion::V1_37] {
+        let site = Site::start(version, STATIC_KEYS, "").await?;
+        let compared = site.compare_all(Encoding::Json).await.with_context(|| version.line())?;
+        ensure!(compared.len() > 50, "only {} resources were compared", compared.len());
+    }
+    Ok(())
+}
+
 /// A control plane without controllers that has an object of every kind.
 struct Site {
     plane: ControlPlane,

@@ -12,7 +12,7 @@ use super::{differences, lossless_decoder, origin};
 fn every_sample_decodes_to_its_json() -> Result<()> {
     let decoder = lossless_decoder()?;
     let mut failures = Vec::new();
-    for release in ["1.34", "1.36"] {
+    for release in ["1.31", "1.34", "1.36", "1.37"] {
         let mut compared = 0;
         for file in fs::read_dir(tools::testdata()?.join(release))? {
             let path = file?.path();

@@ -1,1 +1,0 @@
-../../kubernetes-1.36/objects/main.go
