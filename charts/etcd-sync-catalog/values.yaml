@@ -65,6 +65,8 @@ catalog:
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 1Gi}
+  podLabels: {}
+  podAnnotations: {}
   # Empty: the cluster's default. Replication and failover do not depend on the catalog.
   priorityClassName: ""
   # Who may connect, as peers of a NetworkPolicy. An APIService needs the addresses of the API servers. Empty: everybody.
@@ -117,6 +119,10 @@ tolerations:
   - {key: node-role.kubernetes.io/etcd, operator: Exists}
   - {key: CriticalAddonsOnly, operator: Exists}
 nodeSelector: {}
+
+# Labels and annotations of all pods. Those of a component take precedence.
+podLabels: {}
+podAnnotations: {}
 networkPolicy:
   enabled: true
 podDisruptionBudget:

@@ -49,6 +49,8 @@ hub:
     requests: {cpu: 50m, memory: 64Mi}
     # The limit includes up to eight Helm processes and their files.
     limits: {memory: 2Gi}
+  podLabels: {}
+  podAnnotations: {}
   priorityClassName: ""
 
 # Access to the children through the hub. Every caller also needs credentials for the child.
@@ -103,6 +105,8 @@ agent:
     requests: {cpu: 20m, memory: 32Mi}
     # The limit includes one Helm process and its files.
     limits: {memory: 768Mi}
+  podLabels: {}
+  podAnnotations: {}
   priorityClassName: ""
 
 crds:
@@ -139,6 +143,10 @@ tolerations:
   - {key: node-role.kubernetes.io/etcd, operator: Exists}
   - {key: CriticalAddonsOnly, operator: Exists}
 nodeSelector: {}
+
+# Labels and annotations of all pods. Those of a component take precedence.
+podLabels: {}
+podAnnotations: {}
 networkPolicy:
   enabled: true
 podDisruptionBudget:

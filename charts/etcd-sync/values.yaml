@@ -118,6 +118,12 @@ encryption:
   # Folder on control-plane nodes with the sockets of KMS plugins, as in the encryption config: it is mounted at the
   # same path. The user of the pods (runAs) must be allowed to write to the sockets.
   kmsFolder: ""
+  # The pod that copies hostFile when it changes.
+  resources:
+    requests: {cpu: 5m, memory: 16Mi}
+    limits: {memory: 64Mi}
+  podLabels: {}
+  podAnnotations: {}
 
 # cert-manager can issue primary.clientSecret.
 certManager:
@@ -136,12 +142,23 @@ bootstrap:
   # If the key of etcd's CA exists only on the PRIMARY's control plane nodes, a short-lived pod signs the client certificate there.
   # Set its image if those nodes cannot pull this cluster's image: "registry.example.com/etcd-sync:0.5.0". Empty: the same image.
   primaryImage: ""
+  # These also apply to that pod, and to the renewal.
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 512Mi}
+  podLabels: {}
+  podAnnotations: {}
 
 # Before the release is uninstalled, a Job checks for volumes that are waiting for the promotion (docs/concepts.md). If the primary is
 # down, it promotes this cluster and activates them. If the primary is up and volumes are waiting, uninstalling fails.
 uninstall:
   # false: no Job. Waiting objects are kept for a later installation with the same link name.
   activate: true
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 512Mi}
+  podLabels: {}
+  podAnnotations: {}
 
 # Any further flag, without the dashes: {leader-ttl: 15s, rule: [exclude secrets name=mine]}. See etcd-sync run --help.
 config: {}
@@ -157,6 +174,8 @@ monitor:
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}
+  podLabels: {}
+  podAnnotations: {}
   # Separate credentials for the monitor, which reads both clusters and writes one key on the standby, its last verdict.
   # Empty: the synchronizer's credentials.
   primary: {clientSecret: "", user: "", passwordSecret: ""}
@@ -180,6 +199,10 @@ tolerations:
   - {key: node-role.kubernetes.io/etcd, operator: Exists}
   - {key: CriticalAddonsOnly, operator: Exists}
 nodeSelector: {}
+
+# Labels and annotations of all pods. Those of a component take precedence.
+podLabels: {}
+podAnnotations: {}
 
 # Priority of the pods when a node is full. Empty: the cluster's default.
 priorityClassName: system-cluster-critical
@@ -220,6 +243,8 @@ console:
   resources:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 1Gi}
+  podLabels: {}
+  podAnnotations: {}
 
 # Rehearses a switch on a schedule, and changes nothing that serves users: see docs/preflight.md. Its account may list every object
 # of this cluster, including Secrets, and run commands in the pods of one namespace.
@@ -234,3 +259,5 @@ drill:
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 1Gi}
+  podLabels: {}
+  podAnnotations: {}

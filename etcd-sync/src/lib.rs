@@ -23,6 +23,7 @@ const WORKER_THREADS: usize = 1;
 /// Runs the command that this process was started with.
 pub fn run() -> ExitCode {
     match Invocation::load() {
+        Ok(_) if etcd_sync_config::environment::is_config_check() => ExitCode::SUCCESS,
         Ok(invocation) => {
             let reporter = invocation.command.reporter().install();
             let program = invocation.config.program("etcd-sync", WORKER_THREADS);

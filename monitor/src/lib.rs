@@ -33,6 +33,7 @@ const WORKER_THREADS: usize = 2;
 /// Runs the monitor with this process's command line.
 pub fn run() -> ExitCode {
     match MonitorConfig::load() {
+        Ok(_) if etcd_sync_config::environment::is_config_check() => ExitCode::SUCCESS,
         Ok(config) => config.shared.program("etcd-sync-monitor", WORKER_THREADS).run(async || monitor(config).await),
         Err(error) => error.report(),
     }

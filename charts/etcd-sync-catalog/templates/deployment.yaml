@@ -19,10 +19,8 @@ spec:
     matchLabels: {app: etcd-sync-catalog}
   template:
     metadata:
-      labels:
-        {{- include "catalog.labels" . | nindent 8 }}
-      annotations:
-        checksum/config: {{ include "catalog.config" . | sha256sum }}
+      {{- $annotations := dict "checksum/config" (include "catalog.config" . | sha256sum) }}
+      {{- include "etcd-sync.podMetadata" (dict "root" . "app" "etcd-sync-catalog" "values" .Values.catalog "annotations" $annotations) | nindent 6 }}
     spec:
       serviceAccountName: etcd-sync-catalog
       {{- include "etcd-sync.pullSecrets" . | nindent 6 }}

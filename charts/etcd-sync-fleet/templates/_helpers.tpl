@@ -87,12 +87,8 @@ spec:
     matchLabels: {app: {{ .app }}}
   template:
     metadata:
-      labels:
-        {{- include "etcd-sync.labels" . | nindent 8 }}
-      {{- with .restartOn }}
-      annotations:
-        checksum/files: {{ sha256sum . | quote }}
-      {{- end }}
+      {{- $annotations := and .restartOn (dict "checksum/files" (sha256sum .restartOn)) }}
+      {{- include "etcd-sync.podMetadata" (dict "root" .root "app" .app "values" .values "annotations" $annotations) | nindent 6 }}
     spec:
       serviceAccountName: {{ .app }}
       {{- include "etcd-sync.pullSecrets" .root | nindent 6 }}

@@ -5,6 +5,48 @@ helm.sh/hook-weight: {{ last . | quote }}
 helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end }}
 
+{{/* The resources of a hook's pod, from its values. The default is repeated for `helm upgrade --reuse-values` from an earlier release. */}}
+{{- define "etcd-sync.hookResources" -}}
+{{ toYaml (mergeOverwrite (fromYaml "{requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 512Mi}}") (.resources | default dict)) }}
+{{- end }}
+
+{{/* The settings of the pod that signs on the primary, as JSON. */}}
+{{- define "etcd-sync.primaryPod" -}}
+{{- $resources := dict -}}
+{{- range $key, $quantities := pick (include "etcd-sync.hookResources" .Values.bootstrap | fromYaml) "requests" "limits" -}}
+{{- $_ := set $resources $key (include "etcd-sync.stringMap" (list $quantities) | fromJson) -}}
+{{- end -}}
+{{- $settings := include "etcd-sync.podSettings" (dict "root" . "values" .Values.bootstrap) | fromJson -}}
+{{ toJson (set $settings "resources" $resources) }}
+{{- end }}
+
+{{/* The commands whose settings the hook validates, one on each line. The monitor has no command. */}}
+{{- define "etcd-sync.podCommands" -}}
+{{- $config := list "--config=/etc/etcd-sync/config.yaml" -}}
+{{- $console := list "--config=/etc/etcd-sync/console.yaml" -}}
+{{ toJson (dict "command" "run" "args" $config) }}
+{{ toJson (dict "args" $config) }}
+{{- /* An operator may complete these settings on the command line. */}}
+{{- if not .Values.bootstrap.skipPreflight }}
+{{- range list "failover" "switchover" "rejoin" "undo" "preflight" "status" "accept" "prune" "repair" }}
+{{ toJson (dict "command" . "args" $console) }}
+{{- end }}
+{{- end }}
+{{- if .Values.drill.enabled }}
+{{ toJson (dict "command" "drill" "args" (concat $console (include "etcd-sync.drillFlags" . | fromYamlArray))) }}
+{{- end }}
+{{- end }}
+
+{{/*
+Whether active_cluster_token goes into a temporary Secret, from which the Job copies it after its checks: "true" or nothing.
+Both values are set while the platform's users move the token into a Secret. That Secret is never replaced.
+*/}}
+{{- define "etcd-sync.stagesToken" -}}
+{{- if and .Values.active_cluster_token (not .Values.active_cluster_token_secret_ref) -}}
+{{- if or .Release.IsUpgrade (lookup "v1" "Secret" .Release.Namespace (include "etcd-sync.tokenSecret" .)) }}true{{ end -}}
+{{- end -}}
+{{- end }}
+
 {{/* The list of Secrets that the pod creates. */}}
 {{- define "etcd-sync.made" -}}
 {{- $names := list -}}
@@ -21,9 +63,10 @@ Usage: include "etcd-sync.bootstrapPod" (dict "root" . "app" NAME "configMap" NA
 {{- $fromHost := include "etcd-sync.fromHost" .root -}}
 {{- $encryption := include "etcd-sync.encryptionFromHost" .root -}}
 {{- $primary := include "etcd-sync.makesPrimary" .root -}}
+{{- $isHook := ne .only "--renew" -}}
+{{- $stagesToken := and $isHook (include "etcd-sync.stagesToken" .root) -}}
 metadata:
-  labels:
-    {{- include "etcd-sync.labels" (dict "root" .root "app" .app) | nindent 4 }}
+  {{- include "etcd-sync.podMetadata" (dict "root" .root "app" .app "values" $values.bootstrap) | nindent 2 }}
 spec:
   serviceAccountName: {{ .app }}
   restartPolicy: Never
@@ -58,17 +101,33 @@ spec:
         {{- if $primary }}
         - --primary-ca-secret={{ $values.primary.caSecret }}
         - --primary-client-secret={{ $values.primary.clientSecret }}
-        - --active-cluster-token-secret={{ include "etcd-sync.tokenSecret" .root }}
         - --primary-image={{ $values.bootstrap.primaryImage | default (include "etcd-sync.image" .root) }}
+        {{- end }}
+        {{- if or $primary $stagesToken }}
+        - --active-cluster-token-secret={{ include "etcd-sync.tokenSecret" .root }}
+        {{- end }}
+        {{- if $stagesToken }}
+        - {{ printf "--store-token-of=%s" (include "etcd-sync.primaryVip" .root) | quote }}
         {{- end }}
         {{- with .only }}
         - {{ . }}
         {{- end }}
       env:
         {{- include "etcd-sync.environment" .root | nindent 8 }}
+        {{- /* These are variables, because the image of an earlier release would refuse unknown flags. */}}
+        {{- if $primary }}
+        - {name: ETCD_SYNC_PRIMARY_POD, value: {{ include "etcd-sync.primaryPod" .root | quote }}}
+        {{- end }}
+        {{- if and $isHook $values.monitor.tokenSecret .root.Release.IsUpgrade (not $values.bootstrap.skipPreflight) }}
+        - {name: ETCD_SYNC_MONITOR_TOKEN_FILE, value: /etc/etcd-sync/monitor/token}
+        {{- end }}
+        {{- if $isHook }}
+        - name: ETCD_SYNC_POD_COMMAND
+          value: |
+            {{- include "etcd-sync.podCommands" .root | nindent 12 }}
+        {{- end }}
       resources:
-        requests: {cpu: 50m, memory: 64Mi}
-        limits: {memory: 512Mi}
+        {{- include "etcd-sync.hookResources" $values.bootstrap | nindent 8 }}
       securityContext:
         {{- include "etcd-sync.containerSecurity" .root | nindent 8 }}
       volumeMounts:
@@ -83,7 +142,7 @@ spec:
         - {name: host-encryption, mountPath: /host/encryption, readOnly: true}
         {{- end }}
   volumes:
-    {{- include "etcd-sync.files" (dict "root" .root "configMap" .configMap "who" "bootstrap") | nindent 4 }}
+    {{- include "etcd-sync.files" (dict "root" .root "configMap" .configMap "who" "bootstrap" "isHook" $isHook "tokenSecret" (and $stagesToken "etcd-sync-new-token")) | nindent 4 }}
     {{- if $primary }}
     # Keeps the newly created certificate and key in memory, off the disk.
     - name: tmp

@@ -55,9 +55,9 @@ imagePullSecrets:
 
 {{/* Normalizes a list or a comma-separated string to a comma-separated string. */}}
 {{- define "etcd-sync.list" -}}
-{{- $entries := kindIs "string" . | ternary (splitList "," (kindIs "string" . | ternary . "")) . -}}
+{{- $entries := kindIs "slice" . | ternary . (splitList "," (include "etcd-sync.text" .)) -}}
 {{- $clean := list -}}
-{{- range $entries }}{{ with trim . }}{{ $clean = append $clean . }}{{ end }}{{ end -}}
+{{- range $entries }}{{ with trim (include "etcd-sync.text" .) }}{{ $clean = append $clean . }}{{ end }}{{ end -}}
 {{ join "," $clean }}
 {{- end }}
 
@@ -275,7 +275,7 @@ Usage: include "etcd-sync.credential" (dict "root" . "who" "monitor" "side" "pri
 {{/*
 The one volume with all files below /etc/etcd-sync. Usage: include "etcd-sync.files" (dict "root" . "configMap" NAME "who" WHO)
 WHO: sync, monitor, console, drill, bootstrap, or uninstall. For the last two a Secret may be missing: the program's message is clearer than a
-pod that never starts.
+pod that never starts. "isHook" adds the files that the bootstrap hook checks, and "tokenSecret" names another Secret for the token.
 */}}
 {{- define "etcd-sync.files" -}}
 {{- $root := .root -}}
@@ -291,7 +291,11 @@ pod that never starts.
     sources:
       - configMap:
           name: {{ .configMap }}
-          items: [{key: config.yaml, path: config.yaml}]
+          items: [{key: config.yaml, path: config.yaml}{{ if .isHook }}, {key: console.yaml, path: console.yaml}{{ end }}]
+      {{- if eq $who "uninstall" }}
+      # Helm takes this hook from the newest revision, which may be a refused upgrade. The deployed config.yaml replaces its own.
+      - configMap: {name: etcd-sync, optional: true}
+      {{- end }}
       {{- /* Users create and edit this ConfigMap, so upgrades keep their rules. */}}
       - configMap:
           name: etcd-sync-rules
@@ -327,7 +331,7 @@ pod that never starts.
       {{- include "etcd-sync.source" (dict "secret" . "key" "encryption-provider.conf" "path" "encryption/encryption-provider.conf" "optional" (or $job (ne $fromHostToo ""))) | nindent 6 }}
       {{- end }}
       {{- end }}
-      {{- with include "etcd-sync.tokenSecret" .root }}
+      {{- with .tokenSecret | default (include "etcd-sync.tokenSecret" .root) }}
       {{- if ne $who "monitor" }}
       {{- /* Optional, so that pods start without it. Only the bootstrap Job needs it, and reports if it is missing. */}}
       {{- include "etcd-sync.source" (dict "secret" . "key" "token" "path" "active-cluster/token" "optional" true) | nindent 6 }}
@@ -338,9 +342,9 @@ pod that never starts.
       {{- include "etcd-sync.source" (dict "secret" . "key" "tls.crt" "path" "monitor-tls/tls.crt") | nindent 6 }}
       {{- include "etcd-sync.source" (dict "secret" . "key" "tls.key" "path" "monitor-tls/tls.key") | nindent 6 }}
       {{- end }}
-      {{- if has $who (list "sync" "monitor") }}
+      {{- if or (has $who (list "sync" "monitor")) .isHook }}
       {{- with $values.monitor.tokenSecret }}
-      {{- include "etcd-sync.source" (dict "secret" . "key" "token" "path" "monitor/token") | nindent 6 }}
+      {{- include "etcd-sync.source" (dict "secret" . "key" "token" "path" "monitor/token" "optional" $job) | nindent 6 }}
       {{- end }}
       {{- end }}
 {{- with $values.encryption.kmsFolder }}

@@ -29,7 +29,7 @@ spec:
   ingress: []
   {{- end }}
   {{- if .everywhere }}
-  # To name servers and to the API servers of workload clusters, at any address.
+  # Name servers, workload clusters and the primary's recorded addresses can have any port.
   egress: [{}]
   {{- else }}
   egress:

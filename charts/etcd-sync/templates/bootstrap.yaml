@@ -27,11 +27,13 @@ metadata:
 data:
   config.yaml: |
     {{- include "etcd-sync.config" . | nindent 4 }}
+  console.yaml: |
+    {{- include "etcd-sync.consoleConfig" . | nindent 4 }}
 {{- if .Values.networkPolicy.enabled }}
 ---
 {{ include "etcd-sync.networkPolicy" (dict "root" . "app" "etcd-sync-bootstrap" "hook" (list $when "-10")) }}
 {{- end }}
-{{- /* Both values are set while the platform's users move the token into a Secret. That Secret is never replaced. */}}
+{{- $stagesToken := include "etcd-sync.stagesToken" . }}
 {{- with and (not .Values.active_cluster_token_secret_ref) .Values.active_cluster_token }}
 {{- /* The platform's guide passes a JWT in base64. Other tokens may look like base64 too, and stay as they are. */}}
 {{- $decoded := b64dec . | trim }}
@@ -42,27 +44,33 @@ data:
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ include "etcd-sync.tokenSecret" $ }}
+  name: {{ if $stagesToken }}etcd-sync-new-token{{ else }}{{ include "etcd-sync.tokenSecret" $ }}{{ end }}
   namespace: {{ $.Release.Namespace }}
   labels:
     {{- $labels | nindent 4 }}
   annotations:
+    {{- if $stagesToken }}
+    {{- include "etcd-sync.hook" (list $when "-10") | nindent 4 }}
+    {{- else }}
     # The Secret outlives the hook, because the pods use it too.
     helm.sh/hook: {{ $when }}
     helm.sh/hook-weight: "-10"
     helm.sh/hook-delete-policy: before-hook-creation
     etcd-sync/active-cluster-vip: {{ quote $vip }}
-{{- if eq (dig "metadata" "annotations" "etcd-sync/active-cluster-vip" "" $there) $vip }}
+    {{- end }}
+{{- if eq (dig "metadata" "annotations" "etcd-sync/active-cluster-vip" $vip $there) $vip }}
 {{- with dig "data" "ca.crt" "" $there }}
 data:
-  # Keep the API server's CA certificate, which the bootstrap Job added.
+  # The API server's CA certificate, unless it is known to belong to another address.
   ca.crt: {{ . }}
 {{- end }}
 {{- end }}
 stringData:
   token: {{ quote $token }}
 {{- end }}
-{{- if or $fromHost (include "etcd-sync.makesPrimary" .) }}
+{{- $secrets := include "etcd-sync.made" . | fromJsonArray }}
+{{- if $stagesToken }}{{ $secrets = append $secrets (include "etcd-sync.tokenSecret" .) | uniq }}{{ end }}
+{{- if $secrets }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -78,7 +86,7 @@ rules:
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: {{ include "etcd-sync.made" . }}
+    resourceNames: {{ toJson $secrets }}
     verbs: [get, update]
   {{- if include "etcd-sync.makesPrimary" . }}
   # Where the cluster has cert-manager, it issues the client certificate.

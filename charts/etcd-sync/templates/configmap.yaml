@@ -8,3 +8,8 @@ metadata:
 data:
   config.yaml: |
     {{- include "etcd-sync.config" . | nindent 4 }}
+  # For the uninstall hook.
+  helm-revision: {{ quote .Release.Revision }}
+  {{- with get (include "etcd-sync.consoleConfig" . | fromYaml) "silent-for" }}
+  silent-for: {{ quote . }}
+  {{- end }}

@@ -37,10 +37,8 @@ spec:
     matchLabels: {app: etcd-sync-console}
   template:
     metadata:
-      labels:
-        {{- $labels | nindent 8 }}
-      annotations:
-        checksum/config: {{ $config | sha256sum }}
+      {{- $annotations := dict "checksum/config" (sha256sum $config) }}
+      {{- include "etcd-sync.podMetadata" (dict "root" . "app" "etcd-sync-console" "values" .Values.console "annotations" $annotations) | nindent 6 }}
     spec:
       serviceAccountName: etcd-sync-console
       {{- include "etcd-sync.pullSecrets" . | nindent 6 }}

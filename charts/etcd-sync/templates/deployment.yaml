@@ -15,11 +15,8 @@ spec:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
-      labels:
-        {{- include "etcd-sync.labels" (dict "root" . "app" "etcd-sync") | nindent 8 }}
-      annotations:
-        checksum/config: {{ include "etcd-sync.config" . | sha256sum }}
-        kubectl.kubernetes.io/default-container: etcd-sync
+      {{- $annotations := dict "checksum/config" (include "etcd-sync.config" . | sha256sum) "kubectl.kubernetes.io/default-container" "etcd-sync" }}
+      {{- include "etcd-sync.podMetadata" (dict "root" . "app" "etcd-sync" "values" dict "annotations" $annotations) | nindent 6 }}
     spec:
       serviceAccountName: etcd-sync
       {{- include "etcd-sync.pullSecrets" . | nindent 6 }}

@@ -26,8 +26,7 @@ spec:
       activeDeadlineSeconds: 1800
       template:
         metadata:
-          labels:
-            {{- $labels | nindent 12 }}
+          {{- include "etcd-sync.podMetadata" (dict "root" . "app" "etcd-sync-drill" "values" .Values.drill) | nindent 10 }}
         spec:
           serviceAccountName: etcd-sync-drill
           restartPolicy: Never
@@ -44,16 +43,7 @@ spec:
               args:
                 - drill
                 - --config=/etc/etcd-sync/config.yaml
-                {{- range $flag, $value := .Values.drill.flags }}
-                {{- if not (regexMatch "^[a-z0-9]+(-[a-z0-9]+)*$" $flag) }}{{ fail (printf "drill.flags.%s: expected the name of a flag without the leading dashes" $flag) }}{{ end }}
-                {{- if and (eq $flag "follow-roles") (ne (toString $value) "false") }}{{ fail "drill.flags.follow-roles: the pods belong to the standby's cluster and cannot follow the roles" }}{{ end }}
-                {{- if has $flag (list "config" "json" "markdown" "dns-command") }}{{ fail (printf "drill.flags.%s: this flag cannot be used. The drill's pod is configured by the chart and has no writable files and no shell" $flag) }}{{ end }}
-                {{- range $one := kindIs "slice" $value | ternary $value (list $value) }}
-                {{- if eq (toString $one) "" }}{{ fail (printf "drill.flags.%s: the value is empty" $flag) }}{{ end }}
-                {{- /* A number from a file is a float: 1e+06. */}}
-                - {{ printf "--%s=%v" $flag (kindIs "float64" $one | ternary (int64 (kindIs "float64" $one | ternary $one 0)) $one) | quote }}
-                {{- end }}
-                {{- end }}
+                {{- include "etcd-sync.drillFlags" . | nindent 16 }}
               env:
                 {{- include "etcd-sync.environment" . | nindent 16 }}
               resources:

@@ -46,8 +46,7 @@ spec:
   strategy: {type: Recreate}
   template:
     metadata:
-      labels:
-        {{- $labels | nindent 8 }}
+      {{- include "etcd-sync.podMetadata" (dict "root" . "app" "etcd-sync-encryption" "values" .Values.encryption) | nindent 6 }}
     spec:
       serviceAccountName: etcd-sync-encryption
       {{- include "etcd-sync.pullSecrets" . | nindent 6 }}
@@ -70,8 +69,8 @@ spec:
           env:
             {{- include "etcd-sync.environment" . | nindent 12 }}
           resources:
-            requests: {cpu: 5m, memory: 16Mi}
-            limits: {memory: 64Mi}
+            {{- /* The default is repeated for `helm upgrade --reuse-values` from an earlier release. */}}
+            {{- toYaml (mergeOverwrite (fromYaml "{requests: {cpu: 5m, memory: 16Mi}, limits: {memory: 64Mi}}") (.Values.encryption.resources | default dict)) | nindent 12 }}
           securityContext:
             {{- include "etcd-sync.containerSecurity" . | nindent 12 }}
           volumeMounts:

@@ -15,10 +15,8 @@ spec:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
-      labels:
-        {{- include "etcd-sync.labels" (dict "root" . "app" "etcd-sync-monitor") | nindent 8 }}
-      annotations:
-        checksum/config: {{ include "etcd-sync.config" . | sha256sum }}
+      {{- $annotations := dict "checksum/config" (include "etcd-sync.config" . | sha256sum) }}
+      {{- include "etcd-sync.podMetadata" (dict "root" . "app" "etcd-sync-monitor" "values" .Values.monitor "annotations" $annotations) | nindent 6 }}
     spec:
       serviceAccountName: etcd-sync-monitor
       automountServiceAccountToken: false

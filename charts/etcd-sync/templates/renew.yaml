@@ -49,6 +49,11 @@ spec:
     spec:
       backoffLimit: 2
       activeDeadlineSeconds: 240
+      # Exit code 1 is a refusal. A retry would have the same result.
+      podFailurePolicy:
+        rules:
+          - action: FailJob
+            onExitCodes: {containerName: bootstrap, operator: In, values: [1]}
       template:
         {{- include "etcd-sync.bootstrapPod" (dict "root" . "app" "etcd-sync-renew" "configMap" "etcd-sync" "only" "--renew") | nindent 8 }}
 {{- end }}

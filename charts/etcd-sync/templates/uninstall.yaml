@@ -17,7 +17,7 @@ data:
     {{- include "etcd-sync.config" . | nindent 4 }}
 {{- if .Values.networkPolicy.enabled }}
 ---
-{{ include "etcd-sync.networkPolicy" (dict "root" . "app" $app "hook" (list $when "-10")) }}
+{{ include "etcd-sync.networkPolicy" (dict "root" . "app" $app "everywhere" true "hook" (list $when "-10")) }}
 {{- end }}
 ---
 apiVersion: batch/v1
@@ -28,13 +28,16 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
   annotations:
-    # A failed Job stays, so that its log can be read; Helm 4 prints it in any case.
-    {{- include "etcd-sync.hook" (list $when "0") | nindent 4 }}
+    # The Job stays for a week, so that its log can be read; Helm 4 also prints it.
+    helm.sh/hook: {{ $when }}
+    helm.sh/hook-weight: "0"
+    helm.sh/hook-delete-policy: before-hook-creation
     helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
 spec:
   backoffLimit: 2
-  # Shorter than Helm's time-out, so that the Job reports the reason.
-  activeDeadlineSeconds: 240
+  ttlSecondsAfterFinished: 604800
+  # Shorter than Helm's time-out, so that the Job reports the reason. silent-for can add ten minutes.
+  activeDeadlineSeconds: {{ if get (include "etcd-sync.consoleConfig" . | fromYaml) "silent-for" }}840{{ else }}240{{ end }}
   # Exit code 1 means that uninstalling is unsafe. A retry would have the same result.
   podFailurePolicy:
     rules:
@@ -42,8 +45,7 @@ spec:
         onExitCodes: {containerName: before-uninstall, operator: In, values: [1]}
   template:
     metadata:
-      labels:
-        {{- $labels | nindent 8 }}
+      {{- include "etcd-sync.podMetadata" (dict "root" . "app" $app "values" .Values.uninstall) | nindent 6 }}
     spec:
       # The Job calls only the primary's API server, with the primary's token.
       automountServiceAccountToken: false
@@ -59,9 +61,13 @@ spec:
           args: [before-uninstall, --config=/etc/etcd-sync/config.yaml]
           env:
             {{- include "etcd-sync.environment" . | nindent 12 }}
+            - name: ETCD_SYNC_SILENT_FOR
+              valueFrom: {configMapKeyRef: {name: etcd-sync, key: silent-for, optional: true}}
+            - {name: HELM_RELEASE, value: {{ quote .Release.Name }}}
+            - name: HELM_REVISION
+              valueFrom: {configMapKeyRef: {name: etcd-sync, key: helm-revision, optional: true}}
           resources:
-            requests: {cpu: 50m, memory: 64Mi}
-            limits: {memory: 512Mi}
+            {{- include "etcd-sync.hookResources" .Values.uninstall | nindent 12 }}
           securityContext:
             {{- include "etcd-sync.containerSecurity" . | nindent 12 }}
           volumeMounts:

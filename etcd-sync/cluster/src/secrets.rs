@@ -81,23 +81,31 @@ pub async fn read(cluster: &Cluster, namespace: &str, name: &str) -> Result<Opti
     Ok(found.map(|secret| StoredSecret { is_managed: is_managed(&secret), content: secret.data.unwrap_or_default() }))
 }
 
-/// Adds a key to an existing, user-created Secret, unless it already has that key.
-pub async fn add_missing_key(
+/// Sets keys and annotations of a Secret, whoever created it, and keeps its others. Creates a missing Secret.
+pub async fn merge(
     cluster: &Cluster,
     namespace: &str,
     name: &str,
-    key: &str,
-    value: Vec<u8>,
-) -> Result<(), Error> {
+    files: BTreeMap<String, Vec<u8>>,
+    annotations: BTreeMap<String, String>,
+) -> Result<WriteOutcome, Error> {
     let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
-    let error_context = format!("add {key} to the Secret {namespace}/{name}");
-    let mut secret = cluster.request(&error_context, api.get(name)).await?;
-    let data = secret.data.get_or_insert_default();
-    if data.contains_key(key) {
-        return Ok(());
+    let error_context = format!("write the Secret {namespace}/{name}");
+    let found = cluster.request(&error_context, api.get_opt(name)).await?;
+    let mut secret = found.clone().unwrap_or_default();
+    secret.metadata.name = Some(name.to_owned());
+    secret.data.get_or_insert_default().extend(files.into_iter().map(|(key, file)| (key, ByteString(file))));
+    for (key, value) in annotations {
+        secret.metadata.annotations.get_or_insert_default().insert(key, value);
     }
-    data.insert(key.to_owned(), ByteString(value));
-    cluster.request(&error_context, api.replace(name, &PostParams::default(), &secret)).await.map(drop)
+    let params = PostParams::default();
+    match found {
+        Some(found) if found == secret => Ok(WriteOutcome::Unchanged),
+        Some(_) => {
+            cluster.request(&error_context, api.replace(name, &params, &secret)).await.map(|_| WriteOutcome::Updated)
+        }
+        None => cluster.request(&error_context, api.create(&params, &secret)).await.map(|_| WriteOutcome::Created),
+    }
 }
 
 /// A PEM certificate and its key. `Debug` is omitted, so that the key cannot be logged.

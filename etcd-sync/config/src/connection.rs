@@ -95,6 +95,14 @@ impl Connection {
         Connection { flags: ConnectionArgs { cacert, cert, key, ..self.flags.clone() }, ..self.clone() }
     }
 
+    /// The same credentials at another endpoint.
+    pub fn at(&self, endpoint: &str) -> Connection {
+        Connection {
+            flags: ConnectionArgs { endpoints: vec![endpoint.to_owned()], ..self.flags.clone() },
+            ..self.clone()
+        }
+    }
+
     /// The endpoints, as they were given.
     pub fn endpoints(&self) -> &[String] {
         &self.flags.endpoints

@@ -12,15 +12,20 @@ pub(crate) const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/service
 /// The variable of `--by`.
 const OPERATOR_VARIABLE: &str = "ETCD_SYNC_BY";
 
+/// With this variable, the synchronizer and the monitor only validate their settings. The chart's hook sets it.
+pub const CHECK_CONFIG: &str = "ETCD_SYNC_CHECK_CONFIG";
+
 /// etcdctl's endpoint variable. If it is set, the error for missing endpoints explains that it is ignored.
 pub(crate) const ETCDCTL_ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
 
 /// Variables without the `ETCD_SYNC_` prefix, set by Kubernetes, the chart or the shell.
-const EXTERNAL_VARIABLES: [&str; 13] = [
+const EXTERNAL_VARIABLES: [&str; 15] = [
     ETCDCTL_ENDPOINTS,
     "POD_NAME",
     "POD_NAMESPACE",
     "CONSOLE",
+    "HELM_RELEASE",
+    "HELM_REVISION",
     "HOSTNAME",
     "KUBERNETES_SERVICE_HOST",
     "KUBERNETES_SERVICE_PORT",
@@ -35,6 +40,11 @@ const EXTERNAL_VARIABLES: [&str; 13] = [
 /// Reads the `ETCD_SYNC_*` variables, and those that describe the pod, the host and the user.
 pub fn read() -> Environment {
     SOURCES.environment(&EXTERNAL_VARIABLES)
+}
+
+/// Whether [`CHECK_CONFIG`] is set.
+pub fn is_config_check() -> bool {
+    variable(&read(), CHECK_CONFIG).is_some()
 }
 
 /// The address of the in-cluster API server; `None` outside a pod.

@@ -9,8 +9,16 @@ pub const SOURCES: Sources = Sources {
     env_prefix: "ETCD_SYNC_",
     confirmations: CONFIRMATIONS,
     shared_keys: FILE_KEYS,
-    // These variables are set for --dns-command and --stop-writers-command, which may call this program.
-    other_variables: &["RUN", "DNS_ACTION", "DNS_ADDRESSES", "DNS_NAME", "DNS_OLD_ADDRESSES", "DNS_RUN"],
+    // All but the last are set for --dns-command and --stop-writers-command, which may call this program.
+    other_variables: &[
+        "RUN",
+        "DNS_ACTION",
+        "DNS_ADDRESSES",
+        "DNS_NAME",
+        "DNS_OLD_ADDRESSES",
+        "DNS_RUN",
+        "CHECK_CONFIG",
+    ],
     file_creator: Some("config"),
     standalone: &["completion"],
     deprecated: crate::deprecated::flags::DEPRECATED,

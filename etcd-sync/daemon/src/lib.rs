@@ -51,7 +51,7 @@ use common_runtime::Shutdown;
 use common_runtime::retry::Backoff;
 use etcd_sync_compat::accept_flags::ConsumedFlags;
 use etcd_sync_config::certificates::CertificateFiles;
-use etcd_sync_config::{ApiServers, Config};
+use etcd_sync_config::{ApiServers, Config, Connection};
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
@@ -97,6 +97,7 @@ struct Daemon {
     run: RunConfig,
     /// The primary's client, which each session replaces.
     primary: Etcd,
+    primary_connection: Connection,
     standby: Etcd,
     api_servers: ApiServers,
     /// The Kubernetes Lease that names the leader.
@@ -214,6 +215,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         session,
         run,
         primary,
+        primary_connection: config.primary.clone(),
         standby,
         api_servers: config.api_servers.for_daemon(),
         lease: None,
@@ -329,6 +331,7 @@ impl Daemon {
         // Even with jitter, the back-off must exceed `RETRY_FIRST`, because only longer waits start the repair task
         // below.
         let (mut force_copy, mut backoff) = (false, Backoff::exponential(2 * RETRY_FIRST, RETRY_MAX));
+        tokio::spawn(preflight::log_installers(self.standby.clone(), Arc::clone(&self.scope), self.encryption.clone()));
         tokio::spawn(role::log_other_links(self.standby.clone(), self.keys.clone()));
         self.carry_over = CarryOver::first();
         self.consumed_flags = ConsumedFlags::default();

@@ -1,7 +1,8 @@
-//! Records the standby's role and the link's scope, after the preflight and before the first write.
+//! Records the standby's role, the link's scope and the primary's addresses, after the preflight and before the first write.
 
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::overlap::ScopeRecord;
 use etcd_sync_core::link::state::StateKeys;
@@ -14,31 +15,36 @@ use tracing::info;
 
 use super::drive::Outcome;
 
-/// Creates the role if there is none (`no_role`), and records a new scope. It then checks again for loops and overlaps,
-/// because two links that start together can both pass the first check.
+/// Creates the role if there is none (`no_role`), and records a new scope or new addresses. It then checks again for loops
+/// and overlaps, because two links that start together can both pass the first check.
 pub(super) async fn record_role_and_scope(
     primary: &Etcd,
     standby: &Etcd,
     fence: &Fence,
     scope: &Scope,
+    addresses: &PrimaryAddresses,
     no_role: bool,
 ) -> Result<(), Outcome> {
     identity::create_if_absent(standby, fence).await.map_err(Outcome::Failed)?;
     let keys = &fence.keys;
     // Check before writing, because the record of a refused link would block the other link.
     refuse_overlap(standby, keys, scope).await?;
-    let value = ScopeRecord::of(scope).encode();
-    let recorded = standby.get(&keys.scope).await.map_err(Outcome::Failed)?.0;
-    if !no_role && recorded.is_some_and(|kv| kv.value == value) {
+    let wanted = [(&keys.scope, ScopeRecord::of(scope).encode()), (&keys.primary_addresses, addresses.encode())];
+    let recorded = standby.get_all(wanted.clone().map(|(key, _)| key.clone())).await.map_err(Outcome::Failed)?.gets;
+    let mut puts = Vec::new();
+    for ((key, value), recorded) in wanted.into_iter().zip(recorded) {
+        if no_role || recorded.is_none_or(|kv| kv.value != value) {
+            puts.push(Op::Put { key: key.clone(), value, lease: 0 });
+        }
+    }
+    if puts.is_empty() {
         return Ok(());
     }
-    let record = Op::Put { key: keys.scope.clone(), value, lease: 0 };
     let mut init = init_role(keys);
-    init.success.push(record.clone());
-    let record_scope_only =
-        Txn { compares: vec![is_standby(keys), fence.is_leader()], success: vec![record], failure: vec![] };
-    // If creating the role key fails because another link was faster, record only the scope.
-    for txn in no_role.then_some(init).into_iter().chain([record_scope_only]) {
+    init.success.extend(puts.clone());
+    let without_role = Txn { compares: vec![is_standby(keys), fence.is_leader()], success: puts, failure: vec![] };
+    // Creating the role key fails if another link was faster.
+    for txn in no_role.then_some(init).into_iter().chain([without_role]) {
         if standby.txn(txn).await.map_err(|failure| Outcome::Failed(failure.error().clone()))?.succeeded {
             break;
         }

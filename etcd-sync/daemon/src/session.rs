@@ -6,6 +6,7 @@ use std::time::Duration;
 use common_etcd::Error;
 use common_etcd::election::Leadership;
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::fence::{Fence, other_role};
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::side::Sides;
@@ -179,10 +180,11 @@ impl Daemon {
                 passed = self.preflight(read, first) => passed?,
             }
         }
+        let addresses = self.primary_addresses();
         tokio::select! {
             () = stop.requested() => return Err(Outcome::Stopped),
             () = leadership.lost() => return Err(Outcome::LeadershipLost),
-            taken = role::record_role_and_scope(&primary, &self.standby, fence, &self.scope, no_role) => taken?,
+            taken = role::record_role_and_scope(&primary, &self.standby, fence, &self.scope, &addresses, no_role) => taken?,
         }
         if self.session.undo_log && !is_log_stored {
             self.create_undo_log(fence).await.map_err(Outcome::Failed)?;
@@ -202,6 +204,16 @@ impl Daemon {
             info!(replaced, installer_objects, "counted the standby's values that the first sync would replace");
         }
         Ok(counted)
+    }
+
+    fn primary_addresses(&self) -> PrimaryAddresses {
+        PrimaryAddresses {
+            format: PrimaryAddresses::FORMAT,
+            primary: self.primary_cluster.clone(),
+            endpoints: self.primary_connection.endpoints().to_vec(),
+            api_server: self.api_servers.primary.as_ref().map(|server| server.url.clone()),
+            proxy: self.primary_connection.proxy().map(|proxy| proxy.url.to_string()),
+        }
     }
 
     /// The clients of the last session.

@@ -4,6 +4,7 @@ pub mod apiserver;
 pub mod changes;
 pub mod comparison;
 pub mod damage;
+pub mod installers;
 pub mod links;
 pub mod losses;
 pub mod names;

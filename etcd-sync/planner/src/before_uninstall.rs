@@ -84,6 +84,35 @@ pub enum Refusal {
 pub const SKIP_HOOK_HINT: &str =
     "keep the waiting objects: run `helm uninstall --no-hooks`, or set the chart value uninstall.activate=false";
 
+/// The Helm release whose hook is running.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HelmRelease {
+    pub name: String,
+    pub namespace: String,
+    /// The revision whose objects are deployed. The newest revision may be an upgrade that was refused.
+    pub deployed_revision: Option<String>,
+}
+
+impl HelmRelease {
+    /// The way out of Helm's state `uninstalling`, in which a failed hook leaves the release.
+    pub fn rollback_advice(&self) -> String {
+        let HelmRelease { name, namespace, deployed_revision } = self;
+        match deployed_revision {
+            Some(revision) => format!(
+                "Helm may refuse upgrades now. To keep the release with the values that it runs with:\n  \
+                 helm -n {namespace} rollback {name} {revision} --no-hooks\n\
+                 If that fails, take the newest revision that `helm history` shows as deployed or uninstalling.\n"
+            ),
+            None => format!(
+                "Helm may refuse upgrades now. If `helm -n {namespace} history {name}` shows a deployed revision, keep it:\n  \
+                 helm -n {namespace} rollback {name} REVISION --no-hooks\n\
+                 Otherwise remove the failed installation, which changes no data, and install again:\n  \
+                 helm -n {namespace} uninstall {name} --no-hooks\n"
+            ),
+        }
+    }
+}
+
 fn waiting_count_text(objects: u64) -> String {
     format!(
         "{} {} (volumes, unbound claims, autoscalers)",

@@ -36,6 +36,17 @@ pub enum Refusal {
     Fails(String),
     #[error("not renewed, because these Secrets were not created by this chart: {0}")]
     UnmanagedSecrets(String),
+    #[error(
+        "the new pods could not start. Create the Secret of monitor.tokenSecret, with the key `token`; {OVERRIDE_HINT}"
+    )]
+    NoMonitorToken,
+    #[error("`{command}` would not start with these values, so nothing was changed: {error}")]
+    InvalidSettings { command: String, error: String },
+    #[error(
+        "the primary cannot be read at {configured}, but it serves at {recorded}, where it was last reached. Correct \
+         active_cluster_vip, or the value that has this address; {OVERRIDE_HINT}"
+    )]
+    WrongAddress { configured: String, recorded: String },
 }
 
 /// A link's state, as recorded in the standby.

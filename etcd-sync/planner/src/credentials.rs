@@ -1,7 +1,9 @@
 //! Manifests and manual instructions for creating a client certificate for the primary's etcd.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// The namespace of the signing pod. It exists in every cluster, allows host paths, and is never synchronized.
@@ -68,8 +70,26 @@ pub fn needs_renewal(ends_s: i64, now_s: i64) -> bool {
     ends_s - now_s < RENEWAL_MARGIN_S
 }
 
+/// The chart's values for the signing pod.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PodSettings {
+    /// The quantities of `requests` and `limits`.
+    pub resources: Option<BTreeMap<String, BTreeMap<String, String>>>,
+    pub pod_labels: BTreeMap<String, String>,
+    pub pod_annotations: BTreeMap<String, String>,
+}
+
 /// The pod that signs a certificate for `public_key` (PEM) on a control-plane node. Only the certificate leaves the node, in the log.
-pub fn signer_pod(image: &str, public_key: &str) -> Value {
+pub fn signer_pod(image: &str, public_key: &str, settings: &PodSettings) -> Value {
+    let mut labels = json!(settings.pod_labels);
+    labels["app"] = json!(SIGNER);
+    labels["app.kubernetes.io/name"] = json!("etcd-sync");
+    labels["app.kubernetes.io/component"] = json!(SIGNER);
+    let resources = match &settings.resources {
+        Some(resources) => json!(resources),
+        None => json!({"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}}),
+    };
     let exists = |key: &str| json!({"key": key, "operator": "Exists"});
     let terms = ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"]
         .map(|label| json!({"matchExpressions": [exists(label)]}));
@@ -79,7 +99,8 @@ pub fn signer_pod(image: &str, public_key: &str) -> Value {
         "metadata": {
             "name": SIGNER,
             "namespace": SIGNER_NAMESPACE,
-            "labels": {"app": SIGNER, "app.kubernetes.io/name": "etcd-sync", "app.kubernetes.io/component": SIGNER},
+            "labels": labels,
+            "annotations": settings.pod_annotations,
         },
         "spec": {
             "restartPolicy": "Never",
@@ -93,7 +114,7 @@ pub fn signer_pod(image: &str, public_key: &str) -> Value {
                 "image": image,
                 "command": ["/usr/local/bin/etcd-sync"],
                 "args": ["sign", "--ca-cert=/host/pki/ca.crt", "--ca-key=/host/pki/ca.key", format!("--public-key={public_key}")],
-                "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
+                "resources": resources,
                 "securityContext": {
                     "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]},
                 },
@@ -152,7 +173,7 @@ mod tests {
 
     #[test]
     fn signer_pod_has_no_token_and_mounts_the_ca_read_only() {
-        let pod = signer_pod("example.test/etcd-sync:1", "PEM");
+        let pod = signer_pod("example.test/etcd-sync:1", "PEM", &PodSettings::default());
         assert_eq!(pod["spec"]["automountServiceAccountToken"], false);
         assert_eq!(pod["spec"]["containers"][0]["volumeMounts"][0]["readOnly"], true);
         assert_eq!(pod["spec"]["containers"][0]["args"][3], "--public-key=PEM");

@@ -18,6 +18,8 @@ pub mod drill;
 mod fields;
 #[cfg(test)]
 mod fixture;
+pub mod hook_record;
+pub mod installers;
 pub mod nslookup;
 pub mod plan;
 pub mod preflight;

@@ -6,6 +6,7 @@ use etcd_sync_config::args::GlobalArgs;
 use etcd_sync_daemon::flags::RunArgs;
 
 use crate::commands::accept::flags::AcceptArgs;
+use crate::commands::before_uninstall::flags::BeforeUninstallArgs;
 use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::check::flags::CheckArgs;
 use crate::commands::completion::CompletionArgs;
@@ -95,7 +96,7 @@ pub enum CommandArgs {
     /// Internal: the Helm chart's hook runs this before the uninstallation. If this cluster takes over, the command
     /// activates the waiting objects. If the primary is down, it promotes the standby first.
     #[command(hide = true)]
-    BeforeUninstall,
+    BeforeUninstall(BeforeUninstallArgs),
     /// Delete surplus keys from the standby.
     ///
     /// Shows the plan, asks for confirmation, saves the keys and then deletes them. `restore` brings them back.

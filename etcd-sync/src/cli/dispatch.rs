@@ -52,7 +52,7 @@ fn command(Invocation { config, command }: Invocation) -> Running {
         CommandConfig::Bootstrap(bootstrap) => without_report(commands::bootstrap::run(config, bootstrap)),
         CommandConfig::Sign(sign) => without_report(ready(commands::sign::run(&sign))),
         CommandConfig::Config(options) => Box::pin(commands::config::run(config, options)),
-        CommandConfig::BeforeUninstall => without_report(commands::before_uninstall::run(config)),
+        CommandConfig::BeforeUninstall(hook) => without_report(commands::before_uninstall::run(config, hook)),
         CommandConfig::Prune(prune) => Box::pin(commands::prune::run(config, prune)),
         CommandConfig::Restore(restore) => Box::pin(commands::restore::run(config, restore)),
         CommandConfig::Accept(accept) => Box::pin(commands::accept::run(config, accept)),

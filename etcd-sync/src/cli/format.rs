@@ -34,7 +34,7 @@ impl CommandConfig {
     fn format(&self) -> TableOutput {
         use CommandConfig as C;
         match self {
-            C::Run(_) | C::Bootstrap(_) | C::Sign(_) | C::BeforeUninstall | C::Console | C::Completion(_) => {
+            C::Run(_) | C::Bootstrap(_) | C::Sign(_) | C::BeforeUninstall(_) | C::Console | C::Completion(_) => {
                 TableOutput::Table
             }
             C::Accept(accept) => accept.confirm.output,

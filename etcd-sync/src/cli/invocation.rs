@@ -9,6 +9,7 @@ use etcd_sync_planner::direction::Purpose;
 use crate::cli::args::{Cli, CommandArgs};
 use crate::cli::help::HELP;
 use crate::commands::accept::flags::AcceptArgs;
+use crate::commands::before_uninstall::flags::BeforeUninstallArgs;
 use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::check::flags::CheckArgs;
 use crate::commands::completion::CompletionArgs;
@@ -45,7 +46,7 @@ pub enum CommandConfig {
     Bootstrap(BootstrapArgs),
     Sign(SignArgs),
     Config(InstalledArgs),
-    BeforeUninstall,
+    BeforeUninstall(BeforeUninstallArgs),
     Prune(PruneArgs),
     Restore(RestoreConfig),
     Accept(AcceptArgs),
@@ -73,7 +74,7 @@ impl CommandConfig {
         Some(match self {
             C::Run(_)
             | C::Bootstrap(_)
-            | C::BeforeUninstall
+            | C::BeforeUninstall(_)
             | C::Config(_)
             | C::Sign(_)
             | C::Undo(UndoConfig { reclaim: Some(_), .. })
@@ -96,7 +97,7 @@ impl CommandConfig {
         Some(match self {
             CommandConfig::Accept(_) => "accept",
             CommandConfig::Activate(_) => "activate",
-            CommandConfig::BeforeUninstall => "before-uninstall",
+            CommandConfig::BeforeUninstall(_) => "before-uninstall",
             CommandConfig::Check(_) => "check",
             CommandConfig::Discard(_) => "discard",
             CommandConfig::Failover(_) => "failover",
@@ -142,7 +143,7 @@ impl Invocation {
             CommandArgs::Bootstrap(args) => CommandConfig::Bootstrap(args.with_environment(environment)),
             CommandArgs::Sign(args) => CommandConfig::Sign(args),
             CommandArgs::Config(args) => CommandConfig::Config(args.with_environment(environment)),
-            CommandArgs::BeforeUninstall => CommandConfig::BeforeUninstall,
+            CommandArgs::BeforeUninstall(args) => CommandConfig::BeforeUninstall(args.with_environment(environment)),
             CommandArgs::Prune(args) => CommandConfig::Prune(args.with_environment(environment)),
             CommandArgs::Restore(args) => CommandConfig::Restore(RestoreConfig::new(args)?),
             CommandArgs::Accept(args) => CommandConfig::Accept(args.with_environment(environment)),

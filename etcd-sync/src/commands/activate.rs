@@ -17,18 +17,23 @@ use crate::output::{Ending, Outcome, Report, refuse};
 /// Activates the waiting objects. Exits with code 1 if any remain.
 pub async fn run(config: Config) -> Result<Ending> {
     let (etcd, keys, encryption) = (config.standby.etcd()?, StateKeys::new(&config.link), config.encryption()?);
-    // After a failover of another link, this link's primary may still run and manage the same volumes.
-    if matches!(role_of_primary(&config).await?, Some(Role::None | Role::Primary)) {
+    refuse_if_primary_serves(&config).await?;
+    let done = Activation { etcd: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption }.run().await?;
+    expire_if_promoted(&config, &etcd).await;
+    let outcome = Outcome::success_if(done.is_complete());
+    Ok(Ending::new(done, Ok(outcome)))
+}
+
+/// After a failover of another link, this link's primary may still run and manage the same volumes.
+pub async fn refuse_if_primary_serves(config: &Config) -> Result<()> {
+    if matches!(role_of_primary(config).await?, Some(Role::None | Role::Primary)) {
         return refuse(format!(
             "the primary of link {0} is still running and uses the volumes that are waiting here. Stop that primary \
              first. To keep it running instead, remove this link and its waiting objects with `etcd-sync unlink {0}`",
             config.link
         ));
     }
-    let done = Activation { etcd: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption }.run().await?;
-    expire_if_promoted(&config, &etcd).await;
-    let outcome = Outcome::success_if(done.is_complete());
-    Ok(Ending::new(done, Ok(outcome)))
+    Ok(())
 }
 
 /// Reads the role of the link's primary. `None` if its etcd does not serve.
@@ -38,7 +43,11 @@ async fn role_of_primary(config: &Config) -> Result<Option<Role>> {
         Ok(role) => return Ok(Some(role)),
         Err(error) => error,
     };
-    match probe_primary(config, &pair).await {
+    match probe_primary(config, &pair).await? {
+        Liveness::Serving(Server::RecordedEtcd(endpoint)) => {
+            let found = role(&config.primary.at(&endpoint).etcd()?).await;
+            found.map(Some).with_context(|| format!("the primary serves at {endpoint}, but its role cannot be read"))
+        }
         Liveness::Serving(Server::Etcd) => {
             role(&pair.primary).await.map(Some).context("the primary serves, but its role cannot be read")
         }

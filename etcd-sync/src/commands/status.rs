@@ -8,9 +8,10 @@ use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::cluster_id_text;
+use etcd_sync_core::link::state::{BadRecord, cluster_id_text};
 use etcd_sync_facts::links::{Link, demoted_source, others};
 use etcd_sync_facts::situation::Observer;
+use etcd_sync_planner::hook_record::HookRecord;
 use etcd_sync_planner::situation::Report as Advice;
 use etcd_sync_planner::status::{Candidate, Head, Status};
 use etcd_sync_planner::verdict::CheckRecord;
@@ -44,7 +45,11 @@ pub async fn run(config: Config) -> Result<Ending> {
     let read_pods = async {
         if is_standby && !waiting.is_empty() { standby_pods(&config, &pair).await } else { VolumePods::default() }
     };
-    let (primary, advice, volume_pods) = tokio::join!(read_primary(&pair, is_standby), observer.report(), read_pods);
+    let read_hook = pair.standby.get(&pair.keys.uninstall_hook);
+    let (primary, advice, volume_pods, hook) =
+        tokio::join!(read_primary(&pair, is_standby), observer.report(), read_pods, read_hook);
+    let (hook, _) = hook.context("the standby's record cannot be read")?;
+    let hook = hook.map(|stored| HookRecord::decode(&stored.value));
     let (primary, demoted_source) = match primary {
         Ok((head, demoted_source)) => (Ok(head), demoted_source),
         Err(error) => (Err(error), None),
@@ -78,7 +83,7 @@ pub async fn run(config: Config) -> Result<Ending> {
         now_ms: now_ms(),
     };
     let outcome = Outcome::success_if(status.is_replicating());
-    Ok(Ending::new(StatusReport { status, advice, volume_pods }, Ok(outcome)))
+    Ok(Ending::new(StatusReport { status, advice, volume_pods, hook }, Ok(outcome)))
 }
 
 /// Reads the primary's position and, for a standby, whether that primary was demoted.
@@ -103,11 +108,18 @@ struct StatusReport {
     advice: Advice,
     /// The pods that run on the standby with a waiting volume.
     volume_pods: VolumePods,
+    hook: Option<Result<HookRecord, BadRecord>>,
 }
 
 impl Report for StatusReport {
     fn text(&self) -> String {
-        let mut text = format!("{}\n{}", self.status.table(palette()), self.advice.text());
+        let mut text = format!("{}\n", self.status.table(palette()));
+        match &self.hook {
+            Some(Ok(hook)) => text += &wrap(&hook.text(self.status.now_ms), "", ""),
+            Some(Err(error)) => text += &wrap(&error.to_string(), "WARNING: ", "         "),
+            None => {}
+        }
+        text += &self.advice.text();
         if !self.volume_pods.is_empty() {
             text += &wrap(&self.volume_pods.standby_summary(), "WARNING: ", "         ");
             text += &format!("         -> {}\n", self.volume_pods.standby_remedy());
@@ -119,6 +131,11 @@ impl Report for StatusReport {
         let mut document = etcd_sync_compat::output::status(self.status.json());
         document["situation"] = json!(self.advice);
         document["standbyVolumePods"] = json!(self.volume_pods);
+        document["uninstallHook"] = match &self.hook {
+            Some(Ok(hook)) => json!(hook),
+            Some(Err(_)) => json!({"result": "unknown"}),
+            None => Value::Null,
+        };
         document
     }
 }

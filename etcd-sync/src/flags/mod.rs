@@ -2,6 +2,7 @@
 
 pub mod confirm;
 pub mod dns;
+pub mod outage;
 pub mod output;
 pub mod procedure;
 pub mod readiness;

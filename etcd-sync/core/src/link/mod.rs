@@ -1,5 +1,6 @@
 //! The model of a link between a primary and a standby: its stored state, the cluster roles, and the origin of keys.
 
+pub mod addresses;
 pub mod approval;
 pub mod band;
 pub mod commit_log;

@@ -44,6 +44,10 @@ pub struct StateKeys {
     pub rejoin: Bytes,
     /// The leader's last contact with the primary ([`PrimaryContact`]).
     pub primary_contact: Bytes,
+    /// The [`super::addresses::PrimaryAddresses`]. Releases before 0.5.0 do not write them.
+    pub primary_addresses: Bytes,
+    /// The result of the chart's last uninstall hook.
+    pub uninstall_hook: Bytes,
     pub history: Bytes,
     /// The pending approval request, if any.
     pub approval_request: Bytes,
@@ -99,6 +103,8 @@ impl StateKeys {
             promotion: Bytes::from_static(PROMOTION),
             rejoin: name("rejoin"),
             primary_contact: name("primary-contact"),
+            primary_addresses: name("primary-addresses"),
+            uninstall_hook: name("uninstall-hook"),
             history: name("history"),
             approval_request: name("question"),
             approval: name("acceptance"),

@@ -78,6 +78,7 @@ named_enum! {
         UnusedDefer = "unused-defer",
         UnusedRule = "unused-rule",
         WorkloadCluster = "workload-cluster",
+        Installer = "installer",
         UnknownCheck = "unknown-check",
         DiscoveryFailed = "discovery-failed",
         VersionSkew = "version-skew",

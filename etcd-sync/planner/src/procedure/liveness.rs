@@ -24,6 +24,8 @@ pub enum Liveness {
 pub enum Server {
     /// The API server at this URL.
     Api(String),
+    /// The etcd at this endpoint, which is recorded but not configured.
+    RecordedEtcd(String),
     Etcd,
 }
 
@@ -32,6 +34,11 @@ pub enum Server {
 pub enum Alive {
     #[error("the primary is up: its etcd accepts reads and writes")]
     Etcd,
+    #[error(
+        "the primary is up at {0}, where it was last reached, but not at the configured address (--primary-endpoints, or \
+         active_cluster_vip in the chart)"
+    )]
+    RecordedEtcd(String),
     #[error("the primary is up: its API server {0} is ready, although its etcd is not reachable from here")]
     Api(String),
     #[error("the primary is up: the synchronizer still receives from it, although this command cannot reach it")]
@@ -64,6 +71,7 @@ impl Liveness {
         match self {
             Liveness::Serving(Server::Etcd) => Some(Alive::Etcd),
             Liveness::Serving(Server::Api(url)) => Some(Alive::Api(url)),
+            Liveness::Serving(Server::RecordedEtcd(endpoint)) => Some(Alive::RecordedEtcd(endpoint)),
             _ if receiving => Some(Alive::Receiving),
             Liveness::Unknown(reason) => Some(Alive::Unknown(reason)),
             Liveness::Responding(server) => Some(Alive::Responding(server)),
@@ -75,7 +83,7 @@ impl Liveness {
 impl Alive {
     /// Whether the primary probably accepts writes.
     pub fn serves(&self) -> bool {
-        matches!(self, Alive::Etcd | Alive::Api(_) | Alive::Receiving)
+        matches!(self, Alive::Etcd | Alive::RecordedEtcd(_) | Alive::Api(_) | Alive::Receiving)
     }
 }
 

@@ -6,6 +6,7 @@ mod cluster_api;
 mod context;
 mod encryption;
 mod etcd_versions;
+mod installers;
 mod links;
 mod networks;
 mod prefix;
@@ -43,6 +44,7 @@ async fn run_checks(context: &CopyContext<'_>) -> Vec<Finding> {
         check(links::gather(context), links::decide),
         check(rules::gather(context), rules::decide),
         check(cluster_api::gather(context), cluster_api::decide),
+        check(installers::gather(context), installers::decide),
         check(api_versions::gather(context), api_versions::decide),
         check(networks::gather(context), networks::decide),
         check(tokens::gather(context), tokens::decide),

@@ -102,12 +102,15 @@ pub async fn inspect_all(config: &Config, clusters: &ApiClients, pair: &Pair) ->
 }
 
 /// Names a server of the primary that responds, even with an error. An accepted connection is not enough, because a
-/// load balancer accepts it even if all backends are down.
-pub async fn responding_server(config: &Config, pair: &Pair) -> Option<String> {
+/// load balancer accepts it even if all backends are down. `other_api_server` is a URL that is not configured.
+pub async fn responding_server(config: &Config, pair: &Pair, other_api_server: Option<&str>) -> Option<String> {
     let clusters = ApiClients { primary: config.api_servers.primary_cluster(), standby: Ok(None) };
     let mut servers = servers(config, &clusters, pair);
     servers.retain(|server| server.side == Side::Primary);
+    let other = other_api_server.and_then(|url| api_server(Side::Primary, url, config.primary.proxy()));
     servers.extend(web_console(&servers));
+    servers.extend(web_console(other.as_slice()));
+    servers.extend(other);
     let query = servers.iter().map(async |server| {
         let inspection = inspect(server).await;
         let answers = !inspection.clocks.is_empty() || inspection.certificates.iter().any(|fact| fact.found.is_ok());
@@ -157,21 +160,26 @@ fn servers(config: &Config, clusters: &ApiClients, pair: &Pair) -> Vec<Server> {
     }
     for (side, cluster) in clusters.each() {
         let Ok(Some(cluster)) = cluster else { continue };
-        let Ok(uri) = cluster.access().url().parse::<Uri>() else { continue };
-        let Some(host) = uri.host() else { continue };
-        servers.push(Server {
-            label: format!("the {side}'s API server {uri}").trim_end_matches('/').to_owned(),
-            host: host.trim_start_matches('[').trim_end_matches(']').to_owned(),
-            port: uri.port_u16().unwrap_or(443),
-            tls: true,
-            side,
-            is_etcd: false,
-            name: cluster.access().server_name().map(str::to_owned),
-            client: None,
-            proxy: cluster.access().proxy().cloned(),
-        });
+        let access = cluster.access();
+        let name = access.server_name().map(str::to_owned);
+        servers.extend(api_server(side, access.url(), access.proxy()).map(|server| Server { name, ..server }));
     }
     servers
+}
+
+fn api_server(side: Side, url: &str, proxy: Option<&Proxy>) -> Option<Server> {
+    let uri: Uri = url.parse().ok()?;
+    Some(Server {
+        label: format!("the {side}'s API server {uri}").trim_end_matches('/').to_owned(),
+        host: uri.host()?.trim_start_matches('[').trim_end_matches(']').to_owned(),
+        port: uri.port_u16().unwrap_or(443),
+        tls: true,
+        side,
+        is_etcd: false,
+        name: None,
+        client: None,
+        proxy: proxy.cloned(),
+    })
 }
 
 async fn inspect(server: &Server) -> Inspection {

@@ -1,9 +1,14 @@
 //! The flags of `bootstrap`.
 
+use std::path::PathBuf;
+
 use clap::Args;
 use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, non_empty_text};
-use etcd_sync_planner::credentials::SecretNames;
+use etcd_sync_planner::credentials::{PodSettings, SecretNames};
+use serde::de::DeserializeOwned;
+
+use super::pod_commands::PodCommand;
 
 /// `etcd-sync bootstrap`.
 #[derive(Clone, Debug, Args)]
@@ -49,6 +54,22 @@ pub struct BootstrapArgs {
     #[arg(long, value_name = "IMAGE", value_parser = non_empty_text)]
     pub primary_image: Option<String>,
 
+    /// Settings of the pod that signs, in JSON: resources, podLabels and podAnnotations
+    #[arg(long, hide = true, value_name = "JSON", value_parser = json::<PodSettings>)]
+    pub primary_pod: Option<PodSettings>,
+
+    /// Command lines of the release's pods to validate, each in JSON
+    #[arg(long, hide = true, value_name = "JSON", value_parser = json::<PodCommand>)]
+    pub pod_command: Vec<PodCommand>,
+
+    /// The monitor's token, without which the synchronizer's pods cannot start
+    #[arg(long, hide = true, value_name = "FILE")]
+    pub monitor_token_file: Option<PathBuf>,
+
+    /// Store the token of this address in --active-cluster-token-secret, after the checks
+    #[arg(long, hide = true, value_name = "ADDRESS", value_parser = non_empty_text)]
+    pub store_token_of: Option<String>,
+
     /// Only prepare the Secrets; run no checks
     #[arg(long, switch = false)]
     pub skip_preflight: bool,
@@ -91,4 +112,8 @@ impl BootstrapArgs {
             client: self.primary_client_secret.clone()?,
         })
     }
+}
+
+fn json<T: DeserializeOwned>(text: &str) -> Result<T, serde_json::Error> {
+    serde_json::from_str(text)
 }

@@ -1,13 +1,12 @@
 //! The flags of `failover`.
 
-use std::time::Duration;
-
 use clap::Args;
 use common_runtime::config::{ConfigError, Environment};
-use common_runtime::flags::{Switch, duration, non_empty_text, number};
+use common_runtime::flags::{Switch, non_empty_text, number};
 use etcd_sync_config::environment::service_host;
 use etcd_sync_planner::rewind::time::When;
 
+use crate::flags::outage::OutageArgs;
 use crate::flags::output::{BackupDestination, backup_destination};
 use crate::flags::procedure::{ProcedureArgs, ProcedureConfig, WriterFlags};
 
@@ -81,14 +80,8 @@ pub struct FailoverFlags {
     #[arg(long, value_name = "WORDS", value_parser = non_empty_text, help_heading = "Guards")]
     pub despite_live_primary: Option<String>,
 
-    /// How long the primary must be down.
-    ///
-    /// Set it longer than a leader election. From 1s to 10m.
-    #[arg(
-        long, value_name = "DURATION", default_value = "30s", value_parser = duration("1s", "10m"),
-        help_heading = "Limits"
-    )]
-    pub silent_for: Duration,
+    #[command(flatten)]
+    pub outage: OutageArgs,
 }
 
 #[derive(Clone, Debug)]

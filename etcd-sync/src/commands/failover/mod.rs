@@ -16,7 +16,7 @@ use etcd_sync_facts::damage::{DamageScan, History, Scanner};
 use etcd_sync_planner::damage::{Damaged, text};
 use etcd_sync_planner::preflight::Check;
 use etcd_sync_planner::procedure::account::{Account, Cause};
-use etcd_sync_planner::procedure::liveness::{Alive, Liveness, SERVES_NOTHING};
+use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{
     AcceptedRisks, Command, HistoryCheck, Loss, MissingKeys, MissingKeysRefusal, Refusal, Run, UncheckedReason,
     WorkloadReachability, decide, readiness_text,
@@ -27,7 +27,7 @@ use etcd_sync_undo_log::Moment;
 use self::flags::{FailoverConfig, FailoverFlags};
 use crate::executor::procedure::account::{add_preflight, add_repairs, link_state};
 use crate::executor::procedure::facts::{self, FinalPosition};
-use crate::executor::procedure::liveness::{probe_primary, probe_primary_for};
+use crate::executor::procedure::liveness::PrimaryProbe;
 use crate::executor::procedure::partition::probe_workloads;
 use crate::executor::procedure::preflight::run_preflight;
 use crate::executor::procedure::steps::{self, SwitchKind, SwitchSteps};
@@ -163,20 +163,12 @@ impl Guards<'_> {
         let Guards { context, flags, .. } = self;
         let Context { config, pair, .. } = context;
         let (words, procedure) = (flags.despite_live_primary.as_deref(), context.procedure);
-        let probed = probe_primary(config, pair).await;
+        let probe = PrimaryProbe::new(config, pair).await?;
+        let probed = probe.once().await;
         let serving_evidence = probed.clone().evidence(false).filter(Alive::serves);
         decide::check_primary_down(serving_evidence.as_ref(), words, procedure.confirm.yes).or_else(refuse)?;
-        let repeated_probes = async {
-            if serving_evidence.is_some() {
-                return Ok(Liveness::Unreachable);
-            }
-            show(&format!("Checking for {} that the primary is down.\n", humantime::format_duration(flags.silent_for)));
-            anyhow::Ok(probe_primary_for(config, pair, flags.silent_for).await)
-        };
         let workloads = async { Ok(probe_workloads(&procedure.restart.workload_kubeconfigs).await) };
-        let (later, position, workloads) =
-            tokio::try_join!(repeated_probes, facts::await_final_position(pair), workloads)?;
-        let alive = probed.max(later).evidence(position.receiving);
+        let ((alive, position), workloads) = tokio::try_join!(probe.watch(probed, flags.outage.silent_for), workloads)?;
         let confirmation = decide::check_primary_down(alive.as_ref(), words, procedure.confirm.yes).or_else(refuse)?;
         let Some(alive) = alive else { return Ok((position, workloads)) };
         (run.accepted.live_primary, run.accepted.serves_nothing) = (alive.serves(), !alive.serves());

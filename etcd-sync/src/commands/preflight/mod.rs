@@ -83,10 +83,10 @@ async fn observe(config: &Config) -> Result<(Advice, Option<SilentPrimary>)> {
         return Ok((advice, None));
     }
     let pair = Pair::new(config)?;
-    let primary = match tokio::join!(probe_primary(config, &pair), await_final_position(&pair)) {
-        (liveness, Ok(position)) => Some(SilentPrimary { alive: liveness.evidence(position.receiving) }),
+    let primary = match tokio::try_join!(probe_primary(config, &pair), await_final_position(&pair)) {
+        Ok((liveness, position)) => Some(SilentPrimary { alive: liveness.evidence(position.receiving) }),
         // No failover can be predicted. The full report shows what is wrong with the standby.
-        (_, Err(_)) => None,
+        Err(_) => None,
     };
     Ok((advice, primary))
 }

@@ -18,7 +18,7 @@ use etcd_sync_store::link::role::{migrate, reclaim, stored_roles};
 
 use super::flags::ReclaimArgs;
 use super::report::ReclaimReport;
-use crate::executor::procedure::liveness::{probe_primary, probe_primary_for};
+use crate::executor::procedure::liveness::PrimaryProbe;
 use crate::executor::procedure::partition::probe_workloads;
 use crate::executor::volumes;
 use crate::flags::confirm::ConfirmArgs;
@@ -57,7 +57,8 @@ pub async fn run(config: Config, options: &ReclaimArgs, confirm: ConfirmArgs) ->
         Some(Role::None) => true,
         Some(_) => return refuse(Refusal::OtherAnswers { endpoints: plan.lost }),
     };
-    let guard = Guard { config: &config, pair: &pair, options, confirm, is_replaced };
+    let probe = PrimaryProbe::new(&config, &pair).await?;
+    let guard = Guard { probe, pair: &pair, options, confirm, is_replaced };
     show(&plan.text());
     let result = check_and_reclaim(&guard, &token).await;
     let is_done = matches!(result, Ok(Outcome::ActionRequired));
@@ -93,7 +94,7 @@ fn side_to_reclaim(observed: &Observation) -> Result<Side> {
 
 /// The checks that the promoted cluster is down.
 struct Guard<'a> {
-    config: &'a Config,
+    probe: PrimaryProbe<'a>,
     pair: &'a Pair,
     options: &'a ReclaimArgs,
     confirm: ConfirmArgs,
@@ -104,15 +105,13 @@ struct Guard<'a> {
 impl Guard<'_> {
     /// Refuses or prompts if the promoted cluster may be up. Returns the evidence that the operator has accepted.
     async fn confirm_down(&self) -> Result<Option<Alive>> {
-        let Guard { config, pair, options, confirm, .. } = self;
+        let Guard { probe, options, confirm, .. } = self;
         let mut alive = self.probe_once().await;
         if !self.is_replaced && !alive.as_ref().is_some_and(Alive::serves) {
             let time = humantime::format_duration(options.silent_for);
             show(&format!("Checking for {time} that the new primary is down.\n"));
-            let (later, workloads) = tokio::join!(
-                probe_primary_for(config, pair, options.silent_for),
-                probe_workloads(&options.workload_kubeconfig)
-            );
+            let (later, workloads) =
+                tokio::join!(probe.repeat_for(options.silent_for), probe_workloads(&options.workload_kubeconfig));
             alive = later.evidence(false).or(alive);
             show(&wrap(&workloads.text(palette()), "", ""));
         }
@@ -131,7 +130,7 @@ impl Guard<'_> {
     async fn probe_once(&self) -> Option<Alive> {
         match self.is_replaced {
             true => Some(Alive::Unknown("another cluster answers at its endpoints".to_owned())),
-            false => probe_primary(self.config, self.pair).await.evidence(false),
+            false => self.probe.once().await.evidence(false),
         }
     }
 

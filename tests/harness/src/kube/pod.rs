@@ -136,7 +136,7 @@ impl Container {
         let tree = if container["securityContext"]["readOnlyRootFilesystem"] == true { "ro" } else { "rw" };
         let strings =
             |value: &Value| list(value).iter().filter_map(|one| Some(one.as_str()?.to_owned())).collect::<Vec<_>>();
-        let environment = environment(plane, namespace, pod, node, &list(&container["env"]))?;
+        let environment = environment(plane, namespace, pod, node, &list(&container["env"])).await?;
         let mut program = strings(&container["command"]);
         ensure!(!program.is_empty(), "the container {name} has no command: the image's is not known here");
         if !program[0].starts_with('/') {
@@ -314,7 +314,7 @@ impl Files<'_> {
     }
 }
 
-fn environment(
+async fn environment(
     plane: &ControlPlane,
     namespace: &str,
     pod: &str,
@@ -329,7 +329,15 @@ fn environment(
         ("HOSTNAME".to_owned(), pod.to_owned()),
     ]);
     for variable in given {
+        let reference = &variable["valueFrom"]["configMapKeyRef"];
         let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
+            None if reference.is_object() => {
+                let path = format!("/api/v1/namespaces/{namespace}/configmaps/{}", text(reference, "name")?);
+                match text(&plane.api().get(&path).await?.unwrap_or_default()["data"], &text(reference, "key")?) {
+                    Err(_) if reference["optional"] == true => continue,
+                    value => value?,
+                }
+            }
             None => expand(variable["value"].as_str().unwrap_or_default(), &all),
             Some("metadata.name") => pod.to_owned(),
             Some("metadata.namespace") => namespace.to_owned(),

@@ -179,6 +179,13 @@ fn release_namespace_is_always_excluded() -> Result<()> {
         let found = excluded(&format!("--set-json=config.exclude-namespace={given}"))?;
         ensure!(found == json!(["a", "b", "dr"]), "{found}");
     }
+    for given in ["[2024,20240101]", r#""2024,20240101""#] {
+        assert_eq!(
+            excluded(&format!("--set-json=config.exclude-namespace={given}"))?,
+            json!(["2024", "20240101", "dr"])
+        );
+    }
+    assert_eq!(excluded("--set=config.exclude-namespace=2024")?, json!(["2024", "dr"]));
     ensure!(excluded(r#"--set-json=config={"exclude-namespace":[]}"#)? == json!(["dr"]));
     let refused = helm.render("cpaas-system", &[VIP, "--set=config.include-namespace={default,cpaas-system}"]);
     let refused = format!("{:#}", refused.err().context("it would copy itself")?);

@@ -36,6 +36,18 @@ async fn chart_and_plugin_install_on_1_34() -> Result<()> {
     check_chart_and_plugin(KubernetesVersion::V1_34, HelmVersion::V3_22).await
 }
 
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn chart_and_plugin_install_on_1_31() -> Result<()> {
+    check_chart_and_plugin(KubernetesVersion::V1_31, HelmVersion::V3_22).await
+}
+
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn chart_and_plugin_install_on_1_37() -> Result<()> {
+    check_chart_and_plugin(KubernetesVersion::V1_37, HelmVersion::V4_3).await
+}
+
 /// Runs all chart and plugin checks on one control plane, because starting it is slow.
 async fn check_chart_and_plugin(version: KubernetesVersion, helm: HelmVersion) -> Result<()> {
     let fixture = Fixture::start(version).await?;
@@ -239,7 +251,10 @@ async fn check_release_lifecycle(fixture: &Fixture, helm: &Helm) -> Result<()> {
     // Ignore pods and ReplicaSets, which the garbage collector deletes later.
     let left: Vec<&str> =
         left.lines().filter(|name| !name.starts_with("pod/") && !name.contains("replicaset")).collect();
-    ensure!(left == ["job.batch/etcd-sync-bootstrap"], "uninstalled, and these stay: {left:?}");
+    ensure!(
+        left == ["job.batch/etcd-sync-before-uninstall", "job.batch/etcd-sync-bootstrap"],
+        "uninstalled, and these stay: {left:?}"
+    );
     Ok(())
 }
 
@@ -257,7 +272,7 @@ async fn check_uninstall(fixture: &Fixture, helm: &Helm) -> Result<()> {
         if code == 1 {
             let deployment = format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments/etcd-sync");
             plane.api().need(&deployment).await?;
-            succeeded(helm.command_for_cluster(plane, &["rollback", "etcd-sync", "--no-hooks"])?.output()?)?;
+            succeeded(helm.command_for_cluster(plane, &["rollback", "etcd-sync", "3", "--no-hooks"])?.output()?)?;
             let listed = succeeded(helm.command_for_cluster(plane, &["list", "--deployed", "--short"])?.output()?)?;
             ensure!(String::from_utf8_lossy(&listed.stdout).contains("etcd-sync"), "{listed:?}");
         }

@@ -85,6 +85,7 @@ const WRONG: &[(&str, &str)] = &[
     ("--set=console.flags.follow-roles=true", "cannot follow the roles"),
     ("--set=config.listen=0.0.0.0:1", "config.listen"),
     ("--set=monitor.service.ipFamilyPolicy=Dual", "ipFamilyPolicy"),
+    ("--set=podLabels.app=other", "podLabels"),
     ("--set=runAs=0", "runAs"),
     ("--set=standby.renew=61", "renew"),
     ("--set=standby.hostFiles.ca=../ca.crt", "hostFiles"),
@@ -117,7 +118,10 @@ fn error_for_an_invalid_value_names_its_key() -> Result<()> {
 const NULLABLE: &[&str] = &[
     "primary.tunnel",
     "primary.proxy",
+    "bootstrap.resources",
     "drill.resources",
+    "encryption.resources",
+    "uninstall.resources",
     "global.images.etcdSync.support_arm",
     "global.images.etcdSync.thirdparty",
     "image.defaultTag",

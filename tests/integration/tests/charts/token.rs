@@ -124,7 +124,10 @@ async fn upgrade_keeps_credentials(sites: &mut Sites, standby: &LiveCluster) -> 
     let (helm, pair) = (Helm::new()?, &sites.pair);
     let token = create_primary_account(&pair.primary).await?;
     let values = with_token(sites.primary.vip.address(), &token);
+    let token_secret = format!("/api/v1/namespaces/{NAMESPACE}/secrets/{SECRET}");
+    pair.standby.api().patch(&token_secret, &json!({"stringData": {"token": "earlier"}})).await?;
     standby.upgrade(&helm, &values).await?;
+    ensure!(decoded(&read_secret(sites, SECRET).await?, "token")? == token.as_bytes(), "the token was not stored");
     let authority = fs::read(pair.primary.authority_file())?;
     ensure!(
         decoded(&read_secret(sites, SECRET).await?, "ca.crt")? == authority,
@@ -133,7 +136,8 @@ async fn upgrade_keeps_credentials(sites: &mut Sites, standby: &LiveCluster) -> 
 
     // Point the values at another cluster, with a valid token for it.
     let all = async || {
-        anyhow::Ok([read_secret(sites, "remote-etcd-ca").await?, read_secret(sites, "remote-etcd-client").await?])
+        let names = ["remote-etcd-ca", "remote-etcd-client", SECRET];
+        futures_util::future::try_join_all(names.map(|name| read_secret(sites, name))).await
     };
     let before = all().await?;
     let other = with_token(sites.standby.vip.address(), &create_primary_account(&pair.standby).await?);
@@ -141,12 +145,18 @@ async fn upgrade_keeps_credentials(sites: &mut Sites, standby: &LiveCluster) -> 
     ensure!(refused.contains("these values point to another cluster"), "{refused}");
     ensure!(all().await? == before, "the Secrets were replaced");
 
-    // The primary is down, so the expired certificate cannot be renewed.
+    // Without the primary's account, the expired certificate cannot be renewed.
     let certs = pair.link.primary.certs().context("certificates")?;
     let ended =
         json!({"tls.crt": base64(&fs::read(&certs.expired_cert)?), "tls.key": base64(&fs::read(&certs.expired_key)?)});
     let path = format!("/api/v1/namespaces/{NAMESPACE}/secrets/remote-etcd-client");
     pair.standby.api().patch(&path, &json!({ "data": ended })).await?;
+    pair.primary.kubectl(&["delete", "-f", &file("charts/primary-account.yaml").to_string_lossy()]).await?;
+    let renew = "kubectl -n cpaas-system create job --from=cronjob/etcd-sync-renew no-account && \
+        kubectl -n cpaas-system wait --for=condition=Failed job/no-account --timeout=60s";
+    standby.run_script(renew).await.with_context(|| standby.logs("no-account"))?;
+
+    // That does not block an upgrade while the primary is down.
     for port in [ETCD_PORT, API_PORT] {
         sites.primary.vip.close(port).await;
     }

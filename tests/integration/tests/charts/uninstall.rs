@@ -10,7 +10,7 @@ use etcd_sync_harness::sites::Sites;
 
 use serde_json::json;
 
-use crate::helm::Helm;
+use crate::helm::{Helm, succeeded};
 use crate::release::output_text;
 use crate::release::{Release, role};
 use crate::sites::uninstall;
@@ -38,7 +38,7 @@ async fn uninstall_with_waiting_volume(sites: &Sites, helm: &Helm) -> Result<()>
     await_phase(primary, CLAIM, "Bound").await.context("on the primary")?;
 
     let values = helm.write_values_file("form.yaml", &sites.minimal_values())?;
-    run(sites, helm, &["install"], &file(CHART), &values).await?;
+    run(sites, helm, &["install", "--set=console.flags.silent-for=2s"], &file(CHART), &values).await?;
     let release = Release::installed(pair, &sites.standby.node).await?;
     let daemon = release.synchronizer("etcd-sync-64f8d-aaaaa").await?;
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
@@ -51,6 +51,15 @@ async fn uninstall_with_waiting_volume(sites: &Sites, helm: &Helm) -> Result<()>
     standby.need(&format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments/etcd-sync")).await?;
     ensure!(role(pair).await? == "standby" && standby.get(VOLUME).await?.is_none());
 
+    follow_rollback_advice(sites, helm, &output_text(&job)).await?;
+
+    // The newest revision is now a refused one, whose values neither the hook nor the rollback may use.
+    let upgrade = ["upgrade", "--set=config.rewind-window=30d,link=mistyped"];
+    let refused = run(sites, helm, &upgrade, &file(CHART), &values).await.err().context("the window is accepted")?;
+    ensure!(format!("{refused:#}").contains("rewind-window"), "{refused:#}");
+    let (_, job) = uninstall(sites, helm).await?;
+    follow_rollback_advice(sites, helm, &output_text(&job)).await?;
+
     // If the API server still answered, the promotion would need a confirmation.
     pair.primary.kill_controllers()?;
     pair.primary.kill_apiserver()?;
@@ -58,10 +67,24 @@ async fn uninstall_with_waiting_volume(sites: &Sites, helm: &Helm) -> Result<()>
     let (output, job) = uninstall(sites, helm).await?;
     ensure!(output.status.success(), "{output:?} {}", output_text(&job));
     ensure!(output_text(&job).contains("promoted at its revision"), "{}", output_text(&job));
+    ensure!(output_text(&job).contains("Checking for 2s"), "{}", output_text(&job));
     ensure!(role(pair).await? == "primary");
     for place in [CLAIM, VOLUME] {
         await_phase(standby, place, "Bound").await.context("on the standby")?;
     }
+    Ok(())
+}
+
+/// Runs the Helm command in the hook's `log`. The release must then be deployed, with unchanged settings.
+async fn follow_rollback_advice(sites: &Sites, helm: &Helm, log: &str) -> Result<()> {
+    let plane = &sites.pair.standby;
+    let settings = format!("/api/v1/namespaces/{NAMESPACE}/configmaps/etcd-sync");
+    let before = plane.api().need(&settings).await?;
+    let advice = log.lines().find_map(|line| line.strip_prefix("  helm ")).with_context(|| log.to_owned())?;
+    succeeded(helm.command_for_cluster(plane, &Vec::from_iter(advice.split(' ')))?.output()?)?;
+    let listed = succeeded(helm.command_for_cluster(plane, &["list", "--deployed", "--short"])?.output()?)?;
+    assert_eq!(String::from_utf8(listed.stdout)?.trim(), "etcd-sync");
+    assert_eq!(plane.api().need(&settings).await?["data"], before["data"]);
     Ok(())
 }
 

@@ -8,9 +8,8 @@ use aws_lc_rs::digest::{SHA256, digest};
 use common_kube::Cluster;
 use etcd_sync_cluster::once::{PodOutcome, run_once};
 use etcd_sync_cluster::secrets::{self, TlsPair};
-use etcd_sync_config::ApiServers;
 use etcd_sync_config::Config;
-use etcd_sync_planner::credentials::{SIGNER, SIGNER_NAMESPACE, signer_pod};
+use etcd_sync_planner::credentials::{PodSettings, SIGNER, SIGNER_NAMESPACE, signer_pod};
 use futures_util::future::join_all;
 use rcgen::KeyPair;
 use rustls::pki_types::CertificateDer;
@@ -18,7 +17,6 @@ use rustls::pki_types::pem::PemObject;
 use zeroize::Zeroizing;
 
 use super::{Identity, NewCredentials, connection};
-use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::bootstrap::print_warning;
 use crate::executor::sign;
 use crate::output::print;
@@ -83,12 +81,12 @@ pub async fn sign_with_cluster_api(
 }
 
 /// Signs with kubeadm's CA in a pod on a control plane node. The CA's key stays on the node.
-pub async fn sign_on_node(primary: &Cluster, image: &str, key: &KeyPair) -> Result<Identity> {
+pub async fn sign_on_node(primary: &Cluster, image: &str, settings: &PodSettings, key: &KeyPair) -> Result<Identity> {
     let place = format!("{SIGNER_NAMESPACE}/{SIGNER}");
     print(&format!(
         "The CA key is on the primary's control-plane nodes. The pod {place} signs the certificate there.\n"
     ));
-    let log = match run_once(primary, &signer_pod(image, &key.public_key_pem()), POD_TIMEOUT).await? {
+    let log = match run_once(primary, &signer_pod(image, &key.public_key_pem(), settings), POD_TIMEOUT).await? {
         PodOutcome::Succeeded(log) => log,
         PodOutcome::Failed(log) => bail!("the pod {place} on the primary failed: {}", log.trim()),
         PodOutcome::NoImage(reason) => bail!(
@@ -105,9 +103,8 @@ pub async fn sign_on_node(primary: &Cluster, image: &str, key: &KeyPair) -> Resu
     Ok(Identity { cert: format!("{cert}{end}"), ca: ca.to_owned(), key: Zeroizing::new(key.serialize_pem()) })
 }
 
-/// Prints the fingerprint of the CA that was trusted on first use, and stores the CA in the token's Secret for later
-/// connections.
-pub async fn pin_api_server_ca(found: &[u8], servers: &ApiServers, options: &BootstrapArgs) -> Result<()> {
+/// Prints the fingerprint of the CA that was trusted on first use.
+pub fn print_api_server_ca(found: &[u8]) -> Result<()> {
     let der =
         CertificateDer::from_pem_slice(found).ok().context("the primary's API server returned no CA certificate")?;
     let hash: Vec<String> = digest(&SHA256, &der).as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
@@ -119,11 +116,6 @@ pub async fn pin_api_server_ca(found: &[u8], servers: &ApiServers, options: &Boo
          the primary. If they differ, revoke the token.\n",
         hash.join(":")
     ));
-    let (Some(secret), Some(namespace)) = (&options.active_cluster_token_secret, &options.namespace) else {
-        return Ok(());
-    };
-    let standby = servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
-    secrets::add_missing_key(&standby, namespace, secret, "ca.crt", found.to_vec()).await?;
-    print(&format!("Secret {namespace}/{secret}: ca.crt added\n"));
+
     Ok(())
 }

@@ -2,15 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use common_kube::Cluster;
 use etcd_sync_cluster::cert_manager;
 use etcd_sync_cluster::secrets::{self, TlsPair};
 use etcd_sync_planner::credentials::{SecretNames, cert_manager_objects};
 use serde_json::Value;
-use zeroize::Zeroizing;
 
-use super::{Identity, put};
+use super::put;
 use crate::commands::bootstrap::print_warning;
 use crate::output::print;
 
@@ -19,9 +18,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Creates the CA's Secret, an Issuer and a Certificate, and waits for the client's Secret.
 ///
-/// Returns `None` if cert-manager does not issue it. Only the CA's Secret remains then, and the caller must overwrite
+/// Returns false if cert-manager does not issue it. Only the CA's Secret remains then, and the caller must overwrite
 /// it.
-pub async fn issue(cluster: &Cluster, names: &SecretNames, authority: &TlsPair) -> Result<Option<Identity>> {
+pub async fn issue(cluster: &Cluster, names: &SecretNames, authority: &TlsPair) -> Result<bool> {
     let SecretNames { namespace, ca, client } = names;
     let files = [("ca.crt", &authority.cert[..]), ("tls.crt", &authority.cert), ("tls.key", &authority.key)];
     put(cluster, namespace, (ca, "Opaque"), &files).await?;
@@ -46,12 +45,9 @@ pub async fn issue(cluster: &Cluster, names: &SecretNames, authority: &TlsPair) 
     let until = Instant::now() + ISSUE_TIMEOUT;
     loop {
         let found = secrets::read(cluster, namespace, client).await?;
-        if let Some(certificate) = found.and_then(|found| TlsPair::of(String::new(), &found.content)) {
+        if found.is_some_and(|found| TlsPair::of(String::new(), &found.content).is_some()) {
             print(&format!("Secret {namespace}/{client}: issued by cert-manager, which renews it\n"));
-            let text =
-                |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().context("a certificate is not in PEM format");
-            let key = Zeroizing::new(text(&certificate.key)?);
-            return Ok(Some(Identity { ca: text(&authority.cert)?, cert: text(&certificate.cert)?, key }));
+            return Ok(true);
         }
         if Instant::now() >= until {
             print_warning(&format!(
@@ -65,10 +61,10 @@ pub async fn issue(cluster: &Cluster, names: &SecretNames, authority: &TlsPair) 
 }
 
 /// Deletes the created objects, which would otherwise wait forever for the CA's key.
-async fn give_up(cluster: &Cluster, created: &[Value]) -> Result<Option<Identity>> {
+async fn give_up(cluster: &Cluster, created: &[Value]) -> Result<bool> {
     for object in created {
         cert_manager::delete(cluster, object).await?;
     }
     print("etcd-sync signs and renews the certificate itself.\n");
-    Ok(None)
+    Ok(false)
 }

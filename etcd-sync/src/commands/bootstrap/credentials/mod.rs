@@ -3,6 +3,7 @@
 
 mod authority;
 mod issued;
+mod token;
 
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -17,12 +18,14 @@ use etcd_sync_config::{Config, Connection, ConnectionFiles, certificates};
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_planner::bootstrap::Link;
 use etcd_sync_planner::credentials::{CredentialsError, SIGNER_NAMESPACE, SecretNames, needs_renewal};
+use etcd_sync_planner::procedure::Liveness;
 use rcgen::KeyPair;
 use zeroize::Zeroizing;
 
 use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::bootstrap::print_warning;
 use crate::executor::private_file;
+use crate::executor::procedure::liveness::probe_etcd;
 use crate::output::{print, refuse};
 
 /// The PEM credentials of a client of the primary's etcd.
@@ -47,13 +50,23 @@ struct NewCredentials {
     authority: Option<TlsPair>,
 }
 
-/// Creates missing Secrets, and renews a certificate that expires soon or that the primary rejects. Updates `config`,
-/// because the pod's mounted files are stale afterwards.
+/// Credentials that are not stored yet, so that a refused upgrade changes no Secret.
+#[derive(Default)]
+pub struct PendingCredentials {
+    /// Its CA is kept only if cert-manager may use it.
+    etcd: Option<NewCredentials>,
+    /// The CA of the primary's API server, if it was trusted on first use.
+    api_server_ca: Option<Vec<u8>>,
+}
+
+/// Creates missing credentials, and renews a certificate that expires soon or that the primary rejects. Updates `config`
+/// to use them.
 ///
-/// Refuses credentials that would connect a running `link` to a different primary. A failed renewal is only a warning
-/// if the link can continue without it, so that it does not block an urgent Helm upgrade.
-pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<&Link>) -> Result<()> {
-    let Some(names) = &options.primary_secrets() else { return Ok(()) };
+/// Refuses credentials that would connect a running `link` to a different primary. In a Helm upgrade, which may be
+/// urgent, a failed renewal is only a warning if the link can continue without it.
+pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<&Link>) -> Result<PendingCredentials> {
+    let mut pending = PendingCredentials::default();
+    let Some(names) = &options.primary_secrets() else { return Ok(pending) };
     let SecretNames { namespace, ca, client } = names;
     let standby =
         config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
@@ -61,27 +74,30 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
         (secrets::read(&standby, namespace, ca).await?, secrets::read(&standby, namespace, client).await?);
     let now_s = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs())?;
     let expiry_s = client_secret.as_ref().map(|found| expiry(found).unwrap_or_default());
+    let is_due = expiry_s.is_none_or(|expiry_s| needs_renewal(expiry_s, now_s));
     if let (Some(ca_secret), Some(client_secret)) = (&ca_secret, &client_secret) {
         let is_accepted = async || authority::accepts(config, &Identity::of(ca_secret, client_secret), "there").await;
-        if !client_secret.is_managed
-            || expiry_s.is_some_and(|expiry_s| !needs_renewal(expiry_s, now_s)) && is_accepted().await
-        {
-            return Ok(());
+        if !client_secret.is_managed || !is_due && is_accepted().await {
+            return Ok(pending);
         }
     }
-    let created = match create_credentials(config, options, names, ca_secret.as_ref()).await {
-        // The renewal is retried daily, so its failure need not block this installation or upgrade.
-        Err(error)
-            if ca_secret.is_some()
-                && expiry_s.is_some_and(|expiry_s| expiry_s > now_s || link.is_some_and(Link::needs_no_copy)) =>
-        {
-            print_warning(&format!(
-                "the Secret {namespace}/{client} needs renewal, but could not be renewed: {error:#}\n"
-            ));
-            return Ok(());
-        }
-        Err(error) => return Err(creation_error(names, &error)),
+    let mut created = match create_credentials(config, options, names, ca_secret.as_ref(), &mut pending).await {
         Ok(created) => created,
+        Err(error) => {
+            let can_wait = match options.renew {
+                // A primary that is down has not rejected the certificate.
+                true => !is_due && probe_etcd(&config.primary).await == Liveness::Unreachable,
+                false => expiry_s.is_some_and(|expiry_s| expiry_s > now_s || link.is_some_and(Link::needs_no_copy)),
+            };
+            if ca_secret.is_none() || !can_wait {
+                return Err(creation_error(names, &error));
+            }
+            print_warning(&format!(
+                "the Secret {namespace}/{client} may need renewal, but could not be renewed: {error:#}\n"
+            ));
+            // Nothing shows that a fetched CA is the primary's.
+            return Ok(PendingCredentials::default());
+        }
     };
     if let Some(link) = link.filter(|link| link.is_receiving(now_ms())) {
         let etcd = connection(config, &created.identity, "made")?.etcd()?;
@@ -91,25 +107,31 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
     // cert-manager needs the CA's key in the CA's Secret. The key cannot be added if a user created that Secret.
     let may_issue = client_secret.is_none()
         && ca_secret.is_none_or(|ca_secret| ca_secret.is_managed || ca_secret.content.contains_key("tls.key"));
-    let issued = match &created.authority {
-        Some(authority) if may_issue && cert_manager::is_served(&standby).await? => {
-            issued::issue(&standby, names, authority).await?
+    created.authority = created.authority.filter(|_| may_issue);
+    config.primary = connection(config, &created.identity, "primary")?;
+    pending.etcd = Some(created);
+    Ok(pending)
+}
+
+impl PendingCredentials {
+    /// Writes the Secrets. cert-manager issues a new client certificate instead, if it can.
+    pub async fn store(self, config: &Config, options: &BootstrapArgs) -> Result<()> {
+        token::store(config, options, self.api_server_ca).await?;
+        let (Some(created), Some(names)) = (self.etcd, options.primary_secrets()) else { return Ok(()) };
+        let standby =
+            config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
+        if let Some(authority) = &created.authority
+            && cert_manager::is_served(&standby).await?
+            && issued::issue(&standby, &names, authority).await?
+        {
+            return Ok(());
         }
-        _ => None,
-    };
-    let identity = match issued {
-        Some(identity) => identity,
-        None => {
-            let Identity { ca: authority, cert, key } = &created.identity;
-            // Omit the CA's key, which only cert-manager needs.
-            put(&standby, namespace, (ca, "Opaque"), &[("ca.crt", authority.as_bytes())]).await?;
-            let client_secret = [("tls.crt", cert.as_bytes()), ("tls.key", key.as_bytes())];
-            put(&standby, namespace, (client, "kubernetes.io/tls"), &client_secret).await?;
-            created.identity
-        }
-    };
-    config.primary = connection(config, &identity, "primary")?;
-    Ok(())
+        let Identity { ca, cert, key } = &created.identity;
+        // Omit the CA's key, which only cert-manager needs.
+        put(&standby, &names.namespace, (&names.ca, "Opaque"), &[("ca.crt", ca.as_bytes())]).await?;
+        let client_files = [("tls.crt", cert.as_bytes()), ("tls.key", key.as_bytes())];
+        put(&standby, &names.namespace, (&names.client, "kubernetes.io/tls"), &client_files).await
+    }
 }
 
 async fn put(cluster: &Cluster, namespace: &str, name: (&str, &str), files: &[(&str, &[u8])]) -> Result<()> {
@@ -143,6 +165,7 @@ async fn create_credentials(
     options: &BootstrapArgs,
     names: &SecretNames,
     ca_secret: Option<&StoredSecret>,
+    pending: &mut PendingCredentials,
 ) -> Result<NewCredentials> {
     let key = KeyPair::generate().context("cannot generate a private key")?;
     // The user may have provided the CA with its key.
@@ -170,14 +193,16 @@ async fn create_credentials(
     }
     if let Some(found) = common_kube::fetch_ca_certificates("primary", server, SIGNER_NAMESPACE).await? {
         server.cacert = Some(write_temp_file("api-server-ca.crt", &found)?);
-        authority::pin_api_server_ca(&found, &config.api_servers, options).await?;
+        authority::print_api_server_ca(&found)?;
+        pending.api_server_ca = Some(found);
     }
     let primary = config.api_servers.primary_cluster()?.context("no API server is configured for the primary")?;
     if let Some(created) = authority::sign_with_cluster_api(config, &primary, &key).await? {
         return Ok(created);
     }
     let image = options.primary_image.as_deref().context("--primary-image is missing")?;
-    Ok(NewCredentials { identity: authority::sign_on_node(&primary, image, &key).await?, authority: None })
+    let settings = options.primary_pod.clone().unwrap_or_default();
+    Ok(NewCredentials { identity: authority::sign_on_node(&primary, image, &settings, &key).await?, authority: None })
 }
 
 /// The connection to the primary's etcd, with these credentials instead of the configured files.

@@ -97,7 +97,7 @@ pub async fn promote_for_failover(
             // Check again that the primary is down: this command or the synchronizer may have reached it meanwhile.
             let receiving = record.primary_contact != planned_contact;
             let primary_liveness =
-                if receiving { Liveness::Unreachable } else { probe_primary(context.config, &context.pair).await };
+                if receiving { Liveness::Unreachable } else { probe_primary(context.config, &context.pair).await? };
             decide::check_primary_still_down(primary_liveness.evidence(receiving), serves_nothing).or_else(refuse)
         },
     )

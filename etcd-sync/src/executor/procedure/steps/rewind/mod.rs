@@ -263,7 +263,7 @@ impl<'a> RewindSteps<'a> {
             if self.stops_primary() || live_primary {
                 return Ok(());
             }
-            let alive = probe_primary(context.config, &context.pair).await.evidence(false);
+            let alive = probe_primary(context.config, &context.pair).await?.evidence(false);
             decide::check_primary_still_down(alive, serves_nothing).or_else(refuse)
         };
         let (run, target) = (journal.run().id.clone(), Some(self.target.moment));

@@ -1,63 +1,24 @@
-//! Probes the primary's etcd, its API server and other servers at its addresses.
-
-use std::time::{Duration, Instant};
+//! Probes single servers of the primary.
 
 use axum::http::Request;
-use common_etcd::{Error, Etcd, Options};
+use common_etcd::{Error, Etcd};
+use common_kube::{ApiServer, Cluster};
 use common_runtime::retry;
-use etcd_sync_config::{ApiServers, Config, Connection};
+use etcd_sync_config::Connection;
 use etcd_sync_facts::reconnect::{BROKEN_PAUSE, BROKEN_TRIES};
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
-use etcd_sync_preflight::responding_server;
-use etcd_sync_store::link::pair::Pair;
 use futures_util::future::join_all;
-use tracing::instrument::WithSubscriber;
-use tracing::subscriber::NoSubscriber;
 
-use super::PRIMARY_TIMEOUT;
-
-/// The pause between two probes.
-const PAUSE: Duration = Duration::from_secs(1);
+use crate::executor::procedure::PRIMARY_TIMEOUT;
 
 /// A request that succeeds only if the API server's etcd has a quorum.
 const READ_WITH_QUORUM: &str = "/api/v1/namespaces/kube-system";
 
-/// Probes repeatedly for `time`, so that an election or a load balancer's failover is not mistaken for an outage.
-/// Returns as soon as the primary serves.
-pub async fn probe_primary_for(config: &Config, pair: &Pair, time: Duration) -> Liveness {
-    let until = Instant::now() + time;
-    let mut liveness = Liveness::Unreachable;
-    loop {
-        liveness = liveness.max(probe_primary(config, pair).await);
-        if matches!(liveness, Liveness::Serving(_)) || Instant::now() + PAUSE >= until {
-            return liveness;
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-}
-
-/// Probes the primary's etcd and API server. If neither responds, probes the other servers at its addresses.
-pub async fn probe_primary(config: &Config, pair: &Pair) -> Liveness {
-    let ask = async {
-        let (etcd, api_server) = tokio::join!(probe_etcd(&config.primary), probe_api_server(&config.api_servers));
-        match etcd.max(api_server) {
-            Liveness::Unreachable => {
-                responding_server(config, pair).await.map_or(Liveness::Unreachable, Liveness::Responding)
-            }
-            liveness => liveness,
-        }
-    };
-    // Failures are expected here, and logging them every second would bury the plan.
-    let liveness = ask.with_subscriber(NoSubscriber::new()).await;
-    match config.primary.proxy() {
-        Some(proxy) => liveness.through_proxy(&proxy.url.to_string()),
-        None => liveness,
-    }
-}
-
 /// Probes the primary's API server. Also tries a read, because an unready server may still serve.
-async fn probe_api_server(servers: &ApiServers) -> Liveness {
-    let Ok(Some(cluster)) = servers.primary_cluster() else { return Liveness::Unreachable };
+pub async fn probe_api_server(server: Option<&ApiServer>) -> Liveness {
+    let Some(Ok(cluster)) = server.map(|server| Cluster::from_server("primary", server)) else {
+        return Liveness::Unreachable;
+    };
     let url = cluster.access().url();
     let ask = async |path: &str| {
         let request = Request::get(path).body(Vec::new()).expect("the path is valid");
@@ -83,24 +44,25 @@ async fn probe_api_server(servers: &ApiServers) -> Liveness {
 }
 
 /// Probes the members concurrently, so that one that hangs does not use up the timeout of the others.
-async fn probe_etcd(primary: &Connection) -> Liveness {
-    let probes = primary.endpoints().iter().map(async |endpoint| {
-        match Etcd::new(Options { endpoints: vec![endpoint.clone()], ..primary.options() }) {
-            Ok(member) => probe_member(endpoint, &member).await,
-            Err(error) => Liveness::Unknown(error.to_string()),
-        }
+pub async fn probe_etcd(primary: &Connection) -> Liveness {
+    let probes = primary.endpoints().iter().map(async |endpoint| match primary.at(endpoint).etcd() {
+        Ok(member) => probe_member(endpoint, &member, |_| Liveness::Serving(Server::Etcd)).await,
+        Err(error) => Liveness::Unknown(error.to_string()),
     });
     Liveness::strongest(join_all(probes).await)
 }
 
 /// Probes one etcd member. A broken connection is retried, and with TLS it does not count as an outage: the server may
-/// have rejected the client certificate.
-async fn probe_member(endpoint: &str, member: &Etcd) -> Liveness {
+/// have rejected the client certificate. `recognize` gets the cluster ID of a member that serves.
+pub async fn probe_member(endpoint: &str, member: &Etcd, recognize: impl Fn(u64) -> Liveness) -> Liveness {
     let mut last_failure = None;
     let asked = async {
         for _ in 0..BROKEN_TRIES {
             match member.identity().await {
-                Ok(_) => return Liveness::Serving(Server::Etcd),
+                Ok(identity) => {
+                    last_failure = None;
+                    return recognize(identity.cluster_id);
+                }
                 Err(error @ Error::Broken { .. }) => last_failure = Some(error.to_string()),
                 Err(error) if error.is_closed_unanswered() => {}
                 Err(Error::LostQuorum { .. }) => return Liveness::Responding(format!("its etcd {endpoint}")),

@@ -2,6 +2,9 @@
 //! uninstallation, so that they are not left behind. It never blocks the removal of an installation that has never
 //! worked.
 
+pub mod flags;
+mod record;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
@@ -16,6 +19,7 @@ use etcd_sync_facts::damage::{History, Scanner};
 use etcd_sync_facts::links;
 use etcd_sync_facts::verdict::remove_arrived;
 use etcd_sync_planner::before_uninstall::{Refusal, Task, WaitingState};
+use etcd_sync_planner::hook_record::HookResult;
 use etcd_sync_planner::preflight::switch::Comparison;
 use etcd_sync_planner::procedure::account::Account;
 use etcd_sync_planner::procedure::{self, Loss, Outcome as Ended};
@@ -24,10 +28,12 @@ use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use tracing::warn;
 
+use self::flags::BeforeUninstallArgs;
+use super::activate::refuse_if_primary_serves;
 use crate::executor::activate::Activation;
 use crate::executor::procedure::account::{add_repairs, link_state};
-use crate::executor::procedure::facts::{FinalPosition, await_final_position};
-use crate::executor::procedure::liveness::probe_primary;
+use crate::executor::procedure::facts::{self, FinalPosition};
+use crate::executor::procedure::liveness::PrimaryProbe;
 use crate::executor::procedure::steps::commit_promotion;
 use crate::executor::removable::copy_autoscalers;
 use crate::executor::undo_log::expire_if_promoted;
@@ -41,21 +47,32 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Activates the waiting objects if this cluster takes over. Exit code 1 blocks the uninstallation.
-pub async fn run(config: Config) -> Result<Outcome> {
+pub async fn run(config: Config, options: BeforeUninstallArgs) -> Result<Outcome> {
     let waiting = match read_state(&config).await {
         Ok(waiting) => waiting,
         Err(error) => return Ok(allow_unchecked(&causes(error.as_ref()))),
     };
+    let ended = handle_waiting_objects(&config, waiting, options.outage.silent_for).await;
+    if let Err(error) = record::store(&config, &ended).await {
+        warn!(error = format!("{error:#}"), "this result could not be stored for `etcd-sync status`");
+    }
+    if let (Err(_), Some(release)) = (&ended, &options.release) {
+        print(&release.rollback_advice());
+    }
+    ended.map(|_| Outcome::Success)
+}
+
+async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_for: Duration) -> Result<HookResult> {
     if waiting.is_rewinding {
         return refuse(procedure::Refusal::Rewinding { link: waiting.link });
     }
     let task = waiting.task();
     if let Task::Nothing(reason) = task {
         print(&format!("The synchronizer can be uninstalled: {reason}.\n"));
-        return Ok(Outcome::Success);
+        return Ok(HookResult::Allowed);
     }
     // Load the encryption configuration before anything changes, because the activation needs it.
-    let (pair, encryption) = (Pair::new(&config)?, config.encryption()?);
+    let (pair, encryption) = (Pair::new(config)?, config.encryption()?);
     if task == Task::Promote {
         if let Some(copied) = copy_autoscalers(&pair, &config.scope, &encryption).await? {
             print(&format!(
@@ -63,18 +80,26 @@ pub async fn run(config: Config) -> Result<Outcome> {
                  Now live here: {}. They scale by this cluster's load until a synchronizer starts again.\n",
                 count(copied, "autoscaler")
             ));
-            return Ok(Outcome::Success);
+            return Ok(HookResult::AutoscalersCopied);
         }
-        print(&format!("{}.\n", promote(&config, &pair, &waiting).await?));
+        print(&format!("{}.\n", promote(config, &pair, &waiting, silent_for).await?));
+    } else if is_promoted_through_other_link(&pair).await? {
+        refuse_if_primary_serves(config).await?;
     }
     let Pair { standby, keys, .. } = &pair;
     let done = Activation { etcd: standby, keys, scope: &config.scope, encryption: &encryption }.run().await?;
-    expire_if_promoted(&config, standby).await;
+    expire_if_promoted(config, standby).await;
     match done.is_complete() {
         true => print(&format!("{done}. The synchronizer can be uninstalled.\n")),
         false => return refuse(Refusal::NotActivated { done: done.to_string() }),
     }
-    Ok(Outcome::Success)
+    Ok(HookResult::Activated)
+}
+
+async fn is_promoted_through_other_link(pair: &Pair) -> Result<bool> {
+    let record = facts::record(pair).await?;
+    let records = record.promotion()?.zip(record.checkpoint()?);
+    Ok(records.is_some_and(|(promotion, checkpoint)| promotion.primary != checkpoint.primary))
 }
 
 /// Reports that the check failed, and allows the uninstallation. Most likely, this installation has never worked.
@@ -104,11 +129,12 @@ async fn read_state(config: &Config) -> Result<WaitingState> {
 }
 
 /// Promotes this cluster if the primary is down. After that, no synchronizer can write to it.
-async fn promote(config: &Config, pair: &Pair, waiting: &WaitingState) -> Result<String> {
-    let probed = probe_primary(config, pair).await;
-    waiting.ensure_primary_down(probed.clone().evidence(false)).or_else(refuse)?;
-    let FinalPosition { loss, receiving, .. } = await_final_position(pair).await?;
-    waiting.ensure_primary_down(probed.evidence(receiving)).or_else(refuse)?;
+async fn promote(config: &Config, pair: &Pair, waiting: &WaitingState, silent_for: Duration) -> Result<String> {
+    let probe = PrimaryProbe::new(config, pair).await?;
+    let first = probe.once().await;
+    waiting.ensure_primary_down(first.clone().evidence(false)).or_else(refuse)?;
+    let (alive, FinalPosition { loss, .. }) = probe.watch(first, silent_for).await?;
+    waiting.ensure_primary_down(alive).or_else(refuse)?;
     let account = estimate_data_loss(config, pair, loss.clone()).await?;
     let mut compared = String::new();
     let precondition = async |record: &Record, checkpoint: &Checkpoint| {
@@ -123,7 +149,7 @@ async fn promote(config: &Config, pair: &Pair, waiting: &WaitingState) -> Result
         };
         // Check again that the primary is down: this command or the synchronizer may have reached it meanwhile.
         let receiving = record.primary_contact != loss.seen;
-        waiting.ensure_primary_down(probe_primary(config, pair).await.evidence(receiving)).or_else(refuse)?;
+        waiting.ensure_primary_down(probe.once().await.evidence(receiving)).or_else(refuse)?;
         let open_run = record.open_run.as_ref().map(|run| printable(&run.value));
         let other =
             links::other_receiving_links(&pair.standby, &pair.keys).await?.into_iter().next().map(|(name, _)| name);

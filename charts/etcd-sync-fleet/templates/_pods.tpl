@@ -1,0 +1,1 @@
+../../etcd-sync/templates/_pods.tpl

@@ -1,0 +1,35 @@
+//! Stores the hook's result, for `status`.
+
+use anyhow::Result;
+use common_runtime::clock::now_ms;
+use etcd_sync_config::Config;
+use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_planner::before_uninstall::Refusal;
+use etcd_sync_planner::hook_record::{HookRecord, HookResult};
+use etcd_sync_store::link::record::Record;
+
+use crate::output::Refused;
+
+/// Writes nothing to a cluster that this link has never synchronized.
+pub async fn store(config: &Config, ended: &Result<HookResult>) -> Result<()> {
+    let standby = config.standby.etcd()?;
+    let keys = StateKeys::new(&config.link);
+    let record = Record::read(&standby, &keys).await?;
+    if record.checkpoint.is_none() {
+        return Ok(());
+    }
+    let promoted = Role::of_key(record.role.as_ref()) == Role::Primary
+        && record.promotion()?.is_some_and(|promotion| promotion.run == Promotion::BY_UNINSTALLATION);
+    let result = match ended.as_ref().map_err(|error| error.downcast_ref::<Refused>()) {
+        Ok(result) => *result,
+        Err(Some(refused)) if matches!(refused.as_ref(), Some(Refusal::Alive { .. })) => HookResult::PrimaryNotDown,
+        Err(Some(_)) => HookResult::Refused,
+        Err(None) => HookResult::Failed,
+    };
+    let value = HookRecord { format: HookRecord::FORMAT, at_ms: now_ms(), result, promoted }.encode();
+    let put = Op::Put { key: keys.uninstall_hook, value, lease: 0 };
+    standby.txn(Txn { compares: vec![], success: vec![put], failure: vec![] }).await?;
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! Probes the addresses at which the primary was last reached, if the configuration has others.
+
+use std::net::IpAddr;
+
+use anyhow::{Context, Result};
+use axum::http::Uri;
+use common_kube::ApiServer;
+use etcd_sync_config::Config;
+use etcd_sync_core::link::addresses::PrimaryAddresses;
+use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_planner::procedure::liveness::{Liveness, Server};
+use etcd_sync_store::link::pair::Pair;
+use futures_util::future::join_all;
+
+use super::servers::{probe_api_server, probe_member};
+
+/// Reads the addresses of the checkpoint's primary. `None` if no synchronizer has recorded them.
+pub async fn read_addresses(Pair { standby, keys, .. }: &Pair) -> Result<Option<PrimaryAddresses>> {
+    let reply = standby.get_all([keys.primary_addresses.clone(), keys.checkpoint.clone()]).await;
+    let reply = reply.context("the primary's recorded addresses cannot be read")?;
+    let [Some(addresses), Some(checkpoint)] = &reply.gets[..] else { return Ok(None) };
+    let addresses = PrimaryAddresses::decode(&addresses.value)?;
+    Ok((addresses.primary == Checkpoint::decode(&checkpoint.value)?.primary).then_some(addresses))
+}
+
+/// Probes the recorded addresses that are not configured, with the configured credentials.
+pub async fn probe_addresses(config: &Config, recorded: &PrimaryAddresses) -> Liveness {
+    // The standby's own endpoints are skipped too, because two clusters can have the same ID.
+    let configured = [config.primary.endpoints(), config.standby.endpoints()].concat();
+    let endpoints = recorded.endpoints.iter().filter(|endpoint| !configured.contains(endpoint));
+    let members = join_all(endpoints.map(|endpoint| probe_endpoint(config, endpoint, &recorded.primary)));
+    let api_server = match (&config.api_servers.primary, &recorded.api_server) {
+        (Some(server), Some(url)) if server.url != *url => Some(ApiServer { url: url.clone(), ..server.clone() }),
+        _ => None,
+    };
+    let (members, api_server) = tokio::join!(members, probe_api_server(api_server.as_ref()));
+    let liveness = Liveness::strongest(members).max(api_server);
+    match &recorded.proxy {
+        Some(proxy) if config.primary.proxy().is_none() => liveness
+            .max(Liveness::Unknown(format!("it was last reached through the proxy {proxy}, which is not configured"))),
+        _ => liveness,
+    }
+}
+
+async fn probe_endpoint(config: &Config, endpoint: &str, primary_id: &str) -> Liveness {
+    let member = match config.primary.at(endpoint).etcd() {
+        Ok(member) => member,
+        Err(error) => return Liveness::Unknown(format!("its recorded address {endpoint} cannot be probed: {error}")),
+    };
+    let recognize = |id| match cluster_id_text(id) == primary_id {
+        true => Liveness::Serving(Server::RecordedEtcd(endpoint.to_owned())),
+        false => Liveness::Unreachable,
+    };
+    match probe_member(endpoint, &member, recognize).await {
+        // The synchronizer may have run on another host, so only the cluster ID tells whose server this is.
+        Liveness::Unknown(_) | Liveness::Responding(_) if is_loopback(endpoint) => Liveness::Unreachable,
+        liveness => liveness,
+    }
+}
+
+/// The recorded API server, unless it is configured, or its address has another meaning on each host.
+pub fn other_api_server<'a>(config: &Config, recorded: &'a PrimaryAddresses) -> Option<&'a str> {
+    let url = recorded.api_server.as_deref()?;
+    let is_configured = config.api_servers.primary.as_ref().is_some_and(|server| server.url == url);
+    (!is_configured && !is_loopback(url)).then_some(url)
+}
+
+fn is_loopback(url: &str) -> bool {
+    let uri: Uri = url.parse().unwrap_or_default();
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
