@@ -168,15 +168,23 @@ test-demo: demo-etcd-3.6
 test-demo-catalog:
 	PROGRAMS_DIR=$(TESTED_PROGRAMS) scripts/isolate demo/catalog
 
+.PHONY: test-kubeadm
+test-kubeadm: ## Follow the README and the runbook on two real kubeadm clusters (as root)
+	@tests/kubeadm/run --check-host
+	@scripts/require cargo protoc
+	cargo build --locked --workspace --bins --tests
+	tests/kubeadm/run $(TESTED_PROGRAMS)
+
 SOAK_TESTS := soak-suite soak-simulation
 SOAK_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
 .PHONY: soak $(SOAK_TESTS)
 $(SOAK_TESTS): export ETCD_SYNC_SOAK = 1
 $(SOAK_TESTS): export ETCD_SYNC_SEED = $(SOAK_SEED)
 
-soak: soak-packages $(SOAK_TESTS) ## All three soak-* targets, with one random seed (hours, as root)
+soak: soak-packages $(SOAK_TESTS) ## All three soak-* targets, with one random seed, and test-kubeadm if the host allows it (hours, as root)
+	if tests/kubeadm/run --check-host; then $(MAKE) test-kubeadm; fi
 
-soak-suite: require-tests name-servers ## The Rust tests in their long forms, with the real Kubernetes 1.34 and earlier releases (as root)
+soak-suite: require-tests name-servers ## The Rust tests in their long forms, with more Kubernetes and etcd versions, and earlier releases (as root)
 	scripts/suite --soak
 
 soak-simulation: require-rust ## 50,000 seeds of the replication simulation

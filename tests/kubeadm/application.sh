@@ -1,0 +1,32 @@
+# shellcheck shell=bash
+# The application in shop/, and what its users and its storage observe.
+
+install_application() {
+  on site-a helm install shop /test/shop --namespace shop --create-namespace --wait
+  await serves site-a
+  read_key site-a /registry/secrets/shop/page | grep -a '^k8s:enc:aescbc' >/dev/null
+}
+
+# Succeeds if a client of the domain gets the page from the Secret, and the newest order from the volume is this site's.
+serves() {
+  local get=(on admin curl --fail --silent --show-error --max-time 1)
+  [ "$("${get[@]}" http://global.example.com:30080/)" = "Welcome" ] &&
+    [ "$("${get[@]}" http://global.example.com:30081/writers | tail -n 1)" = "$1" ]
+}
+
+# Checks that exactly these sites have written to the volume, one after the other. Two writers at once would alternate.
+check_writers() {
+  local found
+  found="$(uniq "$LAB/shared/storage/orders/writers" | paste -sd' ')"
+  [ "$found" = "$*" ] || fail "the volume's writers were: $found. Expected: $*"
+}
+
+# Checks that the CronJob has run, and only on this site.
+check_cron_job_ran_only_on() {
+  await test -s "$LAB/shared/storage/reports"
+  [ "$(sort -u "$LAB/shared/storage/reports")" = "$1" ] || fail "the CronJob ran on the standby"
+}
+
+application_uids() {
+  on "$1" kubectl -n shop get deployment,statefulset,cronjob,service,secret,pvc -o jsonpath='{.items[*].metadata.uid}'
+}
