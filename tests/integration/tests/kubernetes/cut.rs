@@ -78,6 +78,8 @@ async fn primary_with_a_ready_api_server_is_not_considered_down() -> Result<()> 
     pair.caught_up().await?;
     daemon.kill()?;
     pair.link.expire_leader().await?;
+    // Without the recorded addresses, as after an earlier release, the command cannot reach etcd at all.
+    pair.link.standby.delete(&pair.link.keys.primary_addresses).await?;
     let (folder, nowhere) = (tempfile::tempdir()?, VirtualIp::new());
     let mut args = vec!["failover".to_owned()];
     args.extend(pair.flags(&["--yes", "--accept-unchecked"])?);

@@ -149,6 +149,8 @@ async fn failover_is_refused_while_synchronizer_still_receives_from_primary() ->
     let (link, _daemon) = start_caught_up_link().await?;
     link.await_contact(WAIT_TIMEOUT).await?;
     let folder = tempfile::tempdir()?;
+    // Without the recorded addresses, as after an earlier release, the command cannot reach etcd at all.
+    link.standby.delete(&link.keys.primary_addresses).await?;
     let closed_port = ports::free(1)?[0];
     let mut args = vec!["failover".to_owned(), format!("--primary-endpoints=http://127.0.0.1:{closed_port}")];
     args.extend(link.standby.flags(Side::Standby));
