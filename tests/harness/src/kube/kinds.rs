@@ -89,7 +89,7 @@ impl Api {
             for (kind, mut found) in try_join_all(lists).await? {
                 for object in found["items"].as_array_mut().map(std::mem::take).unwrap_or_default() {
                     let meta = &object["metadata"];
-                    if OWN_LABELS.iter().any(|label| meta["labels"].get(label).is_some()) {
+                    if is_created_by_each_cluster(kind, meta) {
                         continue;
                     }
                     let name = meta["name"].as_str().context("an object without a name")?;
@@ -100,6 +100,14 @@ impl Api {
         }
         Ok(all)
     }
+}
+
+fn is_created_by_each_cluster(kind: &Kind, metadata: &Value) -> bool {
+    // Before 1.33, the controller's Endpoints have no label.
+    let is_by_controller =
+        list(metadata, "managedFields").iter().any(|entry| entry["manager"] == "kube-controller-manager");
+    OWN_LABELS.iter().any(|label| metadata["labels"].get(label).is_some())
+        || (kind.plural == "endpoints" && is_by_controller)
 }
 
 /// The etcd key of an object. The irregular prefixes follow pkg/registry in Kubernetes.

@@ -151,7 +151,7 @@ async fn upgrade_keeps_credentials(sites: &mut Sites, standby: &LiveCluster) -> 
         json!({"tls.crt": base64(&fs::read(&certs.expired_cert)?), "tls.key": base64(&fs::read(&certs.expired_key)?)});
     let path = format!("/api/v1/namespaces/{NAMESPACE}/secrets/remote-etcd-client");
     pair.standby.api().patch(&path, &json!({ "data": ended })).await?;
-    pair.primary.kubectl(&["delete", "-f", &file("charts/primary-account.yaml").to_string_lossy()]).await?;
+    pair.primary.kubectl(&["-n", "kube-system", "delete", "serviceaccount,rolebinding", "etcd-sync-bootstrap"]).await?;
     let renew = "kubectl -n cpaas-system create job --from=cronjob/etcd-sync-renew no-account && \
         kubectl -n cpaas-system wait --for=condition=Failed job/no-account --timeout=60s";
     standby.run_script(renew).await.with_context(|| standby.logs("no-account"))?;

@@ -22,6 +22,9 @@ use serde_json::{Value, json};
 
 use super::{CLUSTER, differences, lossless_decoder, origin};
 
+/// Alpha resources of other releases. The catalog learns their kinds from their values.
+const NOT_IN_1_36: [&str; 4] = ["compositepodgroups", "evictionrequests", "evictions", "podschedulingcontexts"];
+
 /// An encryption configuration with test-only static keys.
 const STATIC_KEYS: &str = "\
 apiVersion: apiserver.config.k8s.io/v1
@@ -77,6 +80,14 @@ async fn decoded_objects_match_the_oldest_and_the_newest_api_server() -> Result<
     Ok(())
 }
 
+/// 1.31 returns `creationTimestamp: null` in templates, which the catalog omits as later releases do.
+fn remove_null_timestamps(value: &mut serde_json::Value) {
+    if let Some(fields) = value.as_object_mut() {
+        fields.retain(|name, value| name != "creationTimestamp" || !value.is_null());
+        fields.values_mut().for_each(remove_null_timestamps);
+    }
+}
+
 /// A control plane without controllers that has an object of every kind.
 struct Site {
     plane: ControlPlane,
@@ -126,7 +137,9 @@ impl Site {
                 ensure!(row.flag.is_none() && decoded.unknown_fields == 0, "{key}: {}", row.object.0);
                 if row.resource.group == "example.com" {
                     ensure!(Encoding::of(&plain) == Some(custom_encoding) && plain != stored.value, "{key}");
-                } else if row.resource.resource != "customresourcedefinitions" {
+                } else if row.resource.resource != "customresourcedefinitions"
+                    && !NOT_IN_1_36.contains(&&*row.resource.resource)
+                {
                     ensure!(built_in_kinds().iter().any(|kind| kind.resource == row.resource), "{key} is not built in");
                 }
                 let live = self.plane.api().get(&path(row)).await?;
@@ -140,9 +153,13 @@ impl Site {
                         }
                         // From the same stored bytes, 1.34 returns `devices: null` and 1.36 omits the field.
                         if row.kind == "ResourceSlice"
+                            && row.version != "v1alpha3"
                             && let Some(spec) = live["spec"].as_object_mut()
                         {
                             spec.retain(|name, value| name != "devices" || !value.is_null());
+                        }
+                        if self.plane.options().version == KubernetesVersion::V1_31 {
+                            remove_null_timestamps(&mut live);
                         }
                         failures.extend(differences(&decoded, live)?.iter().map(|found| format!("{key}: {found}")));
                         self.compare_definition(&decoded).await?;
