@@ -158,7 +158,9 @@ impl Site {
                         {
                             spec.retain(|name, value| name != "devices" || !value.is_null());
                         }
-                        if self.plane.options().version == KubernetesVersion::V1_31 {
+                        // A ControllerRevision stores its data as JSON.
+                        if self.plane.options().version == KubernetesVersion::V1_31 && row.kind != "ControllerRevision"
+                        {
                             remove_null_timestamps(&mut live);
                         }
                         failures.extend(differences(&decoded, live)?.iter().map(|found| format!("{key}: {found}")));
