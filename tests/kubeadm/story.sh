@@ -93,6 +93,8 @@ raise_revisions() {
   on "$1" bash /shared/raise-revisions.sh finish
   await_replication "$1"
   console "$1" revisions
+  # Pods reach the restarted API server only when kube-proxy has reconnected.
+  await console "$1" preflight
 }
 
 # Usage: switch_over FROM TO
