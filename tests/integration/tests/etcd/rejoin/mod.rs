@@ -183,7 +183,7 @@ async fn write_divergent_changes(link: &Link) -> Result<()> {
     new.put(key("new"), value("new")).await?;
     // Filtered and local keys.
     old.put("/registry/configmaps/kube-system/own", value("own")).await?;
-    old.put("/registry/minions/own", value("own")).await?;
+    old.put("/registry/minions/own", r#"{"apiVersion":"v1","kind":"Node","metadata":{"name":"own"}}"#).await?;
     Ok(())
 }
 
