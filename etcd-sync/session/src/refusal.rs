@@ -30,9 +30,10 @@ pub enum Refusal {
         found: String,
     },
     #[error(
-        "this cluster served users while the other cluster was its standby, but the other cluster no longer has a \
-         record of that. A copy would overwrite the users' data here. Synchronize into the other cluster again to end \
-         this pause. To make this cluster the standby instead, delete {key} in its etcd"
+        "this cluster served users while the other cluster was its standby, but the other cluster cannot be read or no \
+         longer has a record of that. A copy would overwrite the users' data here. Recover the other cluster, or \
+         synchronize into it again, to end this pause. To make this cluster the standby instead, delete {key} in its \
+         etcd"
     )]
     ServedUsers { key: String },
     #[error(
