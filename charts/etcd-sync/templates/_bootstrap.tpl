@@ -119,7 +119,7 @@ spec:
         - {name: ETCD_SYNC_PRIMARY_POD, value: {{ include "etcd-sync.primaryPod" .root | quote }}}
         {{- end }}
         {{- if and $isHook $values.monitor.tokenSecret .root.Release.IsUpgrade (not $values.bootstrap.skipPreflight) }}
-        - {name: ETCD_SYNC_MONITOR_TOKEN_FILE, value: /etc/etcd-sync/monitor/token}
+        - {name: ETCD_SYNC_REQUIRED_TOKEN_FILE, value: /etc/etcd-sync/monitor/token}
         {{- end }}
         {{- if $isHook }}
         - name: ETCD_SYNC_POD_COMMAND

@@ -64,7 +64,7 @@ pub struct BootstrapArgs {
 
     /// The monitor's token, without which the synchronizer's pods cannot start
     #[arg(long, hide = true, value_name = "FILE")]
-    pub monitor_token_file: Option<PathBuf>,
+    pub required_token_file: Option<PathBuf>,
 
     /// Store the token of this address in --active-cluster-token-secret, after the checks
     #[arg(long, hide = true, value_name = "ADDRESS", value_parser = non_empty_text)]

@@ -35,7 +35,7 @@ pub async fn run(mut config: Config, options: BootstrapArgs) -> Result<Outcome> 
         return node_files::keep_encryption_secret_updated(config, &options).await;
     }
     pod_commands::validate(&options.pod_command).await?;
-    if options.monitor_token_file.as_ref().is_some_and(|file| !file.exists()) {
+    if options.required_token_file.as_ref().is_some_and(|file| !file.exists()) {
         return refuse(Refusal::NoMonitorToken);
     }
     node_files::validate(&mut config, &options).await?;
