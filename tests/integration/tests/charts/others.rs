@@ -199,7 +199,9 @@ fn every_pod_is_selected_by_a_network_policy() -> Result<()> {
         let egress = policy["spec"]["egress"].to_string();
         let allows_port = |port: &u16| egress.contains(&format!("\"port\":{port}"));
         let exact = [53, 443, 2379, 6443].iter().all(allows_port);
-        let everywhere = ["etcd-sync-console", "etcd-sync-drill"].contains(&app) && egress == "[{}]";
+        // A blocked probe of the primary's recorded addresses would look like an outage.
+        let everywhere =
+            ["etcd-sync-before-uninstall", "etcd-sync-console", "etcd-sync-drill"].contains(&app) && egress == "[{}]";
         ensure!(exact || everywhere, "{policy}");
     }
     Ok(())
