@@ -10,7 +10,7 @@ use futures_util::future::try_join;
 use super::context::CopyContext;
 
 pub struct Input {
-    /// Those of both clusters, because the primary usually gets its own after the first sync.
+    /// The installers of both clusters, because the primary usually gets its own after the first sync.
     installers: BTreeSet<Installer>,
     is_first_sync: bool,
 }
