@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::model::{Column, FieldPath, Operator, Owner, OwnerId, PathStep, Query, Requirement, Waiting};
-use super::views::is_event_source;
+use super::selectable::SelectableField;
 use crate::decode::to_value;
-use crate::row::{Position, StoredRow};
+use crate::row::{Position, Row, StoredRow};
 use crate::version::is_copy;
 
 /// Maximum number of digits of a value that `<` and `>` compare. Longer numbers could overflow in a database.
@@ -39,16 +39,7 @@ pub fn matches_converted(query: &Query, stored: &StoredRow) -> bool {
     }
     let converted = query.view_of(&stored.row).and_then(|view| view.convert(stored));
     let object = converted.or_else(|| to_value(&stored.row.object)).unwrap_or_default();
-    query.converted_fields.iter().all(|field| match is_event_source(field) && object["apiVersion"] == "v1" {
-        true => {
-            let component = object["source"]["component"].as_str().filter(|name| !name.is_empty());
-            operator_matches(
-                &field.operator,
-                &[&component.or(object["reportingComponent"].as_str()).unwrap_or_default().into()],
-            )
-        }
-        false => field_holds(field, &object),
-    })
+    query.converted_fields.iter().all(|field| field_holds(field, &stored.row, &object))
 }
 
 /// The last version of each key that is deleted now.
@@ -116,13 +107,18 @@ fn object_matches(query: &Query, stored: &StoredRow) -> bool {
         let value = object["metadata"]["labels"].get(&label.key).filter(|value| value.is_string());
         operator_matches(&label.operator, value.as_slice())
     };
-    let field_holds = |field| field_holds(field, &object);
+    let field_holds = |field| field_holds(field, &stored.row, &object);
     query.labels.iter().all(label_holds)
         && query.fields.iter().all(field_holds)
         && (query.any_field.is_empty() || query.any_field.iter().any(field_holds))
 }
 
-fn field_holds(field: &Requirement<FieldPath>, object: &Value) -> bool {
+fn field_holds(field: &Requirement<FieldPath>, row: &Row, object: &Value) -> bool {
+    if let Some(selectable) = SelectableField::compared_by(field).find(|selectable| selectable.applies_to(row)) {
+        let values = selectable.sources.iter().flat_map(|path| values_at(object, &path.0));
+        let text = values.filter_map(scalar_text).find(|text| !text.is_empty());
+        return operator_matches(&field.operator, &[&text.as_deref().unwrap_or(selectable.default).into()]);
+    }
     let values = values_at(object, &field.key.0);
     match field.operator {
         // Kubernetes compares an absent field as the empty string.
@@ -145,12 +141,16 @@ fn values_at<'a>(value: &'a Value, path: &[PathStep]) -> Vec<&'a Value> {
     children.into_iter().flat_map(|child| values_at(child, rest)).collect()
 }
 
-fn operator_matches(operator: &Operator, values: &[&Value]) -> bool {
-    let mut texts = values.iter().filter_map(|value| match value {
+fn scalar_text(value: &Value) -> Option<String> {
+    match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
         Value::Null | Value::Array(_) | Value::Object(_) => None,
-    });
+    }
+}
+
+fn operator_matches(operator: &Operator, values: &[&Value]) -> bool {
+    let mut texts = values.iter().copied().filter_map(scalar_text);
     match operator {
         Operator::In(accepted) => texts.any(|text| accepted.contains(&text)),
         Operator::NotIn(refused) => !texts.any(|text| refused.contains(&text)),
@@ -196,7 +196,7 @@ mod tests {
 
     use super::*;
     use crate::query::{Order, parse_fields, parse_labels};
-    use crate::row::{Ended, Json, Row};
+    use crate::row::{Ended, Json};
 
     fn stored(name: &str, owner: &str, revision: i64, object: Value) -> StoredRow {
         let (key, uid, owner_uid) = (name.to_owned(), name.to_owned(), owner.to_owned());

@@ -8,6 +8,7 @@ mod list;
 mod model;
 mod parameters;
 mod path;
+mod selectable;
 mod selector;
 mod time;
 mod token;
@@ -20,6 +21,7 @@ pub use limits::{PATH_DEPTH_MAX, REQUIREMENTS_MAX, SENIORITY_MAX, TEXT_BYTES_MAX
 pub use list::{ListOptions, parse_list};
 pub use model::*;
 pub use path::parse_path;
+pub use selectable::SelectableField;
 pub use selector::{parse_fields, parse_labels};
 pub use time::{At, format_time, parse_time, parse_time_or_age};
 pub use token::continue_token;

@@ -1,7 +1,7 @@
 //! Makes a query select its rows, and test their fields, in the requested versions.
 
 use super::error::{QueryError, excerpt};
-use super::model::{FieldPath, Operator, PathStep, Query, Requirement};
+use super::model::{FieldPath, PathStep, Query, Requirement};
 use crate::decode::EVENT_FIELDS;
 use crate::kind::GroupResource;
 use crate::row::Row;
@@ -22,7 +22,7 @@ impl Query {
                     field.key.0[0] = PathStep::Key(core_name(name)?);
                     false
                 }
-                _ => is_events && is_event_source(&field) || views.iter().any(|view| view.can_change(&path)),
+                _ => views.iter().any(|view| view.can_change(&path)),
             };
             if is_converted { &mut self.converted_fields } else { &mut self.fields }.push(field);
         }
@@ -45,12 +45,6 @@ impl Query {
         let fields = self.fields.iter().filter(|field| is_metadata(field)).cloned().collect();
         Query { fields, converted_fields: Vec::new(), ..self.clone() }
     }
-}
-
-/// Whether a requirement compares `source`, which for a core Event means the component that reported it.
-pub(super) fn is_event_source(field: &Requirement<FieldPath>) -> bool {
-    matches!(field.key.0.as_slice(), [PathStep::Key(name)] if name == "source")
-        && matches!(field.operator, Operator::In(_) | Operator::NotIn(_))
 }
 
 fn is_metadata(field: &Requirement<FieldPath>) -> bool {
@@ -88,7 +82,7 @@ mod tests {
     fn selectors_on_unconverted_fields_are_pushed_down_to_database() {
         for (group, plural, selector, stored, converted) in [
             (EVENTS_GROUP, "events", "regarding.name=a,apiVersion=b", "involvedObject.name=a", "apiVersion=b"),
-            ("", "events", "source=a,source.host=b", "source.host=b", "source=a"),
+            ("", "events", "source=a,source.host=b", "source=a,source.host=b", ""),
             (
                 "autoscaling",
                 "horizontalpodautoscalers",

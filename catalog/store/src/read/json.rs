@@ -1,6 +1,6 @@
 //! Conditions on the labels and fields of the row `r`, which read its JSON.
 
-use etcd_sync_catalog_core::query::{FieldPath, Operator, PathStep, Requirement};
+use etcd_sync_catalog_core::query::{FieldPath, Operator, PathStep, Requirement, SelectableField};
 
 use crate::database::{Engine, Parameters};
 
@@ -16,10 +16,30 @@ pub(super) fn label<'a>(label: &'a Requirement<String>, parameters: &mut Paramet
 
 /// The condition of a field requirement.
 pub(super) fn field<'a>(field: &'a Requirement<FieldPath>, parameters: &mut Parameters<'a>) -> String {
-    let JsonPathSql { lists, guards, kind, text } = match parameters.engine {
-        Engine::Sqlite => sqlite_json_path(&field.key, parameters),
-        Engine::Postgres => postgres_json_path(&field.key, parameters),
-    };
+    let mut condition = path_condition(field, parameters);
+    for selectable in SelectableField::compared_by(field) {
+        let group = parameters.bind(&selectable.resource.group);
+        let resource = parameters.bind(&selectable.resource.resource);
+        let text = selectable_text(selectable, parameters);
+        let comparison = unnegated_condition(&text, &field.operator, parameters);
+        let applies = format!("r.\"group\" = {group} AND r.resource = {resource} AND r.flag IS NULL");
+        condition = format!("(CASE WHEN {applies} THEN {comparison} ELSE {condition} END)");
+    }
+    apply_negation(&field.operator, condition)
+}
+
+/// The value that an API server gives a field, as a text that is never null.
+fn selectable_text<'a>(field: &'a SelectableField, parameters: &mut Parameters<'a>) -> String {
+    let mut text = parameters.bind(field.default);
+    for source in field.sources.iter().rev() {
+        text = format!("coalesce(nullif({}, ''), {text})", json_path(source, parameters).text);
+    }
+    text
+}
+
+/// The unnegated condition on the JSON at a requirement's path.
+fn path_condition<'a>(field: &'a Requirement<FieldPath>, parameters: &mut Parameters<'a>) -> String {
+    let JsonPathSql { lists, guards, kind, text } = json_path(&field.key, parameters);
     let any = |test: String| match lists.is_empty() {
         true => test,
         // `= TRUE` keeps the query planner from turning the subquery into a join. SQLite allows only 64 tables in a
@@ -27,15 +47,14 @@ pub(super) fn field<'a>(field: &'a Requirement<FieldPath>, parameters: &mut Para
         false => format!("EXISTS (SELECT 1 FROM {} WHERE {guards}{test}) = TRUE", lists.join(" CROSS JOIN ")),
     };
     let exists = any(format!("{kind} <> 'null'"));
-    let condition = match &field.operator {
+    match &field.operator {
         Operator::Exists | Operator::DoesNotExist => exists,
         // Kubernetes compares an absent field as the empty string.
         Operator::In(values) | Operator::NotIn(values) if values.iter().any(String::is_empty) => {
             format!("({} OR ({exists}) IS NOT TRUE)", any(parameters.one_of(&text, values)))
         }
         operator => any(unnegated_condition(&text, operator, parameters)),
-    };
-    apply_negation(&field.operator, condition)
+    }
 }
 
 /// Builds the SQL condition for an operator on a nullable text expression. The caller negates it for `NotIn` and
@@ -76,6 +95,13 @@ struct JsonPathSql {
     kind: String,
     /// The text of a string, a number or a boolean; otherwise null.
     text: String,
+}
+
+fn json_path<'a>(path: &'a FieldPath, parameters: &mut Parameters<'a>) -> JsonPathSql {
+    match parameters.engine {
+        Engine::Sqlite => sqlite_json_path(path, parameters),
+        Engine::Postgres => postgres_json_path(path, parameters),
+    }
 }
 
 fn sqlite_json_path(path: &FieldPath, parameters: &mut Parameters<'_>) -> JsonPathSql {

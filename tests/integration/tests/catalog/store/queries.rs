@@ -19,7 +19,7 @@ use super::views::views_match_the_evaluator;
 
 on_both_engines!(
     results: random_queries_match_the_evaluator, views_match_the_evaluator, queries_at_the_size_limits_succeed, invalid_queries_are_refused,
-    pages_are_bounded,
+    pages_are_bounded, selectable_fields_apply_only_to_their_resource,
 );
 
 const CLUSTERS: [&str; 3] = ["a", "B", "c'--"];
@@ -31,6 +31,45 @@ const NAMES: [&str; 10] =
 const KEYS: [&str; 8] = ["a", "b", "a.b/c", "0", "", "q\"\\", "']) OR 1=1 --", "$[0]\n"];
 const VALUES: [&str; 14] =
     ["", "x", "X", "5", "-7", "007", "+5", "1.5", "true", "null", "-", "1234567890123456789", "%_\\'\"", "{}"];
+
+async fn selectable_fields_apply_only_to_their_resource(database: &Database) -> Result<()> {
+    let store = database.writer().await?;
+    let mut unreadable = row("pods/shop/k", 1, json!({}));
+    unreadable.row.flag = Some(Flag::CannotBeDecrypted);
+    let changes = [
+        put("pods/shop/a", 1, json!({"spec": {"nodeName": "n"}, "status": {"podIPs": [{"ip": "::1"}]}})),
+        put("pods/shop/b", 1, json!({"spec": {"hostNetwork": true}})),
+        put("pods.example.com/shop/c", 1, json!({"spec": {"host": "n"}, "status": {"successful": 2}})),
+        put("jobs.batch/shop/d", 1, json!({"status": {}})),
+        put("jobs.batch/shop/e", 1, json!({"status": {"succeeded": 2}})),
+        put("nodes/shop/f", 1, json!({})),
+        put("events/shop/g", 1, json!({"source": {"component": "x"}, "reportingComponent": "y"})),
+        put("events/shop/h", 1, json!({"source": {"component": ""}, "reportingComponent": "y"})),
+        Change::Put(Box::new(unreadable)),
+    ];
+    apply(&store, &feed("c", 1, 1), &changes).await?;
+    let rows = list(&store, &Query::default(), 100).await?;
+    for (selector, expected) in [
+        ("spec.hostNetwork=false", "a"),
+        ("spec.hostNetwork!=false", "bcdefghk"),
+        ("spec.hostNetwork", "b"),
+        ("spec.host=n", "ac"),
+        ("spec.unschedulable in (false,true)", "f"),
+        ("status.successful=2", "ce"),
+        ("status.successful<1", "d"),
+        ("status.succeeded=2", "e"),
+        ("status.podIPs>0", ""),
+        ("status.podIPs[].ip=::1", "a"),
+        ("source=y", "h"),
+        ("source.component=x", "g"),
+    ] {
+        let query = Query { fields: etcd_sync_catalog_core::query::parse_fields(selector)?, ..Query::default() };
+        let found = list(&store, &query, 100).await?;
+        assert_eq!(found.iter().map(|stored| stored.row.name.as_str()).collect::<String>(), expected, "{selector}");
+        assert_eq!(evaluate(&query, &rows), Vec::from_iter(&found), "{selector}");
+    }
+    Ok(())
+}
 
 async fn random_queries_match_the_evaluator(database: &Database) -> Result<()> {
     let store = database.writer_with(|flags| flags.history_exclude.clear()).await?;

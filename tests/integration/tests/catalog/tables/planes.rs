@@ -1,4 +1,4 @@
-//! The columns and cells of the catalog equal those of a real API server.
+//! The columns, cells and field selectors of the catalog equal those of a real API server.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,11 @@ use etcd_sync_harness::load::load;
 use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 
+use super::selectors;
 use super::states::States;
+
+/// Maximum number of random objects of a kind on which field selectors are compared.
+const SELECTED_MAX: usize = 20;
 
 /// The number of random objects of a kind.
 fn sample_size(kind: &str) -> usize {
@@ -30,7 +34,7 @@ fn sample_size(kind: &str) -> usize {
 
 /// The objects are written to etcd, because the API would reject an old creation time and most states of a new object.
 #[tokio::test]
-async fn tables_equal_those_of_the_api_server() -> Result<()> {
+async fn tables_and_field_selectors_equal_those_of_the_api_server() -> Result<()> {
     let etcd = Cluster::start(ClusterOptions::default()).await?;
     // The random objects are not valid, so nothing in the API server may act on them.
     let plugins =
@@ -61,6 +65,9 @@ async fn tables_equal_those_of_the_api_server() -> Result<()> {
             let namespace = kind.namespaced.then_some("default");
             object["apiVersion"] = api_version(&resource.group, &kind.versions[0]).into();
             (object["metadata"]["namespace"], object["metadata"]["name"]) = (namespace.into(), own_name.clone().into());
+            if index >= SELECTED_MAX {
+                object["metadata"]["labels"][selectors::SKIPPED] = "true".into();
+            }
             let key = etcd_key(&resource.group, &resource.resource, namespace, &own_name);
             items.push((key.into(), object.to_string().into()));
         }
@@ -77,7 +84,7 @@ async fn tables_equal_those_of_the_api_server() -> Result<()> {
             ensure!(statuses.len() >= 20, "the pods have too few states: {statuses:?}");
         }
     }
-    Ok(())
+    selectors::compare(plane.api()).await
 }
 
 /// Compares the table of a kind, and returns the API server's rows.

@@ -1,4 +1,4 @@
-//! Random objects that vary every field that a table shows.
+//! Random objects that vary every field that a table shows, and selectable fields.
 
 use etcd_sync_catalog_core::query::format_time;
 use etcd_sync_harness::data::Random;
@@ -56,7 +56,7 @@ impl States {
         let reported = if self.below(4) == 0 { 0 } else { count };
         json!({
             "spec": {"initContainers": init, "containers": self.containers(count), "readinessGates": gates,
-                "nodeName": pick!(self, "", "n1")},
+                "nodeName": pick!(self, "", "n1"), "hostNetwork": pick!(self, false, true), "serviceAccountName": pick!(self, "", "web")},
             "status": {
                 "phase": pick!(self, "Pending", "Running", "Running", "Succeeded", "Failed"),
                 "reason": pick!(self, "", "", "", "Evicted", "NodeLost"),
@@ -177,7 +177,9 @@ impl States {
         let micro = |time: Value| time.as_str().map(|time| time.replace('Z', ".000000Z"));
         json!({
             "type": pick!(self, "Normal", "Warning"), "reason": "Pulled", "message": pick!(self, "", " two words\n"),
-            "involvedObject": {"kind": "ReplicaSet", "name": pick!(self, "", "web"), "fieldPath": pick!(self, "", "spec")},
+            "involvedObject": {"kind": "ReplicaSet", "name": pick!(self, "", "web"), "fieldPath": pick!(self, "", "spec.containers{a}"),
+                "namespace": pick!(self, "", "default"), "uid": pick!(self, "", "u"), "apiVersion": pick!(self, "", "apps/v1"),
+                "resourceVersion": pick!(self, "", "7")},
             "source": {"component": pick!(self, "", "kubelet"), "host": pick!(self, "", "n1")},
             "reportingComponent": pick!(self, "", "scheduler"), "reportingInstance": pick!(self, "", "n2"),
             "firstTimestamp": pick!(self, null, self.time()), "lastTimestamp": pick!(self, null, self.time()),
