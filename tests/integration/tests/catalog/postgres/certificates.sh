@@ -63,7 +63,58 @@ cat too-deep.crt middle.crt root.crt >deep-bundle.crt
 tee -a permitted.crt forbidden.crt <limited.crt >/dev/null
 cat old-root.crt middle.crt root.crt >bundle.crt
 
+# Usage: chain NAME ISSUER CN [EXTENSION...]. As `issue`, but the file also has the issuer's certificates.
+chain() {
+  issue "$@"
+  cat "$2.crt" >>"$1.crt"
+}
+
+# Certificates of version 3, which webpki verifies.
+host=subjectAltName=DNS:localhost
+chain v3-chain middle server "$host"
+issue v3-self-signed v3-self-signed server "$host"
+DAYS=-1 issue v3-expired root server "$host"
+issue v3-signs-lists root server "$host" keyUsage=cRLSign
+issue signs-no-certificates root signs-no-certificates "$authority" keyUsage=digitalSignature
+chain v3-below-key-usage signs-no-certificates server "$host"
+chain v3-below-limit too-deep server "$host"
+chain v3-permitted limited server subjectAltName=DNS:db.example.com
+chain v3-forbidden limited db.example.org keyUsage=digitalSignature
+issue v3-unusual-names root server 'subjectAltName=DNS:*.svc,DNS:127.0.0.1,DNS:localhost'
+issue excluding root excluding "$authority" 'nameConstraints=excluded;DNS:db.example.com'
+chain excluded-wildcard excluding server 'subjectAltName=DNS:*.example.com'
+issue old-key root rolling "$authority"
+chain new-key old-key rolling "$authority"
+chain rollover new-key server "$host"
+cp root.key expired-root.key
+DAYS=-1 issue expired-root expired-root root "$authority"
+cat expired-root.crt other.crt root.crt >renewed.crt
+
+# The forms that webpki does not support.
+issue authority root server "$host" "$authority"
+HASH=sha1 issue sha-1 sha-1 server "$host"
+issue policy root server "$host" certificatePolicies=critical,1.2.3.4
+cp root.key capitals.key
+issue capitals capitals ROOT "$authority"
+issue spelling capitals server "$host"
+issue constraining root constraining "$authority" \
+  'nameConstraints=permitted;dirName:subject,permitted;URI:.example.com,permitted;email:example.com' '[subject]' CN=server
+chain constraints constraining server "$host,URI:spiffe://db.example.com/a,email:a@example.com"
+chain forbidden-uri constraining server "$host,URI:spiffe://db.example.org/a"
+issue level-1 root level-1 "$authority"
+for level in 2 3 4 5 6 7; do
+  chain "level-$level" "level-$((level - 1))" "level-$level" "$authority"
+done
+chain long level-7 server "$host"
+
 revoke empty.crl root
+revoke names-v1.crl root names
+version_2=authorityKeyIdentifier=keyid
+EXTENSION=$version_2 revoke names.crl root names
+EXTENSION=$version_2 revoke policy.crl root policy
+EXTENSION=$version_2 revoke root.crl root root
+EXTENSION=$version_2 revoke same-name.crl other
+cat policy.crl >>same-name.crl
 revoke revoked.crl root version-1
 revoke other.crl other
 revoke signs-no-lists.crl signs-no-lists

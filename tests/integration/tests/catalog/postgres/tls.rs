@@ -99,6 +99,12 @@ const CERTIFICATES: &[(&str, &[Case])] = &[
             ("HOME=home | sslmode=verify-full hostaddr=127.0.0.1 host=A.db.example.com", "TLS"),
             ("HOME=home | sslmode=verify-full hostaddr=127.0.0.1 host=a.b.db.example.com", "!not for"),
             ("HOME=home | sslmode=verify-full hostaddr=127.0.0.1 host=common.example.com", "!not for"),
+            ("sslmode=verify-full sslrootcert=other.crt", UNTRUSTED),
+            ("sslmode=verify-full sslrootcert=expired-root.crt", "!has expired"),
+            ("sslmode=verify-full sslrootcert=renewed.crt sslcrl=same-name.crl", "TLS"),
+            ("sslmode=require sslrootcert=root.crt sslcrl=names.crl", "!is revoked"),
+            ("sslmode=require sslrootcert=root.crt sslcrl=names-v1.crl", "!is revoked"),
+            ("sslmode=require sslrootcert=root.crt sslcrl=root.crl", "!is revoked"),
         ],
     ),
     ("address", &[("HOME=home | sslmode=verify-full host=127.0.0.1", "TLS"), (VERIFIED, "!not for")]),
@@ -143,6 +149,42 @@ const CERTIFICATES: &[(&str, &[Case])] = &[
     ),
     ("permitted", &[("sslmode=verify-ca sslrootcert=root.crt", "TLS")]),
     ("forbidden", &[("sslmode=verify-ca sslrootcert=root.crt", "!nameConstraints")]),
+    ("v3-chain", &[(VERIFIED, "TLS")]),
+    ("v3-self-signed", &[("sslmode=verify-full sslrootcert=v3-self-signed.crt", "TLS"), (VERIFIED, UNTRUSTED)]),
+    ("v3-expired", &[(VERIFIED, "!has expired")]),
+    ("v3-signs-lists", &[(VERIFIED, "!not meant for servers")]),
+    ("v3-below-key-usage", &[(VERIFIED, "!is no CA")]),
+    (
+        "v3-below-limit",
+        &[
+            ("sslmode=verify-ca sslrootcert=middle.crt", "!may not have CAs below it"),
+            ("sslmode=verify-ca sslrootcert=deep-bundle.crt", "!may not have CAs below it"),
+        ],
+    ),
+    ("v3-forbidden", &[("sslmode=verify-ca sslrootcert=root.crt", "!nameConstraints")]),
+    (
+        "v3-unusual-names",
+        &[
+            ("HOME=home | sslmode=verify-full hostaddr=127.0.0.1 host=db.svc", "TLS"),
+            ("HOME=home | sslmode=verify-full host=127.0.0.1", "TLS"),
+            ("HOME=home | sslmode=verify-full hostaddr=127.0.0.1 host=localhost.", "!not for"),
+        ],
+    ),
+    ("authority", &[(VERIFIED, "TLS")]),
+    ("sha-1", &[("sslmode=verify-full sslrootcert=sha-1.crt", "TLS")]),
+    (
+        "policy",
+        &[
+            (VERIFIED, "TLS"),
+            ("sslmode=verify-full sslrootcert=other.crt", UNTRUSTED),
+            ("sslmode=require sslrootcert=root.crt sslcrl=policy.crl", "!is revoked"),
+        ],
+    ),
+    ("spelling", &[(VERIFIED, "TLS")]),
+    ("constraints", &[(VERIFIED, "TLS")]),
+    ("forbidden-uri", &[(VERIFIED, "!nameConstraints")]),
+    ("rollover", &[(VERIFIED, "TLS")]),
+    ("long", &[(VERIFIED, "TLS")]),
     ("version-1", VERSION_1),
 ];
 
@@ -192,11 +234,14 @@ async fn tls_works_as_in_psql() -> Result<()> {
     differences
         .extend(clients.check("--storage-config", &[("good.yaml", "/CN=client"), ("other.yaml", UNTRUSTED)]).await?);
     // Unlike psql, the catalog needs no root CA above a trusted intermediate one.
-    for name in ["alone", "chain"] {
+    for name in ["alone", "chain", "v3-chain"] {
         serve(name).await?;
         differences
             .extend(clients.check("--database", &[("sslmode=verify-full sslrootcert=middle.crt", "TLS")]).await?);
     }
+    // The fallback would accept this chain, but webpki has reported a bad signature for a CA with the same name.
+    serve("constraints").await?;
+    differences.extend(clients.check("--database", &[("sslmode=verify-ca sslrootcert=renewed.crt", UNTRUSTED)]).await?);
     ensure_none(&differences)?;
 
     // An open store reads the replaced CA file when it connects again.

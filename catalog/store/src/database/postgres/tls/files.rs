@@ -14,8 +14,9 @@ use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKey
 use rustls::sign::SingleCertAndKey;
 use x509_parser::pem::Pem;
 
-use super::chain::{Trust, is_same_name};
+use super::names::is_same_name;
 use super::parse;
+use super::trust::Trust;
 use crate::config::{File, SslMode, Tls};
 use crate::database::postgres::warn_once;
 

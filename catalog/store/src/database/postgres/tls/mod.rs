@@ -1,9 +1,16 @@
-//! TLS with libpq's rules. Unlike those of rustls, they allow version 1 and self-signed certificates, and names in the CN.
+//! TLS with libpq's rules.
+//!
+//! webpki verifies the server's [`chain`] and its name. Only the forms that [`fallback`] lists can pass without it, such as
+//! certificates of version 1. Every chain must also meet OpenSSL's [`rules`].
 
 mod chain;
+mod fallback;
 mod files;
+mod fuzz;
 mod names;
 mod revocation;
+mod rules;
+mod trust;
 
 use std::sync::Arc;
 
@@ -18,6 +25,7 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, SignatureSch
 use tokio_rustls::TlsConnector;
 use x509_parser::signature_algorithm::RsaSsaPssParams;
 
+pub use self::fuzz::fuzz_certificates;
 use super::login_error::LoginError;
 use super::socket::Stream;
 use crate::config::{Host, SslMode, Tls};
@@ -29,7 +37,7 @@ const PROTOCOL: &[u8] = b"postgresql";
 #[derive(Debug)]
 struct Verifier {
     /// The trusted CAs. If `None`, every certificate is accepted.
-    trust: Option<chain::Trust>,
+    trust: Option<trust::Trust>,
     /// The name that the certificate must have.
     host: Option<String>,
     algorithms: WebPkiSupportedAlgorithms,
@@ -104,13 +112,14 @@ impl ServerCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         _: &ServerName<'_>,
         _: &[u8],
-        _: UnixTime,
+        now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let Some(trust) = &self.trust else { return Ok(ServerCertVerified::assertion()) };
         let leaf = parse(certificate).ok_or(CertificateError::BadEncoding)?;
-        chain::verify(&leaf, intermediates, trust, self.algorithms.all).map_err(|problem| {
+        let verified_by = chain::verify(&leaf, intermediates, trust, self.algorithms.all, now).map_err(|problem| {
             rustls::Error::General(format!("cannot verify the server's certificate with {}: {problem}", trust.source))
         })?;
+        tracing::debug!(?verified_by, "verified the certificate chain of PostgreSQL");
         if let Some(host) = &self.host {
             names::check_host(&leaf, host).map_err(rustls::Error::General)?;
         }
@@ -139,3 +148,6 @@ impl ServerCertVerifier for Verifier {
         self.algorithms.supported_schemes()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use rustls::pki_types::{CertificateDer, DnsName, ServerName};
+use webpki::EndEntityCert;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::error::X509Error;
 use x509_parser::extensions::{GeneralName, GeneralSubtree, NameConstraints};
@@ -13,7 +15,8 @@ const NAMES_SHOWN: usize = 5;
 /// Checks that a certificate is for this host. The CN counts only without an alternative name of the host's type.
 pub(super) fn check_host(certificate: &X509Certificate<'_>, host: &str) -> Result<(), String> {
     let address = host.parse::<IpAddr>().ok();
-    let (mut texts, mut addresses) = (Vec::new(), Vec::new());
+    let mut texts = Vec::new();
+    let mut addresses = Vec::new();
     let mut has_san_of_host_type = false;
     for name in alternative_names(certificate).map_err(|_| "the server's certificate has damaged names")? {
         match name {
@@ -28,10 +31,18 @@ pub(super) fn check_host(certificate: &X509Certificate<'_>, host: &str) -> Resul
             _ => {}
         }
     }
-    texts.extend(common_name(certificate).filter(|_| !has_san_of_host_type));
-    if texts.iter().any(|pattern| matches(pattern, host)) || address.is_some_and(|own| addresses.contains(&own)) {
+    let has_alternative_name = match webpki_accepts_host(certificate, host) {
+        Some(true) => true,
+        Some(false) => texts.iter().any(|pattern| !is_webpki_name(pattern) && matches(pattern, host)),
+        None => {
+            texts.iter().any(|pattern| matches(pattern, host)) || address.is_some_and(|own| addresses.contains(&own))
+        }
+    };
+    let common_name = common_name(certificate).filter(|_| !has_san_of_host_type);
+    if has_alternative_name || common_name.is_some_and(|pattern| matches(pattern, host)) {
         return Ok(());
     }
+    texts.extend(common_name);
     let names: Vec<_> =
         texts.iter().map(|text| format!("{text:?}")).chain(addresses.iter().map(IpAddr::to_string)).collect();
     let names = if names.is_empty() {
@@ -44,7 +55,35 @@ pub(super) fn check_host(certificate: &X509Certificate<'_>, host: &str) -> Resul
     ))
 }
 
-/// Whether a CA's constraints allow the host names, addresses and subject of a certificate.
+/// Whether webpki finds the host among the alternative names; `None` if it cannot read the certificate or the host.
+fn webpki_accepts_host(certificate: &X509Certificate<'_>, host: &str) -> Option<bool> {
+    // Unlike libpq, webpki would ignore a final dot.
+    let host = ServerName::try_from(host).ok().filter(|_| !host.ends_with('.'))?;
+    let encoded = CertificateDer::from(certificate.as_raw());
+    Some(EndEntityCert::try_from(&encoded).ok()?.verify_is_valid_for_subject_name(&host).is_ok())
+}
+
+/// Whether webpki can compare a DNS name. It cannot compare `*.svc` or `10.0.0.1`, for example.
+fn is_webpki_name(pattern: &str) -> bool {
+    let name = pattern.strip_prefix("*.").filter(|domain| domain.contains('.')).unwrap_or(pattern);
+    DnsName::try_from(name).is_ok() && !name.ends_with('.')
+}
+
+/// Whether a CA has a constraint that webpki cannot apply to the server's certificate.
+pub(super) fn has_constraint_beyond_webpki(ca: &X509Certificate<'_>, server: &X509Certificate<'_>) -> bool {
+    let Ok(Some(constraints)) = ca.name_constraints() else { return false };
+    let Ok(names) = alternative_names(server) else { return false };
+    let NameConstraints { permitted_subtrees, excluded_subtrees } = constraints.value;
+    permitted_subtrees.iter().chain(excluded_subtrees).flatten().any(|subtree| match subtree.base {
+        GeneralName::DirectoryName(_) | GeneralName::RFC822Name(_) | GeneralName::URI(_) => true,
+        GeneralName::DNSName(_) => {
+            names.iter().any(|name| matches!(name, GeneralName::DNSName(name) if !is_webpki_name(name)))
+        }
+        _ => false,
+    })
+}
+
+/// Whether a CA's constraints allow the alternative names and the subject of a certificate.
 pub(super) fn are_permitted(
     certificate: &X509Certificate<'_>,
     is_server: bool,
@@ -67,8 +106,17 @@ pub(super) fn are_permitted(
     }))
 }
 
+/// Compares names without regard to the encoding and case of their texts.
+pub(super) fn is_same_name(left: &X509Name<'_>, right: &X509Name<'_>) -> bool {
+    left.iter_attributes().count() == right.iter_attributes().count() && starts_with(left, right)
+}
+
+pub(super) fn is_self_issued(certificate: &X509Certificate<'_>) -> bool {
+    is_same_name(certificate.subject(), certificate.issuer())
+}
+
 /// Whether a name begins with all attributes of another.
-pub(super) fn starts_with(name: &X509Name<'_>, start: &X509Name<'_>) -> bool {
+fn starts_with(name: &X509Name<'_>, start: &X509Name<'_>) -> bool {
     let mut name_attributes = name.iter_attributes();
     start.iter_attributes().all(|wanted| {
         name_attributes.next().is_some_and(|own| {
@@ -91,7 +139,22 @@ fn is_within(name: &GeneralName<'_>, base: &GeneralName<'_>) -> Option<bool> {
             Some(address.len() == network.len() && bytes.all(|((own, network), mask)| own & mask == network & mask))
         }
         (GeneralName::DirectoryName(name), GeneralName::DirectoryName(base)) => Some(starts_with(name, base)),
+        (GeneralName::RFC822Name(mailbox), GeneralName::RFC822Name(base)) => {
+            Some(mailbox == base || mailbox.rsplit_once('@').is_some_and(|(_, host)| is_host_within(host, base)))
+        }
+        (GeneralName::URI(uri), GeneralName::URI(base)) => {
+            let host = uri.split_once("://").and_then(|(_, rest)| rest.split([':', '/']).next());
+            Some(host.is_some_and(|host| is_host_within(host, base)))
+        }
         _ => None,
+    }
+}
+
+/// Whether the host of a mailbox or a URI meets a constraint, in which a leading dot stands for any subdomain.
+fn is_host_within(host: &str, base: &str) -> bool {
+    match base.starts_with('.') {
+        true => host.to_ascii_lowercase().ends_with(&base.to_ascii_lowercase()),
+        false => host.eq_ignore_ascii_case(base),
     }
 }
 
