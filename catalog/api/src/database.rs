@@ -25,6 +25,7 @@ pub type Kinds = Arc<Vec<(String, Kind)>>;
 #[derive(Debug)]
 pub struct Database {
     store: Store,
+    request_store: Store,
     timeout: Duration,
     admitted: Arc<Semaphore>,
     running: Semaphore,
@@ -46,7 +47,8 @@ impl Database {
     pub fn new(store: Store, timeout: Duration) -> Arc<Database> {
         let admitted = Arc::new(Semaphore::new(RUNNING_MAX + QUEUED_MAX));
         let (running, buffers) = (Semaphore::new(RUNNING_MAX), Buffers::default());
-        Arc::new(Database { store, timeout, admitted, running, buffers, kinds: Mutex::default() })
+        let request_store = store.for_requests();
+        Arc::new(Database { store, request_store, timeout, admitted, running, buffers, kinds: Mutex::default() })
     }
 
     /// The store without limits, for probes and metrics.
@@ -83,7 +85,7 @@ impl Reader {
     {
         with_query_timeout(self.database.timeout, async {
             let _running = self.database.running.acquire().await;
-            call(&self.database.store).await.map_err(store_failure)
+            call(&self.database.request_store).await.map_err(store_failure)
         })
         .await
     }

@@ -33,7 +33,7 @@ impl Store {
         let result = match &*self.database {
             _ if unfinished >= ATTEMPTS_MAX => Err(unavailable(format!("{unfinished} rebuilds were interrupted"))),
             Database::Sqlite { path, .. } => self.rebuild_file(path).await,
-            Database::Postgres(_) => self.rebuild_tables().await,
+            Database::Postgres(..) => self.rebuild_tables().await,
         };
         if let Err(error) = result {
             let statement = if self.database.engine() == Engine::Sqlite { "VACUUM" } else { POSTGRES_VACUUM };

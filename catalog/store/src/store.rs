@@ -66,6 +66,12 @@ pub(crate) struct WriteFailure {
 }
 
 impl Store {
+    /// A handle for the queries of API clients, which leave connections to the feeds. They can wait for a connection without
+    /// a time limit, so the caller must set one.
+    pub fn for_requests(&self) -> Store {
+        Store { database: self.database.for_requests(), ..self.clone() }
+    }
+
     /// Whether several processes on different hosts can share the database.
     pub fn is_shared(&self) -> bool {
         self.database.engine() == Engine::Postgres

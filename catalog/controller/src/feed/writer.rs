@@ -171,6 +171,7 @@ impl<'a> Writer<'a> {
             rows.iter().filter(|stored| stored.row.key < until).for_each(|stored| digest.add(&stored.row));
             after = rows.last().map_or(&until, |last| &last.row.key).clone();
         }
+        snapshot.finish().await;
         Ok(digest)
     }
 

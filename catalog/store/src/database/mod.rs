@@ -9,7 +9,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub(crate) use postgres::IS_REPORTED_FULL;
-use postgres::{Pool, Purpose};
+pub use postgres::fuzz_certificates;
+use postgres::{Consumer, Pool, Purpose};
 use sqlx::SqlitePool;
 pub(crate) use statement::{Engine, Parameters, Record, Value};
 pub(crate) use transaction::Transaction;
@@ -20,7 +21,7 @@ use crate::error::{Error, unavailable};
 /// The pools of connections to one database.
 pub(crate) enum Database {
     Sqlite { path: PathBuf, readers: SqlitePool, quick_reader: SqlitePool, writer: Option<SqlitePool> },
-    Postgres(Arc<Pool>),
+    Postgres(Arc<Pool>, Consumer),
 }
 
 impl Database {
@@ -33,14 +34,22 @@ impl Database {
                 let [readers, quick_reader] = sqlite::readers(&path).await.map_err(open_error)?;
                 Ok(Database::Sqlite { path, readers, quick_reader, writer })
             }
-            Location::Postgres(server) => Ok(Database::Postgres(Pool::open(*server, write).await?)),
+            Location::Postgres(server) => Ok(Database::Postgres(Pool::open(*server, write).await?, Consumer::Internal)),
+        }
+    }
+
+    /// The same pools, as API requests use them. SQLite's writer has its own connection already.
+    pub fn for_requests(self: &Arc<Self>) -> Arc<Database> {
+        match &**self {
+            Database::Sqlite { .. } => Arc::clone(self),
+            Database::Postgres(pool, _) => Arc::new(Database::Postgres(Arc::clone(pool), Consumer::Request)),
         }
     }
 
     pub fn engine(&self) -> Engine {
         match self {
             Database::Sqlite { .. } => Engine::Sqlite,
-            Database::Postgres(_) => Engine::Postgres,
+            Database::Postgres(..) => Engine::Postgres,
         }
     }
 
@@ -48,8 +57,9 @@ impl Database {
     pub async fn read(&self) -> Result<Transaction, Error> {
         match self {
             Database::Sqlite { readers, .. } => Transaction::sqlite(readers).await?.begin("BEGIN").await,
-            Database::Postgres(pool) => {
-                Transaction::postgres(pool, Purpose::Read, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await
+            Database::Postgres(pool, consumer) => {
+                Transaction::postgres(pool, *consumer, Purpose::Read, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+                    .await
             }
         }
     }
@@ -58,7 +68,7 @@ impl Database {
     pub async fn read_quickly(&self) -> Result<Transaction, Error> {
         match self {
             Database::Sqlite { quick_reader, .. } => Transaction::sqlite(quick_reader).await?.begin("BEGIN").await,
-            Database::Postgres(_) => self.read().await,
+            Database::Postgres(..) => self.read().await,
         }
     }
 
@@ -103,7 +113,7 @@ impl Database {
                     writer.close().await;
                 }
             }
-            Database::Postgres(pool) => pool.close().await,
+            Database::Postgres(pool, _) => pool.close().await,
         }
     }
 
@@ -112,7 +122,7 @@ impl Database {
         match self {
             Database::Sqlite { writer: Some(writer), .. } => Transaction::sqlite(writer).await?.begin(script).await,
             Database::Sqlite { writer: None, .. } => Err(unavailable("the database is open only for reading")),
-            Database::Postgres(pool) => Transaction::postgres(pool, Purpose::Write, script).await,
+            Database::Postgres(pool, consumer) => Transaction::postgres(pool, *consumer, Purpose::Write, script).await,
         }
     }
 }

@@ -40,6 +40,11 @@ impl Snapshot {
             "SELECT id, object_bytes, FALSE FROM resources WHERE cluster = $1 AND etcd_key > $2 ORDER BY etcd_key";
         Ok(load(&mut self.transaction, sql, &[(&self.cluster).into(), key.into()], 0, limit).await?.rows)
     }
+
+    /// Ends the view and keeps its connection in the pool. A drop would close the connection.
+    pub async fn finish(self) {
+        self.transaction.rollback().await;
+    }
 }
 
 impl fmt::Debug for Snapshot {

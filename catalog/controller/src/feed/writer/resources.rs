@@ -97,7 +97,9 @@ impl Writer<'_> {
             let (mut after, until) = key_range(resource, copy);
             while after < until {
                 self.commit(pending).await?;
-                let rows = self.shared.store.snapshot(self.name).await?.rows_after(&after, ROWS_PER_READ).await?;
+                let mut snapshot = self.shared.store.snapshot(self.name).await?;
+                let rows = snapshot.rows_after(&after, ROWS_PER_READ).await?;
+                snapshot.finish().await;
                 after = rows.last().map_or(&until, |last| &last.row.key).clone();
                 for row in rows.into_iter().map(|stored| stored.row).filter(|row| row.key < until) {
                     // Use at least the row's revision, because a generated revision can exceed the feed's position.

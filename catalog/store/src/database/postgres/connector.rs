@@ -13,7 +13,6 @@ use super::session::{Role, Session};
 use super::socket::{self, Address, Endpoint};
 use super::{Purpose, lock, warn_once};
 use crate::config::{Server, Target};
-use crate::error::{Error, unavailable};
 
 /// The default of `connect_timeout` with one host. libpq's is unlimited.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,6 +27,13 @@ pub(super) struct Connector {
     /// Whether this process writes. With the target `any`, it then prefers a server that accepts writes.
     writes: bool,
     unresponsive_since: Mutex<HashMap<Address, Instant>>,
+}
+
+/// The reason why no server gave a session.
+pub(super) struct ConnectError {
+    pub message: String,
+    /// Whether a server has reached a limit of connections, so that waiting can help.
+    pub is_at_limit: bool,
 }
 
 /// The suitability of a server.
@@ -47,6 +53,7 @@ struct ConnectionAttempts {
     problems: Vec<String>,
     /// Whether a server refused the login. As in libpq, no further hosts are then tried.
     is_refused: bool,
+    is_at_limit: bool,
 }
 
 impl Connector {
@@ -54,7 +61,7 @@ impl Connector {
         Connector { server, writes, unresponsive_since: Mutex::default() }
     }
 
-    pub async fn connect(&self, purpose: Purpose) -> Result<Session, Error> {
+    pub async fn connect(&self, purpose: Purpose) -> Result<Session, ConnectError> {
         let (mut search, mut postponed) = (ConnectionAttempts::default(), Vec::new());
         for host in self.order(self.server.hosts.clone()) {
             if search.is_over() {
@@ -78,11 +85,18 @@ impl Connector {
                 self.try_endpoint(endpoint, &mut search).await;
             }
         }
+        // A primary at its limit has not failed, so a writer waits for it instead of moving to a replica.
+        if search.is_at_limit && self.writes && self.server.target == Target::Any {
+            search.fallback = None;
+        }
         let problems = search.problems.join("; ");
         if search.good.is_none() && search.fallback.is_some() && purpose == Purpose::Write && !problems.is_empty() {
             warn_once(format!("only a read-only server of PostgreSQL answers; {problems}"));
         }
-        search.good.or(search.fallback).ok_or_else(|| unavailable(format!("cannot connect to PostgreSQL {problems}")))
+        search.good.or(search.fallback).ok_or_else(|| ConnectError {
+            message: format!("cannot connect to PostgreSQL {problems}"),
+            is_at_limit: search.is_at_limit,
+        })
     }
 
     /// Whether the session uses a server that was chosen only because no preferred server was available.
@@ -125,6 +139,7 @@ impl Connector {
             },
             Err(error) => {
                 search.is_refused = matches!(error, LoginError::Refused(_) | LoginError::Unsuitable(_));
+                search.is_at_limit |= matches!(error, LoginError::TooManyConnections(_));
                 error.to_string()
             }
         };

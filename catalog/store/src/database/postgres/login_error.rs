@@ -3,6 +3,8 @@
 use std::error::Error as _;
 use std::{fmt, io};
 
+use tokio_postgres::error::SqlState;
+
 use crate::error::printable;
 
 /// The reason why a login failed.
@@ -12,6 +14,8 @@ pub(super) enum LoginError {
     Unreachable(String),
     /// The server is not accepting connections, for example during startup.
     Unavailable(String),
+    /// The role, the database, the server or a pooler has reached its limit of connections.
+    TooManyConnections(String),
     /// The server has refused the user, or the TLS handshake has failed.
     Refused(String),
     /// The server is too old, rejects the client certificate, or asks for an authentication that the settings prevent.
@@ -31,6 +35,10 @@ impl From<tokio_postgres::Error> for LoginError {
     fn from(error: tokio_postgres::Error) -> LoginError {
         if let Some(error) = error.as_db_error() {
             let message = format!("the database reports: {}", printable(error.message()));
+            // PgBouncer has no error code for `max_client_conn`.
+            if *error.code() == SqlState::TOO_MANY_CONNECTIONS || message.contains("no more connections allowed") {
+                return LoginError::TooManyConnections(message);
+            }
             // Connection exceptions, exhausted resources, and a start or shutdown.
             let is_temporary = ["08", "53", "57"].iter().any(|class| error.code().code().starts_with(class));
             return if is_temporary { LoginError::Unavailable(message) } else { LoginError::Refused(message) };
@@ -56,9 +64,10 @@ impl fmt::Display for LoginError {
             LoginError::Unreachable(cause) => {
                 write!(f, "the database is unreachable ({cause}): check that it runs, and its address")
             }
-            LoginError::Unavailable(text) | LoginError::Refused(text) | LoginError::Unsuitable(text) => {
-                f.write_str(text)
-            }
+            LoginError::Unavailable(text)
+            | LoginError::TooManyConnections(text)
+            | LoginError::Refused(text)
+            | LoginError::Unsuitable(text) => f.write_str(text),
         }
     }
 }

@@ -3,6 +3,7 @@
 mod connector;
 mod disk_full;
 mod encode;
+mod inventory;
 mod login;
 mod login_error;
 mod pool;
@@ -15,8 +16,10 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub(crate) use disk_full::IS_REPORTED_FULL;
+pub(crate) use inventory::Consumer;
 pub(crate) use pool::Pool;
 pub(super) use pool::PooledSession;
+pub use tls::fuzz_certificates;
 
 /// Maximum number of warnings that are remembered.
 const WARNINGS_MAX: usize = 100;

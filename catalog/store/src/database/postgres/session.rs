@@ -38,6 +38,12 @@ const SETUP: &str = "SELECT extract(epoch FROM pg_postmaster_start_time())::text
     FROM pg_settings JOIN (VALUES ('plan_cache_mode', 'force_custom_plan'), ('jit', 'off'), ('client_min_messages', 'error'),
     ('client_connection_check_interval', '1000')) AS wanted (name, value) USING (name)";
 
+/// Selects the lowest of the limits of the server, the role and the database. The last two do not apply to a superuser.
+const CONNECTION_LIMIT: &str = "SELECT least(
+    current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int,
+    (SELECT least(nullif(rolconnlimit, -1), nullif(datconnlimit, -1)) FROM pg_roles, pg_database
+        WHERE rolname = session_user AND NOT rolsuper AND datname = current_database()))";
+
 /// A connection. Dropping it closes the connection.
 pub(super) struct Session {
     pub client: Client,
@@ -130,6 +136,12 @@ impl Session {
             sink.send(Bytes::from(copy_text(chunk))).await?;
         }
         sink.finish().await.map(drop)
+    }
+
+    /// Reads the number of connections that the server allows this user.
+    pub async fn connection_limit(&self) -> Result<usize, Error> {
+        let limit: i32 = self.client.query_typed_one(CONNECTION_LIMIT, &[]).await?.try_get(0)?;
+        Ok(limit.max(1) as usize)
     }
 
     /// Ends the session, and returns the task that closes its socket.

@@ -1,6 +1,7 @@
-//! Connections to PostgreSQL: a comparison with psql, failovers and full disks.
+//! Connections to PostgreSQL: a comparison with psql, limits, failovers and full disks.
 
 mod comparison;
 mod connections;
 mod failures;
+mod pool;
 mod tls;
