@@ -124,6 +124,8 @@ async fn failover_finds_the_deletion_of_the_last_replicated_key() -> Result<()> 
 #[tokio::test]
 async fn failover_does_not_read_the_history_that_the_leader_has_examined() -> Result<()> {
     const WRITES: u32 = 500;
+    const LATE_WRITES: u32 = 300;
+    const BUSY: &str = "/registry/events/team-a/busy";
     let (link, _daemon) = start_quiet_pair().await?;
     // The previous value of a contested key is older than the history below.
     let contested = &config_keys(1)[0];
@@ -137,14 +139,25 @@ async fn failover_does_not_read_the_history_that_the_leader_has_examined() -> Re
     })
     .await?;
     let before = watched_events(&link.standby).await?;
+    let mut last_write = 0;
     for _ in 0..WRITES {
-        link.standby.put("/registry/events/team-a/busy", "1").await?;
+        last_write = link.standby.put(BUSY, "1").await?;
+    }
+    await_true("the checkpoint covers the writes", WAIT_TIMEOUT, || async {
+        link.primary.put(&config_keys(2)[1], "changed").await?;
+        link.await_caught_up(WAIT_TIMEOUT).await?;
+        Ok(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.seen >= last_write))
+    })
+    .await?;
+    for _ in 0..LATE_WRITES {
+        link.standby.put(BUSY, "2").await?;
     }
     link.primary.kill_all()?;
     let output = fail_over(&link).await?;
     ensure!(output.is_complete() && output.contains_text("settings-0000: edited"), "{output:?}");
-    // The leader's watch delivers each write once.
+    // The leader's watch delivers each write once. After the promotion, the undo log is completed from the last
+    // checkpoint, so the late writes can be delivered a second time.
     let delivered = watched_events(&link.standby).await? - before;
-    ensure!(delivered < f64::from(2 * WRITES), "{delivered} events for {WRITES} writes");
+    ensure!(delivered < f64::from(WRITES + 3 * LATE_WRITES), "{delivered} events for {WRITES} + {LATE_WRITES} writes");
     Ok(())
 }
