@@ -81,11 +81,35 @@ spec:
                 lastDeployed: {type: string, maxLength: 4096, description: The time of the last upgrade.}
                 notes: {type: string, maxLength: 4096, description: Not used.}
                 observedGeneration: {type: integer, format: int64, description: The generation that this status describes.}
+                isTemporary: {type: boolean, description: Whether the failure may pass without a change of the spec.}
+                replacements:
+                  description: The new workloads that must be ready before removed objects are deleted.
+                  type: array
+                  maxItems: 5000
+                  items:
+                    type: object
+                    properties:
+                      apiVersion: {type: string, maxLength: 317}
+                      kind: {type: string, maxLength: 63}
+                      namespace: {type: string, maxLength: 63}
+                      name: {type: string, maxLength: 253}
+                retiredObjects:
+                  description: The objects of earlier revisions that are deleted once the current one serves.
+                  type: array
+                  maxItems: 5000
+                  items:
+                    type: object
+                    properties:
+                      apiVersion: {type: string, maxLength: 317}
+                      kind: {type: string, maxLength: 63}
+                      namespace: {type: string, maxLength: 63}
+                      name: {type: string, maxLength: 253}
                 observation:
                   description: The objects in the child. One that is not listed is current and has not drifted, unless isTruncated is true.
                   type: object
                   properties:
                     observedGeneration: {type: integer, format: int64, description: The generation whose objects were read.}
+                    observedRefresh: {type: string, maxLength: 63, description: The refresh that this observation answers.}
                     error: {type: string, maxLength: 4096, description: The reason why nothing could be read.}
                     chartVersion: {type: string, maxLength: 4096, description: The version of the installed chart.}
                     isTruncated: {type: boolean, description: Whether objects with problems were omitted.}

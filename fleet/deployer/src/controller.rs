@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use common_runtime::retry::{Backoff, jitter};
 use etcd_sync_fleet_api::{MetadataOf, StateLog, WatchBackoff};
+use etcd_sync_fleet_core::distribution::names::requested_refresh;
 use futures_util::{Stream, StreamExt};
 use kube::runtime::controller::{self, Action};
 use kube::runtime::{Controller, watcher};
@@ -20,6 +21,8 @@ use crate::slots::lock;
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The maximum retry delay after an unavailable API server, or a waiting or postponed attempt.
 const TRANSIENT_RETRY_MAX: Duration = Duration::from_secs(20);
+/// The maximum retry delay after any other temporary error. A rollout may be waiting for the next attempt.
+const TEMPORARY_RETRY_MAX: Duration = Duration::from_secs(60);
 /// A waiting attempt is retried after the elapsed time divided by this. Exponential backoff would accumulate across
 /// dependent waits.
 const WAIT_DIVISOR: u32 = 5;
@@ -30,6 +33,9 @@ const ROLLBACK_FACTOR: u32 = 12;
 pub(crate) trait Reconciler<K>: Send + Sync + 'static {
     /// The pause after a success, and the longest pause after a failure.
     const RESYNC: Duration = Duration::from_secs(300);
+
+    /// Whether a requested refresh starts an attempt at once.
+    const REFRESHES: bool = false;
 
     /// Whether the namespace's cluster is connected, or `None` to skip its objects. A change triggers immediate
     /// reconciliation.
@@ -70,8 +76,8 @@ pub(crate) async fn run<K: Kind, R: Reconciler<K>>(
 type Schedule = Mutex<HashMap<(String, String), Attempt>>;
 
 struct Attempt {
-    /// The UID, the generation and the [`Reconciler::state`].
-    inputs: (Option<String>, Option<i64>, bool),
+    /// The UID, the generation, the [`Reconciler::state`] and the requested refresh.
+    inputs: (Option<String>, Option<i64>, bool, Option<String>),
     due: Instant,
     /// The start of the first attempt after the last success.
     retries_started: Option<Instant>,
@@ -86,7 +92,8 @@ async fn reconcile_if_due<K: Kind, R: Reconciler<K>>(
     let key = (object.namespace().unwrap_or_default(), object.name_any());
     let previous = lock(&schedule).remove(&key);
     let Some(state) = reconciler.state(&key.0) else { return Ok(Action::await_change()) };
-    let inputs = (object.uid(), object.metadata.generation, state);
+    let refresh = R::REFRESHES.then(|| requested_refresh(object.annotations()));
+    let inputs = (object.uid(), object.metadata.generation, state, refresh);
     let mut attempt = previous.filter(|previous| previous.inputs == inputs).unwrap_or_else(|| Attempt {
         inputs,
         due: Instant::now(),
@@ -108,6 +115,7 @@ async fn reconcile_if_due<K: Kind, R: Reconciler<K>>(
                 jitter((first_attempt_at.elapsed() / WAIT_DIVISOR).clamp(FIRST_RETRY, TRANSIENT_RETRY_MAX))
             }
             Err(Error::RolledBack(..)) => attempt.backoff.next_pause() * ROLLBACK_FACTOR,
+            Err(Error::Temporary(_)) => attempt.backoff.next_pause().min(jitter(TEMPORARY_RETRY_MAX)),
             Err(_) => attempt.backoff.next_pause(),
         };
         attempt.due = Instant::now() + pause;

@@ -77,13 +77,12 @@ impl<C: Children> Deployer<C> {
 
 struct RunningDeployer<C> {
     settings: Deployer<C>,
-    /// One permit for each dedicated namespace and kind.
+    /// One permit for each dedicated namespace and queue.
     queues: KeyedSemaphore,
     descriptions: Slots,
 }
 
-/// Reports the health of deployed objects. It shares the deployer's queue, so that they never write a status
-/// concurrently.
+/// Reports the health of deployed objects. It has queues of its own, because Helm can run for an hour.
 struct Observer<C> {
     running: Arc<RunningDeployer<C>>,
     permits: Semaphore,
@@ -112,16 +111,17 @@ impl<C: Children> RunningDeployer<C> {
         self.settings.targets.borrow().get(namespace).map(|target| target.has_tunnel)
     }
 
-    /// Connects to the child and runs `work`, serialized per child and kind. Cancels it if the child is removed from
+    /// Connects to the child and runs `work`, serialized per child and queue. Cancels it if the child is removed from
     /// the targets.
-    async fn run_serialized<K: Kind, F: Future<Output = Result<()>>>(
+    async fn run_serialized<F: Future<Output = Result<()>>>(
         &self,
         namespace: &str,
+        queue: &str,
         work: impl FnOnce(Parent, Result<Child>) -> F,
     ) -> Result<()> {
         let Deployer { targets, children, .. } = &self.settings;
         let queued_work = async {
-            let _permit = self.queues.acquire(format!("{namespace}/{}", K::kind(&()))).await;
+            let _permit = self.queues.acquire(format!("{namespace}/{queue}")).await;
             let parent = self.parent(namespace);
             // Box the large futures, so that work that waits in the queue uses little memory.
             let child = Box::pin(async { Child::connect(children.access(namespace).await?).await }).await;
@@ -146,7 +146,7 @@ impl<C: Children> Reconciler<Description> for RunningDeployer<C> {
             let mut slot = self.descriptions.acquire(name.to_owned(), format!("{namespace}/{name}")).await?;
             slot.interruptible(Box::pin(generic::reconcile(&parent, child, name))).await
         };
-        self.run_serialized::<Description, _>(namespace, work).await
+        self.run_serialized(namespace, "descriptions", work).await
     }
 }
 
@@ -157,12 +157,13 @@ impl<C: Children> Reconciler<HelmRelease> for RunningDeployer<C> {
 
     async fn reconcile(&self, namespace: &str, name: &str) -> Result<()> {
         let work = |parent, child| async move { release::reconcile(&parent, child, &self.settings.helm, name).await };
-        self.run_serialized::<HelmRelease, _>(namespace, work).await
+        self.run_serialized(namespace, "releases", work).await
     }
 }
 
 impl<C: Children, K: Observed> Reconciler<K> for Observer<C> {
     const RESYNC: Duration = Duration::from_secs(30);
+    const REFRESHES: bool = true;
 
     fn state(&self, namespace: &str) -> Option<bool> {
         self.running.has_tunnel(namespace)
@@ -176,10 +177,9 @@ impl<C: Children, K: Observed> Reconciler<K> for Observer<C> {
             return Err(Error::Postponed);
         }
         let work = |parent, child| async move {
-            // Waiting for a permit would delay this child's deployments.
-            let _permit = self.permits.try_acquire().map_err(|_| Error::Postponed)?;
+            let _permit = self.permits.acquire().await;
             observe(&parent, child, &object).await
         };
-        self.running.run_serialized::<K, _>(namespace, work).await
+        self.running.run_serialized(namespace, &format!("{} observations", K::kind(&())), work).await
     }
 }

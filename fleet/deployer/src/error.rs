@@ -1,6 +1,7 @@
 //! The failures of a deployment.
 
 use etcd_sync_fleet_core::distribution::deploy::chart::InvalidChart;
+use etcd_sync_fleet_core::distribution::deploy::temporary::has_temporary_cause;
 
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -18,7 +19,10 @@ pub enum Error {
     Failed(String),
     /// An upgrade failed, and this revision was restored.
     #[error("rolled back to revision {0}: {1}")]
-    RolledBack(u32, String),
+    RolledBack(u32, Box<Error>),
+    /// The attempt failed for a cause that may pass, such as a missing CRD or a repository that is down.
+    #[error("{0}")]
+    Temporary(String),
     /// Something in the child must change first, perhaps by a user. This is reported as a failure, and retried soon.
     #[error("{0}")]
     Waiting(String),
@@ -28,6 +32,26 @@ pub enum Error {
     /// The attempt yielded its slot to other work, or the spec is changing. The status is not updated.
     #[error("postponed until other slow deployments end")]
     Postponed,
+}
+
+impl Error {
+    /// Whether another attempt with the same spec may succeed. A rollout waits for such errors until its timeout.
+    pub(crate) fn is_temporary(&self) -> bool {
+        match self {
+            Error::Failed(_) => false,
+            Error::Refused(403, message) => has_temporary_cause(message),
+            Error::Refused(status, _) => matches!(status, 401 | 404 | 408 | 409 | 429 | 500..),
+            Error::RolledBack(_, cause) => cause.is_temporary(),
+            Error::Unavailable(_) | Error::Temporary(_) | Error::Waiting(_) | Error::Deferred(_) | Error::Postponed => {
+                true
+            }
+        }
+    }
+
+    /// A failure with another message, which is temporary if this one is.
+    pub(crate) fn reworded(&self, message: String) -> Error {
+        if self.is_temporary() { Error::Temporary(message) } else { Error::Failed(message) }
+    }
 }
 
 /// Prefixes a redacted message with advice if the original is an RBAC denial. The check uses the text, because quotas

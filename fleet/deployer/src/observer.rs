@@ -2,15 +2,21 @@
 
 use std::time::Duration;
 
+use common_text::names::is_dns_subdomain;
 use etcd_sync_fleet_api::apps::{Deployer, Description, Feed, Health, HelmRelease, ObjectStatus, Observation};
+use etcd_sync_fleet_api::apps::{DescriptionPhase, HelmReleaseStatus};
 use etcd_sync_fleet_api::apps::{JobOutcome, JobRecord};
 use etcd_sync_fleet_core::distribution::deploy::chart::validate_release;
 use etcd_sync_fleet_core::distribution::deploy::desired::desired;
 use etcd_sync_fleet_core::distribution::deploy::jobs;
-use etcd_sync_fleet_core::distribution::deploy::objects::MAX_TRACKED;
+use etcd_sync_fleet_core::distribution::deploy::objects::{MAX_TRACKED, is_condition_true};
 use etcd_sync_fleet_core::distribution::deploy::redact::printable;
-use etcd_sync_fleet_core::distribution::observe::{object_status, release_drift, summarize};
+use etcd_sync_fleet_core::distribution::names::requested_refresh;
+use etcd_sync_fleet_core::distribution::observe::{
+    HealthContext, class_of_unused_claim, expired_job_status, object_status, release_drift, summarize,
+};
 use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -22,13 +28,16 @@ use crate::requests::all;
 use crate::resources::Resources;
 use crate::storage::Storage;
 
-/// Limits the duration of an observation, which blocks deployments to the same child.
+/// Limits the duration of an observation, which delays the other observations of the same child.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A Description or a HelmRelease.
 pub(crate) trait Observed: Kind {
     /// Whether this resource directly deploys objects that should exist in the child.
     fn has_objects(&self) -> bool;
+
+    /// Whether the last attempt to deploy has succeeded.
+    fn is_deployed(&self) -> bool;
 
     /// The generation that the deployer has attempted, and the last observation.
     fn reported(&self) -> Option<(i64, Option<&Observation>)>;
@@ -44,14 +53,27 @@ pub(crate) async fn observe<K: Observed>(parent: &Parent, child: Result<Child>, 
     let mut new =
         result.unwrap_or_else(|error| Observation { error: printable(&error.to_string()), ..Default::default() });
     new.observed_generation = object.meta().generation.unwrap_or_default();
+    new.observed_refresh = Some(requested_refresh(object.annotations()));
     if object.reported().and_then(|(_, old)| old) != Some(&new) {
         parent.write_status(object, json!({"observation": new})).await?;
     }
-    let is_ready = new.error.is_empty() && new.objects.iter().all(ObjectStatus::is_ready);
+    let is_ready = object.is_deployed() && new.error.is_empty() && new.objects.iter().all(ObjectStatus::is_ready);
     is_ready.then_some(()).ok_or(Error::Postponed)
 }
 
+/// Adds to a status patch that a success makes the last observation obsolete. This is needed if the success `is_retry`,
+/// because an observation of the same generation then shows what the failed attempt has left.
+pub(crate) fn invalidate_observation(status: &mut Value, is_retry: bool) {
+    if is_retry {
+        status["observation"] = json!({"observedGeneration": 0});
+    }
+}
+
 impl Observed for Description {
+    fn is_deployed(&self) -> bool {
+        self.status.as_ref().is_some_and(|status| status.phase == Some(DescriptionPhase::Success))
+    }
+
     fn has_objects(&self) -> bool {
         self.spec.deployer == Some(Deployer::Generic) && !self.spec.uninstall && !self.is_malformed
     }
@@ -64,11 +86,15 @@ impl Observed for Description {
         let objects: Option<Vec<Value>> = self.spec.raw.iter().map(|raw| raw.parse()).collect();
         let objects = objects.ok_or_else(|| Error::Failed("spec.raw is not valid JSON".into()))?;
         let jobs = self.status.as_ref().map_or(&[][..], |status| &status.jobs);
-        Ok(summarize(read_objects(child, objects, Source::Description(jobs), previous_statuses(self)).await?))
+        Ok(summarize(read_objects(child, objects, Source::Description(jobs), LastObservation::of(self)).await?))
     }
 }
 
 impl Observed for HelmRelease {
+    fn is_deployed(&self) -> bool {
+        self.status.as_ref().is_some_and(|status| status.phase == HelmReleaseStatus::DEPLOYED)
+    }
+
     fn has_objects(&self) -> bool {
         !self.spec.uninstall && !self.is_malformed
     }
@@ -88,7 +114,7 @@ impl Observed for HelmRelease {
         };
         let contents = storage.required_contents(history.last_good().unwrap_or(latest.number)).await?;
         let objects = Vec::from_iter(contents.objects().take(MAX_TRACKED + 1));
-        let mut statuses = read_objects(child, objects, Source::Release(namespace), previous_statuses(self)).await?;
+        let mut statuses = read_objects(child, objects, Source::Release(namespace), LastObservation::of(self)).await?;
         let (health, reason) = match latest.status.as_str() {
             "deployed" => (Health::Current, ""),
             "failed" => (Health::Failed, "RevisionFailed"),
@@ -112,7 +138,7 @@ async fn read_objects(
     child: &Child,
     objects: Vec<Value>,
     source: Source<'_>,
-    earlier: &[ObjectStatus],
+    earlier: LastObservation<'_>,
 ) -> Result<Vec<ObjectStatus>> {
     if objects.len() > MAX_TRACKED {
         return Err(Error::Failed(format!("the objects exceed the limit of {MAX_TRACKED}")));
@@ -126,7 +152,7 @@ async fn read_object(
     resources: &Resources,
     listed: &Value,
     source: Source<'_>,
-    earlier: &[ObjectStatus],
+    earlier: LastObservation<'_>,
 ) -> Result<ObjectStatus> {
     let mut id = Feed::of(listed);
     let path = match source {
@@ -140,32 +166,76 @@ async fn read_object(
         }
     };
     let Some(path) = path else { return Ok(ObjectStatus::new(id, Health::NotFound, "KindNotServed")) };
-    let live = match child.get(&format!("read {id}"), &path).await {
+    let mut live = match child.get(&format!("read {id}"), &path).await {
         Ok(live) => live.unwrap_or_default(),
         Err(Error::Refused(403, _)) => return Ok(ObjectStatus::new(id, Health::Unknown, "Forbidden")),
         Err(Error::Refused(..)) => return Ok(ObjectStatus::new(id, Health::Unknown, "Unreadable")),
         Err(error) => return Err(error),
     };
-    if !live.is_null() {
-        return Ok(object_status(id, &desired(listed, &live, autoscalers::find(child, listed, &live).await), &live));
+    // The TTL controller deletes a finished Job in the foreground.
+    let is_expiring = id.kind == "Job" && live["spec"]["ttlSecondsAfterFinished"].is_number();
+    if is_expiring && ["Complete", "Failed"].iter().any(|name| is_condition_true(&live, name)) {
+        live["metadata"]["deletionTimestamp"].take();
     }
-    // The child removes a Job with a TTL when it has finished. It is reported only if it was seen to fail.
+    if !live.is_null() {
+        let wanted = desired(listed, &live, autoscalers::find(child, listed, &live).await);
+        return Ok(object_status(id, &wanted, &live, &read_health_context(child, &live).await?));
+    }
     let outcome = match source {
         Source::Description(records) => jobs::outcome_of_missing_job(records, listed, Timestamp::now()),
         Source::Release(_) => {
             (id.kind == "Job" && listed["spec"]["ttlSecondsAfterFinished"].is_number()).then_some(JobOutcome::Unknown)
         }
     };
-    let has_failed = earlier.iter().any(|it| it.object == id && it.health == Health::Failed);
     Ok(match outcome {
         None => ObjectStatus::new(id, Health::NotFound, ""),
-        Some(JobOutcome::Unknown) if !has_failed => ObjectStatus::new(id, Health::Current, ""),
         Some(JobOutcome::Complete) => ObjectStatus::new(id, Health::Current, ""),
-        Some(JobOutcome::Failed | JobOutcome::Unknown) => ObjectStatus::new(id, Health::Failed, "JobFailed"),
+        Some(JobOutcome::Failed) => ObjectStatus::new(id, Health::Failed, "JobFailed"),
+        Some(JobOutcome::Unknown) => read_expired_job(child, id, earlier).await?,
     })
 }
 
-/// The objects in the last observation.
-fn previous_statuses(object: &impl Observed) -> &[ObjectStatus] {
-    object.reported().and_then(|(_, last)| last).map_or(&[], |last| &last.objects)
+async fn read_health_context(child: &Child, live: &Value) -> Result<HealthContext> {
+    let mut context = HealthContext { now: Timestamp::now(), ..HealthContext::default() };
+    if let Some(name) = class_of_unused_claim(live).filter(|name| is_dns_subdomain(name)) {
+        let path = format!("/apis/storage.k8s.io/v1/storageclasses/{name}");
+        context.storage_class = read_if_allowed(child, "read a StorageClass", &path).await?;
+    }
+    Ok(context)
+}
+
+async fn read_expired_job(child: &Child, job: Feed, earlier: LastObservation<'_>) -> Result<ObjectStatus> {
+    let last = earlier.objects.iter().find(|it| it.object == job);
+    if earlier.is_current && last.is_none_or(|last| last.health == Health::Current) {
+        return Ok(ObjectStatus::new(job, Health::Current, ""));
+    }
+    if !is_dns_subdomain(&job.name) {
+        return Ok(ObjectStatus::new(job, Health::NotFound, ""));
+    }
+    let selector = format!("source=job-controller,involvedObject.kind=Job,involvedObject.name={}", job.name);
+    let path = format!("/api/v1/namespaces/{}/events?fieldSelector={selector}", job.namespace);
+    Ok(expired_job_status(job, &read_if_allowed(child, "list the events of a Job", &path).await?, last))
+}
+
+/// Returns null for an object that is missing, or that narrow `deployerRules` hide.
+async fn read_if_allowed(child: &Child, what: &str, path: &str) -> Result<Value> {
+    match child.get(what, path).await {
+        Err(Error::Refused(403, _)) => Ok(Value::Null),
+        result => result.map(Option::unwrap_or_default),
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct LastObservation<'a> {
+    objects: &'a [ObjectStatus],
+    /// Whether it has covered all objects of the current spec.
+    is_current: bool,
+}
+
+impl<'a> LastObservation<'a> {
+    fn of(object: &'a impl Observed) -> LastObservation<'a> {
+        let Some((generation, Some(last))) = object.reported() else { return LastObservation::default() };
+        let is_current = last.observed_generation == generation && last.error.is_empty() && !last.is_truncated;
+        LastObservation { objects: &last.objects, is_current }
+    }
 }

@@ -15,6 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, Resource, ResourceExt};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tracing::{debug, info, warn};
@@ -24,16 +25,27 @@ use crate::error::{Error, Result};
 /// The maximum number of objects listed in an event.
 const MAX_OBJECTS_PER_EVENT: usize = 5;
 
+/// The status fields that are written apart from the result of a deployment, even while one runs.
+pub(crate) const INDEPENDENT_FIELDS: [&str; 3] = ["observation", "replacements", "retiredObjects"];
+const MAX_STATUS_CONFLICTS: usize = 3;
+
 /// A namespaced kind in the parent.
 pub(crate) trait Kind:
-    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Send + Sync + 'static
+    Resource<DynamicType = (), Scope = NamespaceResourceScope>
+    + Clone
+    + Debug
+    + DeserializeOwned
+    + Serialize
+    + Send
+    + Sync
+    + 'static
 {
 }
 
 impl<K> Kind for K
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-    K: Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+    K: Clone + Debug + DeserializeOwned + Serialize + Send + Sync + 'static,
 {
 }
 
@@ -63,11 +75,26 @@ impl Parent {
         Ok(request("parent", &what, self.api::<K>().list(&ListParams::default())).await?.items)
     }
 
-    /// Merges fields into the status, unless the object has changed since it was read. Returns the new object.
+    /// Merges fields into the status, unless the spec or the result of its deployment has changed since the object was
+    /// read. Returns the new object.
     pub async fn write_status<K: Kind>(&self, object: &K, status: Value) -> Result<K> {
-        let patch = Patch::Merge(json!({"metadata": {"resourceVersion": object.resource_version()}, "status": status}));
-        let (api, name, params) = (self.api(), object.name_any(), PatchParams::default());
-        Ok(request("parent", "write the status", api.patch_status(&name, &params, &patch)).await?)
+        let api = self.api();
+        let name = object.name_any();
+        let mut version = object.resource_version();
+        let mut conflicts = 0;
+        loop {
+            let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version}, "status": status}));
+            let written =
+                request("parent", "write the status", api.patch_status(&name, &PatchParams::default(), &patch)).await;
+            let conflict = match written {
+                Err(error) if error.status() == Some(409) && conflicts < MAX_STATUS_CONFLICTS => error,
+                written => return Ok(written?),
+            };
+            let current =
+                self.get::<K>(&name).await?.filter(|current| deployment_state(current) == deployment_state(object));
+            version = current.ok_or(conflict)?.resource_version();
+            conflicts += 1;
+        }
     }
 
     /// Publishes the outcome of a deployment or an uninstallation. An empty `failure` means success.
@@ -145,4 +172,11 @@ impl Parent {
     fn api<K: Kind>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
+}
+
+/// The parts of an object that must be unchanged for a status to be still valid.
+fn deployment_state<K: Kind>(object: &K) -> Value {
+    let mut status = json!(object)["status"].as_object().cloned().unwrap_or_default();
+    status.retain(|name, value| !INDEPENDENT_FIELDS.contains(&name.as_str()) && *value != 0);
+    json!([object.uid(), object.meta().generation, status])
 }

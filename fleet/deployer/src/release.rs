@@ -5,26 +5,27 @@ use etcd_sync_fleet_core::distribution::deploy::chart::{digest, validate, valida
 use etcd_sync_fleet_core::distribution::deploy::history::{DEPLOYER_LABEL, Revision, UNINSTALLING};
 use etcd_sync_fleet_core::distribution::deploy::redact::printable;
 use kube::ResourceExt;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::child::Child;
 use crate::error::{Error, Result};
 use crate::generic;
-use crate::helm::{Helm, Operation};
-use crate::parent::Parent;
+use crate::helm::{Deletions, Helm, Operation};
+use crate::observer::invalidate_observation;
+use crate::parent::{INDEPENDENT_FIELDS, Parent};
 use crate::slots::Slot;
 use crate::storage::Storage;
 
 /// Installs, upgrades or uninstalls a release, and reports the outcome. The chart's notes are omitted, as they can show values.
 pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm, name: &str) -> Result<()> {
     let Some(release) = parent.get::<HelmRelease>(name).await? else { return Ok(()) };
-    let result = match child {
+    let result = match &child {
         _ if release.is_malformed => {
             Err(Error::Failed("the spec is malformed; delete this HelmRelease, and the hub creates it again".into()))
         }
-        Ok(child) if release.spec.uninstall => uninstall(parent, &child, helm, &release).await.map(|()| None),
-        Ok(child) => deploy(parent, &child, helm, &release).await.map(Some),
-        Err(error) => Err(error),
+        Ok(child) if release.spec.uninstall => uninstall(parent, child, helm, &release).await.map(|()| None),
+        Ok(child) => deploy(parent, child, helm, &release).await.map(Some),
+        Err(error) => Err(error.clone()),
     };
 
     let goal = if release.spec.uninstall { HelmReleaseStatus::UNINSTALLED } else { HelmReleaseStatus::DEPLOYED };
@@ -47,15 +48,45 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm
             new.first_deployed.clone_from(&new.last_deployed);
         }
     }
+    new.is_temporary = new.phase == HelmReleaseStatus::FAILED && result.as_ref().is_err_and(Error::is_temporary);
     if new != old {
         if !matches!(result, Err(Error::Deferred(_))) {
             parent.publish_outcome_event(&release, release.spec.uninstall, &new.description).await;
         }
-        let mut status = json!(new);
-        status["description"] = json!(Some(new.description).filter(|text| !text.is_empty()));
-        parent.write_status(&release, status).await?;
+        parent.write_status(&release, status_patch(&old, &new)).await?;
     }
-    result.map(drop)
+    match result? {
+        Some(revision) => Box::pin(delete_retired(parent, &child?, &release, revision.number)).await,
+        None => Ok(()),
+    }
+}
+
+fn status_patch(old: &HelmReleaseStatus, new: &HelmReleaseStatus) -> Value {
+    let mut status = json!(new);
+    if let Some(fields) = status.as_object_mut() {
+        fields.retain(|name, _| !INDEPENDENT_FIELDS.contains(&name.as_str()));
+    }
+    status["description"] = json!(Some(&new.description).filter(|text| !text.is_empty()));
+    status["isTemporary"] = json!(new.is_temporary.then_some(true));
+    if new.phase == HelmReleaseStatus::DEPLOYED && (old.phase != new.phase || old.version != new.version) {
+        invalidate_observation(&mut status, old.observed_generation == new.observed_generation);
+    }
+    status
+}
+
+/// Deletes the objects that earlier upgrades have left. Returns [`Error::Postponed`] while some must stay.
+async fn delete_retired(parent: &Parent, child: &Child, release: &HelmRelease, revision: u32) -> Result<()> {
+    let has_retired = |current: &HelmRelease| current.status.as_ref().is_some_and(|it| !it.retired_objects.is_empty());
+    let current = parent.get::<HelmRelease>(&release.name_any()).await?;
+    let Some(current) = current.filter(|it| it.spec == release.spec && has_retired(it)) else { return Ok(()) };
+    match async { Deletions::read(parent, child, &current, revision).await?.delete_retired().await }.await {
+        Ok(true) => Ok(()),
+        Ok(false) | Err(Error::Postponed | Error::Deferred(_)) => Err(Error::Postponed),
+        Err(error) => {
+            parent.event(&current, "Warning", "PruneFailed", &printable(&error.to_string())).await;
+            Err(error)
+        }
+    }
 }
 
 async fn deploy(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRelease) -> Result<Revision> {

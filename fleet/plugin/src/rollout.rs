@@ -3,14 +3,16 @@
 use std::ffi::OsString;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::{ArgAction, Parser, Subcommand};
 use common_runtime::flags::duration;
-use common_runtime::stdout;
+use common_runtime::{clock, stdout};
 use common_text::escape;
 use common_text::names::is_dns_subdomain;
 use etcd_sync_fleet_core::distribution::model::{RolloutPhase, RolloutStatus};
-use etcd_sync_fleet_core::distribution::names::{PAUSE_ANNOTATION, RETRY_ANNOTATION, SKIP_ANNOTATION};
+use etcd_sync_fleet_core::distribution::names::{
+    PAUSE_ANNOTATION, REFRESH_ANNOTATION, RETRY_ANNOTATION, SKIP_ANNOTATION, requested_refresh,
+};
 use etcd_sync_fleet_core::distribution::planner::Subscription;
 use tokio::time::sleep;
 
@@ -19,8 +21,9 @@ use crate::kubectl;
 
 const RESOURCE: &str = "subscriptions.apps.clusternet.io";
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The time for which a final phase must last. An edit of a feed or an override does not change the Subscription's
-/// generation, so the status can still describe the previous rollout.
+/// The longest wait for the hub's answer with `--watch=false`.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for which a final phase must last if the hub cannot be asked for a refresh.
 const CONFIRMATION_TIME: Duration = Duration::from_secs(3);
 
 /// Show, pause or resume the staged rollout of a Subscription
@@ -75,6 +78,17 @@ struct Target<'a> {
     name: &'a str,
 }
 
+/// The request for a status that is newer than the command. An edit of a feed or an override does not change the
+/// Subscription's generation, so the stored status can describe the previous rollout.
+#[derive(Clone, Copy, PartialEq)]
+enum Refresh {
+    NotRequested,
+    Requested,
+    Answered,
+    /// The hub is of an earlier release, or the user may not annotate the Subscription.
+    Impossible,
+}
+
 /// Runs the command, and returns its exit code.
 pub async fn run(cli: &Cli) -> Result<u8> {
     let args = match Args::try_parse_from(&cli.arguments) {
@@ -96,31 +110,67 @@ pub async fn run(cli: &Cli) -> Result<u8> {
 
 impl Target<'_> {
     async fn show(&self, watch: bool, timeout: Duration) -> Result<()> {
-        let (started, mut shown, mut shown_at) = (Instant::now(), String::new(), Instant::now());
+        let started = Instant::now();
+        let mut shown = String::new();
+        let mut shown_at = started;
+        let mut refresh = Refresh::NotRequested;
         loop {
             let Subscription { metadata, status, .. } = self.read().await?;
             let is_current = status.observed_generation == metadata.generation;
-            let rollout = status.rollout.filter(|_| is_current);
+            let mut rollout = status.rollout.filter(|_| is_current);
+            let mut is_unconfirmed = false;
+            if let Some(ended) = rollout.as_ref().filter(|rollout| outcome(rollout).is_some()) {
+                refresh = self.advance_refresh(refresh, ended, &requested_refresh(&metadata.annotations)).await?;
+                is_unconfirmed = refresh == Refresh::Requested;
+            }
+            rollout.take_if(|_| is_unconfirmed);
             let text = match &rollout {
                 Some(rollout) => describe(rollout),
+                None if is_unconfirmed && started.elapsed() < CONFIRMATION_TIME => String::new(),
+                None if is_unconfirmed => "Waiting for the hub to read the latest feeds and overrides\n".to_owned(),
                 None if is_current && !status.reason.is_empty() => format!("Blocked: {}\n", escape(&status.reason)),
                 None => "Waiting for the hub to report this version of the Subscription\n".to_owned(),
             };
             if text != shown {
                 stdout::print(&text);
-                (shown, shown_at) = (text, Instant::now());
+                shown = text;
+                shown_at = Instant::now();
             }
-            match rollout.map(|rollout| rollout.phase).filter(|_| !watch || shown_at.elapsed() >= CONFIRMATION_TIME) {
-                Some(RolloutPhase::Stopped) => bail!("the rollout has stopped"),
-                Some(RolloutPhase::Complete) => return Ok(()),
-                _ if !watch => return Ok(()),
-                _ => ensure!(
-                    timeout.is_zero() || started.elapsed() < timeout,
-                    "the rollout did not end within --timeout"
-                ),
+            let is_believed = refresh == Refresh::Answered || !watch || shown_at.elapsed() >= CONFIRMATION_TIME;
+            if let Some(result) = rollout.as_ref().and_then(outcome).filter(|_| is_believed) {
+                return result;
+            }
+            if watch {
+                ensure!(timeout.is_zero() || started.elapsed() < timeout, "the rollout did not end within --timeout");
+            } else if is_unconfirmed {
+                ensure!(started.elapsed() < ANSWER_TIMEOUT, "the hub has not confirmed the status; check that it runs");
+            } else {
+                return Ok(());
             }
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Requests a refresh, or checks for its answer. Another user's later request is as good as this command's.
+    async fn advance_refresh(&self, refresh: Refresh, rollout: &RolloutStatus, requested: &str) -> Result<Refresh> {
+        let obstacle = match (refresh, &rollout.observed_refresh) {
+            (Refresh::Answered | Refresh::Impossible, _) => return Ok(refresh),
+            (Refresh::Requested, Some(answer)) if !requested.is_empty() => {
+                return Ok(if answer == requested { Refresh::Answered } else { Refresh::Requested });
+            }
+            (_, Some(_)) => match self.annotate(&[&format!("{REFRESH_ANNOTATION}={}", clock::now_ms())]).await {
+                Ok(()) => return Ok(Refresh::Requested),
+                Err(error) if self.may_annotate().await => return Err(error),
+                Err(_) => "get the permission to patch the Subscription",
+            },
+            (_, None) => "upgrade the hub and its CRDs",
+        };
+        eprintln!("Warning: this status may be older than the last edit of a feed. To have it confirmed, {obstacle}.");
+        Ok(Refresh::Impossible)
+    }
+
+    async fn may_annotate(&self) -> bool {
+        kubectl::output(&self.flags, &["auth", "can-i", "patch", &format!("{RESOURCE}/{}", self.name)]).await.is_ok()
     }
 
     async fn pause(&self) -> Result<()> {
@@ -164,6 +214,18 @@ impl Target<'_> {
         kubectl::output(&self.flags, &[&["annotate", "--overwrite", RESOURCE, self.name], changes].concat())
             .await
             .map(drop)
+    }
+}
+
+/// The result of `status`, or `None` while the rollout goes on.
+fn outcome(rollout: &RolloutStatus) -> Option<Result<()>> {
+    match rollout.phase {
+        RolloutPhase::Stopped => Some(Err(anyhow!("the rollout has stopped"))),
+        _ if rollout.stages.iter().all(|stage| stage.clusters == 0) => Some(Err(anyhow!(
+            "the rollout has no cluster; compare spec.subscribers with `kubectl get mcls -A --show-labels`"
+        ))),
+        RolloutPhase::Complete => Some(Ok(())),
+        RolloutPhase::Progressing | RolloutPhase::Paused => None,
     }
 }
 

@@ -207,6 +207,7 @@ spec:
                   properties:
                     phase: {type: string, enum: [Progressing, Paused, Stopped, Complete]}
                     message: {type: string, maxLength: 4096}
+                    observedRefresh: {type: string, maxLength: 63, description: The refresh that this status answers.}
                     resumeToken: {type: string, description: The annotation value that resumes a stopped rollout.}
                     stages:
                       type: array

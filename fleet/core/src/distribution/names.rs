@@ -54,6 +54,9 @@ pub const PAUSE_ANNOTATION: &str = "fleet.etcd-sync.io/rollout-paused";
 pub const RETRY_ANNOTATION: &str = "fleet.etcd-sync.io/rollout-retry";
 /// The annotation that continues a rollout without its failed, silent or blocked clusters. Its value is the status's `resumeToken`.
 pub const SKIP_ANNOTATION: &str = "fleet.etcd-sync.io/rollout-skip";
+/// The annotation that asks for a new status of a Subscription, or a new observation of a Description or a HelmRelease. The
+/// answer repeats its value in `observedRefresh`.
+pub const REFRESH_ANNOTATION: &str = "fleet.etcd-sync.io/refresh";
 /// The annotation with the UID of the Subscription that a [`record`] belongs to.
 pub const RECORD_ANNOTATION: &str = "fleet.etcd-sync.io/subscription-uid";
 
@@ -105,6 +108,11 @@ pub fn manifest_labels(object: &Feed) -> BTreeMap<String, String> {
 pub fn subscription_labels(subscription: &Reference) -> [(String, String); 2] {
     [(SUBSCRIPTION_NAMESPACE_LABEL, &subscription.namespace), (SUBSCRIPTION_NAME_LABEL, &subscription.name)]
         .map(|(key, value)| (key.to_owned(), label_value(value)))
+}
+
+/// The `observedRefresh` that answers an object's [`REFRESH_ANNOTATION`]. It is empty if there is no request.
+pub fn requested_refresh(annotations: &BTreeMap<String, String>) -> String {
+    annotations.get(REFRESH_ANNOTATION).map(|value| label_value(value)).unwrap_or_default()
 }
 
 /// The Secret in which the hub keeps the state of a Subscription.

@@ -147,6 +147,7 @@ async fn await_kinds(child: &Child, items: &mut [Item], unanswered: &UnansweredR
         }
         match kinds[&kind].as_ref().map_err(Error::clone).and_then(|resources| resources.path(feed)) {
             Ok(path) => item.path = Some(path),
+            Err(Error::Failed(message)) => item.failure = Some(Error::Temporary(message)),
             Err(error) => item.failure = Some(error),
         }
     }
@@ -202,6 +203,8 @@ fn combine_failures(items: &[Item]) -> Result<()> {
         .any(|(_, it)| matches!(it, Error::Waiting(_) | Error::Refused(404, _) | Error::Unavailable(_)))
     {
         Err(Error::Waiting(message))
+    } else if errors.iter().any(|(_, error)| error.is_temporary()) {
+        Err(Error::Temporary(message))
     } else {
         Err(Error::Failed(message))
     }

@@ -1,9 +1,11 @@
 //! Applies one object of a Description.
 
+use common_text::names::is_dns_subdomain;
 use etcd_sync_fleet_api::apps::{Feed, JobRecord};
 use etcd_sync_fleet_core::distribution::deploy::desired::{Autoscaler, autoscaler_targets, desired};
 use etcd_sync_fleet_core::distribution::deploy::failures::failed_backend;
 use etcd_sync_fleet_core::distribution::deploy::jobs;
+use etcd_sync_fleet_core::distribution::deploy::objects::account_of_token;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
@@ -59,10 +61,13 @@ impl Item {
             return Ok(());
         }
         if is_being_deleted {
-            return Err(Error::Failed(format!("{feed} is being deleted in the child; check its finalizers")));
+            return Err(Error::Temporary(format!("{feed} is being deleted in the child; check its finalizers")));
         }
         if let Some(server) = failed_backend(&self.listed, &context.failed).filter(|_| live.is_null()) {
             return Err(Error::Failed(format!("{feed} waits for {server}, which may be its server")));
+        }
+        if let Some(account) = account_of_token(&self.listed).filter(|_| live.is_null()) {
+            require_account(child, feed, account).await?;
         }
         let autoscaler = if context.autoscalers.iter().any(|autoscaler| autoscaler_targets(autoscaler, feed)) {
             Autoscaler::Present
@@ -74,5 +79,19 @@ impl Item {
         write(child, &format!("apply {feed}"), path, object, live, is_exact).await?;
         self.job = job;
         Ok(())
+    }
+}
+
+/// Fails while the ServiceAccount of a token is missing, because the child would delete the Secret at once.
+async fn require_account(child: &Child, secret: &Feed, account: &str) -> Result<()> {
+    if !is_dns_subdomain(account) {
+        return Err(Error::Failed(format!("{secret} names an invalid ServiceAccount; correct its annotation")));
+    }
+    let path = format!("/api/v1/namespaces/{}/serviceaccounts/{account}", secret.namespace);
+    match child.get_metadata("read the ServiceAccount of a token", &path).await {
+        Ok(None) => Err(Error::Waiting(format!("{secret} waits for its ServiceAccount; add that as a feed"))),
+        // The permission to write Secrets is enough to deploy one.
+        Ok(Some(_)) | Err(Error::Refused(403, _)) => Ok(()),
+        Err(error) => Err(error),
     }
 }

@@ -17,7 +17,9 @@ use serde_json::{Value, json};
 
 use crate::child::Child;
 use crate::error::{Error, Result};
+use crate::observer::invalidate_observation;
 use crate::parent::Parent;
+use crate::removal::replacements;
 
 /// Deploys or uninstalls a Description, and reports the outcome.
 pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, name: &str) -> Result<()> {
@@ -39,17 +41,23 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, name: &str)
         Err(Error::Unavailable(_)) if new == old && old.phase == Some(goal) => {}
         Err(error) => (new.phase, new.reason) = (Some(DescriptionPhase::Failure), printable(&error.to_string())),
     }
+    new.is_temporary = new.phase == Some(DescriptionPhase::Failure) && result.as_ref().is_err_and(Error::is_temporary);
     if new != old {
         if !matches!(result, Err(Error::Deferred(_))) {
             parent.publish_outcome_event(&description, is_uninstall, &new.reason).await;
         }
-        let status = json!({
+        let mut status = json!({
             "phase": new.phase, "reason": Some(&new.reason).filter(|reason| !reason.is_empty()),
             "manifestStatuses": new.manifest_statuses, "observedGeneration": generation,
+            "isTemporary": new.is_temporary.then_some(true),
         });
+        if new.phase != old.phase && result.is_ok() {
+            invalidate_observation(&mut status, old.observed_generation == generation);
+        }
         parent.write_status(&description, status).await?;
     }
-    result.map(drop)
+    // Objects of the old version remain, so look again soon.
+    if result?.len() > description.spec.raw.len() { Err(Error::Postponed) } else { Ok(()) }
 }
 
 /// Waits briefly until a Namespace that a Description lists exists. If Helm created the Namespace first, the
@@ -66,14 +74,14 @@ pub(crate) async fn await_namespace(parent: &Parent, child: &Child, name: &str) 
                 && references(description).any(|object| object.kind == "Namespace" && object.name == name)
         };
         parent.list().await?.into_iter().find(lists_namespace).map_or(Ok(()), |description| {
-            Err(Error::Failed(format!(
+            Err(Error::Temporary(format!(
                 "the Description {} has not created the Namespace {name} yet",
                 description.name_any()
             )))
         })
     };
     let policy = retry::constant(Duration::from_millis(500)).with_max_times(4);
-    is_ready.retry(policy).when(|error| matches!(error, Error::Failed(_))).await
+    is_ready.retry(policy).when(|error| matches!(error, Error::Temporary(_))).await
 }
 
 /// Returns the objects that the Description has in the child afterwards.
@@ -95,14 +103,19 @@ async fn deploy(parent: &Parent, child: &Child, description: &mut Description) -
         let untracked = Vec::from_iter(references(description).filter(|object| !tracked.contains(object)));
         removed.extend(prune::find_owned_untracked_objects(parent, child, &untracked).await?);
     }
+    let known = description.status.as_ref().map_or(&[][..], |status| &status.replacements);
+    let workloads = replacements::workloads(objects.iter().cloned(), "");
+    let replacements = replacements::find(child, known, &workloads, tracked, &removed).await?;
+    let has_new_replacements = replacements != known;
     let checked = apply::check(child, tracked, objects).await?;
     // Objects are tracked before they exist, so none is forgotten if this process is killed.
-    if checked.feeds.iter().any(|object| !tracked.contains(object)) {
+    if has_new_replacements || checked.feeds.iter().any(|object| !tracked.contains(object)) {
         let all = [&checked.feeds[..], &removed].concat();
         if all.len() > MAX_TRACKED {
             return Err(too_many_objects_error());
         }
-        *description = parent.write_status(description, json!({"manifestStatuses": all})).await?;
+        let status = json!({"manifestStatuses": all, "replacements": Some(&replacements).filter(|it| !it.is_empty())});
+        *description = parent.write_status(description, status).await?;
     }
     checked.apply(parent, child, description).await?;
     let count = removed.len();
@@ -112,7 +125,7 @@ async fn deploy(parent: &Parent, child: &Child, description: &mut Description) -
         let still_tracked = [&listed[..], &removed].concat();
         *description = parent.write_status(description, json!({"manifestStatuses": still_tracked})).await?;
     }
-    result.map(|()| listed)
+    result.map(|()| [listed, removed].concat())
 }
 
 fn is_generic(description: &Description) -> bool {

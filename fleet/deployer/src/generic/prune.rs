@@ -1,15 +1,15 @@
 //! Deletes the objects that a Description no longer lists.
 
-use etcd_sync_fleet_api::apps::{Description, Feed};
+use etcd_sync_fleet_api::apps::{Description, DescriptionPhase, Feed};
 use etcd_sync_fleet_core::distribution::deploy::deletion::{Holder, Step};
 use etcd_sync_fleet_core::distribution::deploy::objects::stage;
 
 use crate::child::Child;
 use crate::error::{Error, Result};
 use crate::parent::Parent;
-use crate::removal::{self, Forbidden, Remover, holders};
+use crate::removal::{self, Forbidden, Remover, holders, replacements};
 
-/// Deletes one stage after the other. After a failure, `removed` has the objects that are neither gone nor kept.
+/// Deletes one stage after the other. Afterwards, `removed` has the objects that are neither gone nor kept.
 pub(super) async fn prune(
     parent: &Parent,
     child: &Child,
@@ -17,13 +17,28 @@ pub(super) async fn prune(
     removed: &mut Vec<Feed>,
 ) -> Result<()> {
     let mut remover = Remover::new(parent, child, description);
+    let status = description.status.clone().unwrap_or_default();
+    let unready_replacement = replacements::first_unready(child, &status.replacements).await?;
     while let Some(last) = removed.iter().map(stage).max() {
         let objects = Vec::from_iter(removed.iter().filter(|object| stage(object) == last).cloned());
-        let holder = Holder { removed: removed.clone(), ..holders::of_description(description) };
+        let holder = Holder {
+            removed: removed.clone(),
+            unready_replacement: unready_replacement.clone(),
+            ..holders::of_description(description)
+        };
         let review = remover.review(Step::Prune, holder, &objects).await?;
         remover.report(&review.kept).await;
         removed.retain(|object| !review.kept.iter().any(|(kept, _)| kept == object));
         removal::delete(child, &review.deleted).await?;
+        if !description.spec.uninstall && review.waits_only_for_new_version() {
+            removed.retain(|object| !review.deleted.iter().any(|found| found.live.id == *object));
+            let is_reported = status.phase == Some(DescriptionPhase::Success)
+                && description.metadata.generation == Some(status.observed_generation);
+            if !is_reported {
+                remover.report(&review.waiting).await;
+            }
+            return Ok(());
+        }
         review.require_no_wait()?;
         removed.retain(|object| stage(object) != last);
     }

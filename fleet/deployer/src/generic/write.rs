@@ -31,8 +31,8 @@ pub(super) async fn write(
         return update(child, what, path, &object, &live).await;
     }
     // An API server answers 500 if it cannot merge the object, and 422 if the merged object is invalid.
-    let (status, apply_error) = match child.apply(what, path, &object).await {
-        Err(Error::Refused(status @ (422 | 500), message)) if status == 500 || !live.is_null() => (status, message),
+    let apply_error = match child.apply(what, path, &object).await {
+        Err(Error::Refused(status @ (422 | 500), message)) if status == 500 || !live.is_null() => message,
         result => return result,
     };
     let result = match path.rsplit_once('/').filter(|_| live.is_null()) {
@@ -42,7 +42,7 @@ pub(super) async fn write(
     match result {
         // Include the server-side apply error, which names the mistyped field or explains why the fallback needs
         // another permission.
-        Err(Error::Refused(400 | 403, second)) => Err(Error::Refused(status, format!("{apply_error}; {second}"))),
+        Err(Error::Refused(400 | 403, second)) => Err(Error::Refused(422, format!("{apply_error}; {second}"))),
         result => result,
     }
 }

@@ -1,25 +1,28 @@
 //! Limits Helm's deletions to those that the deployer has decided on.
 //!
 //! Helm deletes objects that are in the manifest of a stored revision. So the objects that must stay are taken out of that
-//! manifest first, and are not changed themselves.
+//! manifest first, and are not changed themselves. An object that only the old version needs is *retired*: the HelmRelease's
+//! status lists it, and the deployer deletes it once the new version serves.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use etcd_sync_fleet_api::apps::{Feed, HelmRelease};
 use etcd_sync_fleet_core::distribution::deploy::deletion::{Holder, State, Step};
 use etcd_sync_fleet_core::distribution::deploy::history::UNINSTALLING;
 use etcd_sync_fleet_core::distribution::deploy::manifest::{self, Summary};
 use etcd_sync_fleet_core::distribution::deploy::objects::{CUSTOM_STAGE, stage};
+use serde_json::json;
 
 use crate::child::Child;
 use crate::error::{Error, Result};
 use crate::parent::Parent;
-use crate::removal::{self, DeletionDecisions, FoundObject, Remover, holders};
+use crate::removal::{self, DeletionDecisions, FoundObject, Remover, holders, replacements};
 use crate::resources::Resources;
 use crate::storage::{Contents, Storage};
 
 /// The stored revision from which Helm is about to delete objects.
-pub(super) struct Deletions<'a> {
+pub(crate) struct Deletions<'a> {
     parent: &'a Parent,
     child: &'a Child,
     release: &'a HelmRelease,
@@ -55,6 +58,39 @@ impl<'a> Deletions<'a> {
         self.remove_from_manifest(&review, &[], None).await
     }
 
+    /// Like [`Self::before_change`], and records the objects to delete after the upgrade.
+    pub async fn before_upgrade(&mut self, next: &Contents) -> Result<()> {
+        let mut holder = self.holder_after(next);
+        let deployed = Summary::of(&self.contents.manifest, self.namespace()).objects;
+        let wanted = replacements::workloads(next.objects(), self.namespace());
+        let found = replacements::find(self.child, self.replacements(), &wanted, &deployed, &holder.removed).await?;
+        holder.unready_replacement = found.first().cloned();
+        let objects = holder.removed.clone();
+        let review = self.remover.review(Step::Upgrade, holder, &objects).await?;
+        review.require_no_wait()?;
+        // The earlier entries stay, because a rollback needs them.
+        let retired = BTreeSet::from_iter(review.retired().chain(self.retired()));
+        self.record(retired, found.iter().chain(self.replacements()).collect()).await?;
+        self.remove_from_manifest(&review, &[], None).await
+    }
+
+    /// Deletes the retired objects that this deployed revision has replaced. Returns whether none is left.
+    pub async fn delete_retired(mut self) -> Result<bool> {
+        let mut holder = self.holder_after(&self.contents);
+        let wanted = Vec::from_iter(self.replacements().iter().filter(|it| holder.wanted.contains(it)).cloned());
+        holder.unready_replacement = replacements::first_unready(self.child, &wanted).await?;
+        let objects = holder.removed.clone();
+        let review = self.remover.review(Step::Upgrade, holder, &objects).await?;
+        review.require_no_wait()?;
+        removal::start_deletion(self.child, &review.deleted).await?;
+        let kept = Vec::from_iter(review.kept.iter().filter(|(_, reason)| !reason.ends_with_old_version()).cloned());
+        self.remover.report(&kept).await;
+        let left = BTreeSet::from_iter(review.retired());
+        let is_finished = left.is_empty();
+        self.record(left, wanted.iter().filter(|_| !is_finished).collect()).await?;
+        Ok(is_finished)
+    }
+
     /// Restores the original manifest after an upgrade, because a rollback may use it.
     pub async fn restore(&self) -> Result<()> {
         match &self.original {
@@ -85,6 +121,9 @@ impl<'a> Deletions<'a> {
         let in_unserved_version =
             Vec::from_iter(review.deleted.extract_if(.., |found| unserved.contains(&found.live.id)));
         removal::delete(self.child, &in_unserved_version).await?;
+        // A claim among them is released only when Helm has deleted the workloads.
+        let retired = Vec::from_iter(review.deleted.extract_if(.., |found| self.retired().contains(&found.live.id)));
+        removal::start_deletion(self.child, &retired).await?;
         self.remove_from_manifest(&review, &unserved, Some(UNINSTALLING)).await?;
         Ok(review.deleted)
     }
@@ -120,17 +159,46 @@ impl<'a> Deletions<'a> {
     }
 
     async fn review(&mut self, step: Step, next: Option<&Contents>) -> Result<DeletionDecisions> {
-        let (namespace, mut holder) = (self.namespace(), holders::of_release(self.release));
-        let mut objects = Summary::of(&self.contents.manifest, namespace).objects;
         if let Some(next) = next {
-            let Summary { objects: wanted, used, .. } = Summary::of(&next.manifest, namespace);
-            objects.retain(|old| !wanted.iter().any(|new| new.is_same_object(old)));
-            holder = Holder { state: State::Wanted, wanted, used, removed: objects.clone(), ..holder };
-        } else {
-            let removed = [objects.clone(), holders::abandoned_objects(&self.contents, namespace)].concat();
-            holder = Holder { state: State::Uninstalling, removed, ..holder };
+            let holder = self.holder_after(next);
+            let objects = holder.removed.clone();
+            return self.remover.review(step, holder, &objects).await;
         }
+        let objects = self.objects();
+        let removed = [objects.clone(), holders::abandoned_objects(&self.contents, self.namespace())].concat();
+        let holder = Holder { state: State::Uninstalling, removed, ..holders::of_release(self.release) };
         self.remover.review(step, holder, &objects).await
+    }
+
+    /// The release as it is to be with the revision `next`.
+    fn holder_after(&self, next: &Contents) -> Holder {
+        let Summary { objects: wanted, used, .. } = Summary::of(&next.manifest, self.namespace());
+        let mut removed = self.objects();
+        removed.retain(|old| !wanted.iter().any(|new| new.is_same_object(old)));
+        Holder { state: State::Wanted, wanted, used, removed, ..holders::of_release(self.release) }
+    }
+
+    /// The objects of this revision, and the retired ones.
+    fn objects(&self) -> Vec<Feed> {
+        let mut objects = Summary::of(&self.contents.manifest, self.namespace()).objects;
+        objects.retain(|object| !self.retired().contains(object));
+        [&objects[..], self.retired()].concat()
+    }
+
+    fn retired(&self) -> &'a [Feed] {
+        self.release.status.as_ref().map_or(&[], |status| &status.retired_objects)
+    }
+
+    fn replacements(&self) -> &'a [Feed] {
+        self.release.status.as_ref().map_or(&[], |status| &status.replacements)
+    }
+
+    async fn record(&self, retired: BTreeSet<&Feed>, replacements: BTreeSet<&Feed>) -> Result<()> {
+        if retired == self.retired().iter().collect() && replacements == self.replacements().iter().collect() {
+            return Ok(());
+        }
+        let status = json!({"retiredObjects": retired, "replacements": replacements});
+        self.parent.write_status(self.release, status).await.map(drop)
     }
 
     /// Removes the kept objects and `others` from the stored manifest. If the manifest changes, the revision's status

@@ -77,10 +77,10 @@ impl<'a> Operation<'a> {
         };
         Err(match self.roll_back().await {
             Ok(None) => error,
-            Ok(Some(number)) => Error::RolledBack(number, error.to_string()),
+            Ok(Some(number)) => Error::RolledBack(number, Box::new(error)),
             Err(unavailable @ Error::Unavailable(_)) => unavailable,
             // Omit the rollback error, which could quote earlier Helm values that cannot be redacted here.
-            Err(_) => Error::Failed(format!("the rollback failed too (see `helm history` in the child): {error}")),
+            Err(_) => error.reworded(format!("the rollback failed too (see `helm history` in the child): {error}")),
         })
     }
 
@@ -150,7 +150,7 @@ impl<'a> Operation<'a> {
                 let advice = "correct the chart, or set force to skip it";
                 match error {
                     Error::Unavailable(_) => Error::Unavailable(cause),
-                    _ => Error::Failed(format!("the dry run failed ({advice}): {cause}")),
+                    _ => error.reworded(format!("the dry run failed ({advice}): {cause}")),
                 }
             })?;
         }
@@ -175,7 +175,7 @@ impl<'a> Operation<'a> {
         match self.workspace.run("install", &flags, &[&self.spec.release_name, ARCHIVE]).await {
             Err(error) if options.atomic => Err(match self.undo_install().await {
                 Ok(()) => error,
-                Err(cause) => Error::Failed(format!("{error}; the uninstallation for atomic failed too: {cause}")),
+                Err(cause) => error.reworded(format!("{error}; the uninstallation for atomic failed too: {cause}")),
             }),
             result => result.map(drop),
         }
@@ -197,7 +197,9 @@ impl<'a> Operation<'a> {
         flags.extend(enabled([("--wait", self.spec.options.upgrade_atomic)]));
         flags.extend(["--install".into(), "--reset-values".into(), format!("--history-max={MAX_REVISIONS}")]);
         let mut deletions = self.deletions(history.upgrade_source().unwrap_or_default()).await?;
-        deletions.before_change(Step::Upgrade, prepared.next.as_ref()).await?;
+        if let Some(next) = &prepared.next {
+            Box::pin(deletions.before_upgrade(next)).await?;
+        }
         drop(prepared);
         let result = self.workspace.run("upgrade", &flags, &[&self.spec.release_name, ARCHIVE]).await;
         // Ignore errors. The only consequence is that a rollback would not update the kept objects.

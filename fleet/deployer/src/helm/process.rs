@@ -12,6 +12,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use common_text::escape_json;
 use etcd_sync_fleet_api::apps::HelmChartSpec;
 use etcd_sync_fleet_core::distribution::deploy::redact::redact;
+use etcd_sync_fleet_core::distribution::deploy::temporary::has_temporary_cause;
 use kube::api::ObjectMeta;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -109,7 +110,7 @@ impl Workspace<'_> {
             // Use a repositories file, because with `--repo`, Helm accepts the password only on the command line.
             let entry = json!({"name": "source", "url": repo, "username": username, "password": password});
             self.write(".repositories", &json!({"repositories": [entry]}))?;
-            let add_hint = |error| Error::Failed(format!("{error}; check repo and chartPullSecret"));
+            let add_hint = |error: Error| error.reworded(format!("{error}; check repo and chartPullSecret"));
             self.run("repo update", &[], &[]).await.map_err(add_hint)?;
             format!("source/{}", spec.chart)
         } else {
@@ -150,6 +151,10 @@ impl Workspace<'_> {
             Ok(Ok((_, stderr, status))) => {
                 // Keep only the final error. The warnings and hook logs before it can quote whole objects.
                 match format!("\n{}", String::from_utf8_lossy(&stderr)).rsplit_once("\nError: ") {
+                    Some((_, message)) if has_temporary_cause(message) => {
+                        let problem = with_rbac_advice(message, self.redact(message));
+                        return Err(Error::Temporary(format!("helm {command}: {problem}")));
+                    }
                     Some((_, message)) => with_rbac_advice(message, self.redact(message)),
                     None => status.to_string(),
                 }

@@ -42,9 +42,14 @@ pub(crate) async fn find(child: &Child, objects: &[Feed], forbidden: Forbidden) 
 
 /// Deletes the objects, and waits briefly until they are gone.
 pub(crate) async fn delete(child: &Child, objects: &[FoundObject]) -> Result<()> {
-    let not_yet_deleted = objects.iter().filter(|found| found.live.deleted.is_none());
-    all(Vec::from_iter(not_yet_deleted.map(|found| found.delete(child)))).await?;
+    start_deletion(child, objects).await?;
     await_gone(child, objects).await
+}
+
+/// Deletes the objects without waiting for their finalizers.
+pub(crate) async fn start_deletion(child: &Child, objects: &[FoundObject]) -> Result<()> {
+    let not_yet_deleted = objects.iter().filter(|found| found.live.deleted.is_none());
+    all(Vec::from_iter(not_yet_deleted.map(|found| found.delete(child)))).await.map(drop)
 }
 
 /// Fails if the deletion of one of the objects does not end soon.

@@ -4,6 +4,7 @@ mod dependents;
 mod found;
 pub(crate) mod holders;
 mod lists;
+pub(crate) mod replacements;
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use etcd_sync_fleet_core::distribution::deploy::deletion::{
 };
 use etcd_sync_fleet_core::distribution::deploy::objects::stage;
 use etcd_sync_fleet_core::names::is_dns_label;
-pub(crate) use found::{Forbidden, FoundObject, await_gone, delete, find};
+pub(crate) use found::{Forbidden, FoundObject, await_gone, delete, find, start_deletion};
 use holders::Holders;
 
 use crate::child::Child;
@@ -112,6 +113,16 @@ impl<'a, K: Kind> Remover<'a, K> {
 }
 
 impl DeletionDecisions {
+    /// Whether objects have to wait, but only until the new version serves.
+    pub fn waits_only_for_new_version(&self) -> bool {
+        !self.waiting.is_empty() && self.waiting.iter().all(|(_, reason)| reason.ends_with_old_version())
+    }
+
+    /// The objects that an upgrade keeps only until the new version serves.
+    pub fn retired(&self) -> impl Iterator<Item = &Feed> {
+        self.kept.iter().filter(|(_, reason)| reason.ends_with_old_version()).map(|(object, _)| object)
+    }
+
     /// Fails if an object has to wait.
     pub fn require_no_wait(&self) -> Result<()> {
         let worst = self.waiting.iter().max_by_key(|(object, reason)| (reason.needs_user(), stage(object)));

@@ -12,3 +12,5 @@ pub mod manifest;
 pub mod merge;
 pub mod objects;
 pub mod redact;
+pub mod replacement;
+pub mod temporary;

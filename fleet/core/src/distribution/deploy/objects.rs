@@ -8,7 +8,7 @@ use crate::distribution::names::OWNED_BY_ANNOTATION;
 /// The maximum number of objects that a Description tracks, including those pending deletion.
 pub const MAX_TRACKED: usize = 5000;
 /// The [`stage`] of custom resources.
-pub const CUSTOM_STAGE: u8 = 4;
+pub const CUSTOM_STAGE: u8 = 5;
 
 /// The groups under `k8s.io` that the API server itself serves. The others there come from CRDs.
 const BUILT_IN_GROUPS: [&str; 14] = [
@@ -32,13 +32,18 @@ const BUILT_IN_GROUPS: [&str; 14] = [
 pub fn stage(object: &Feed) -> u8 {
     match (object.group(), object.kind.as_str()) {
         ("", "Namespace") | ("apiextensions.k8s.io", _) => 0,
-        ("", "ServiceAccount" | "Secret" | "ConfigMap" | "PersistentVolume") => 1,
-        ("rbac.authorization.k8s.io", "Role" | "ClusterRole") | ("scheduling.k8s.io", _) => 1,
-        ("", "PersistentVolumeClaim") => 2,
+        // These take effect only for the objects that are created after them.
+        ("", "LimitRange" | "ResourceQuota") | ("networking.k8s.io", "IngressClass" | "NetworkPolicy") => 1,
+        ("node.k8s.io" | "scheduling.k8s.io" | "storage.k8s.io", _) => 1,
+        // The token controller deletes a Secret whose ServiceAccount does not exist.
+        ("", "ServiceAccount") | ("rbac.authorization.k8s.io", "Role" | "ClusterRole") => 1,
+        ("", "Secret" | "ConfigMap" | "PersistentVolume") | ("rbac.authorization.k8s.io", _) => 2,
+        // A pod gets environment variables only for the Services that exist when it starts.
+        ("", "PersistentVolumeClaim" | "Service") => 3,
         // Webhooks are applied last, because they reject other objects until their backend runs.
         ("admissionregistration.k8s.io" | "apiregistration.k8s.io", _) => CUSTOM_STAGE + 1,
         _ if is_custom(object) => CUSTOM_STAGE,
-        _ => 3,
+        _ => 4,
     }
 }
 
@@ -98,6 +103,12 @@ pub fn used_by(workload: &Value, namespace: &str) -> Vec<Feed> {
     }))
 }
 
+/// The name of the ServiceAccount that a token Secret belongs to.
+pub fn account_of_token(object: &Value) -> Option<&str> {
+    let is_token = is_core(&Feed::of(object), "Secret") && object["type"] == "kubernetes.io/service-account-token";
+    object["metadata"]["annotations"]["kubernetes.io/service-account.name"].as_str().filter(|_| is_token)
+}
+
 /// The owner annotation of an object in the child: `<dedicated namespace>.<Description>`.
 pub fn owner(live: &Value) -> Option<&str> {
     live["metadata"]["annotations"][OWNED_BY_ANNOTATION].as_str()
@@ -131,7 +142,7 @@ pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// The JSON pointer to the spec of a workload's pods.
-fn pod_spec(object: &Feed) -> Option<&'static str> {
+pub(super) fn pod_spec(object: &Feed) -> Option<&'static str> {
     match (object.group(), object.kind.as_str()) {
         ("", "Pod") => Some("/spec"),
         ("apps", "Deployment" | "StatefulSet" | "DaemonSet" | "ReplicaSet")

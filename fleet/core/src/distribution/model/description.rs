@@ -57,6 +57,12 @@ pub struct DescriptionStatus {
     pub jobs: Vec<JobRecord>,
     /// The generation that the phase describes. Clusternet does not have this field.
     pub observed_generation: i64,
+    /// Whether the failure may pass without a change of the spec. Clusternet does not have this field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_temporary: bool,
+    /// The new workloads that must be ready before removed objects are deleted. Clusternet does not have this field.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replacements: Vec<Feed>,
     /// The observed health and drift of the deployed objects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observation: Option<Observation>,

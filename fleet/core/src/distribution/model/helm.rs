@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::feed::Reference;
+use super::feed::{Feed, Reference};
 use super::observation::Observation;
 use super::raw::Raw;
 
@@ -113,6 +113,15 @@ pub struct HelmReleaseStatus {
     pub version: i64,
     /// The generation that the phase describes. Clusternet does not have this field.
     pub observed_generation: i64,
+    /// Whether the failure may pass without a change of the spec. Clusternet does not have this field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_temporary: bool,
+    /// The new workloads that must be ready before removed objects are deleted. Clusternet does not have this field.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replacements: Vec<Feed>,
+    /// The objects of earlier revisions that are deleted once the current one serves. Clusternet does not have this field.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub retired_objects: Vec<Feed>,
     /// The observed health and drift of the deployed objects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observation: Option<Observation>,

@@ -10,6 +10,9 @@ use super::feed::Feed;
 pub struct Observation {
     /// The generation whose objects were read.
     pub observed_generation: i64,
+    /// The refresh that was requested before the objects were read. Deployers of earlier releases omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_refresh: Option<String>,
     /// The reason why nothing could be read.
     pub error: String,
     /// The version of the installed chart.

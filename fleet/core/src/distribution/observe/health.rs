@@ -1,9 +1,10 @@
 //! The health of an object, by the conventions of kstatus (kubernetes-sigs/cli-utils).
 //!
-//! This module is stricter in three cases: a failed Pod is `Failed`, a StatefulSet with the strategy `OnDelete` needs
-//! ready pods, and a `Ready` condition counts only for the generation that it names. Reasons are constants, because
-//! text from the child can contain secret values.
+//! This module is stricter in four cases: a failed Pod is `Failed`, a Job must succeed, a StatefulSet with the strategy
+//! `OnDelete` needs ready pods, and a `Ready` condition counts only for the generation that it names. A claim that waits
+//! for its first pod is current. Reasons are constants, because text from the child can contain secret values.
 
+use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::distribution::deploy::objects::{condition, is_condition_true, items};
@@ -13,8 +14,28 @@ type Outcome = (Health, &'static str);
 
 const CURRENT: Outcome = (Health::Current, "");
 
+/// The time for which a new Pod may be unschedulable.
+const SCHEDULING_SECONDS: i64 = 15;
+
+/// The facts outside an object that its health depends on.
+#[derive(Clone, Debug, Default)]
+pub struct HealthContext {
+    pub now: Timestamp,
+    /// The StorageClass that [`class_of_unused_claim`] names, or null.
+    pub storage_class: Value,
+}
+
+/// The class of a pending claim for which the scheduler has chosen no node.
+pub fn class_of_unused_claim(live: &Value) -> Option<&str> {
+    let is_unused = live["kind"] == "PersistentVolumeClaim"
+        && live["status"]["phase"] == "Pending"
+        && live["spec"]["volumeName"].is_null()
+        && live["metadata"]["annotations"]["volume.kubernetes.io/selected-node"].is_null();
+    live["spec"]["storageClassName"].as_str().filter(|_| is_unused)
+}
+
 /// The health of an object that exists, and the reason unless it is current.
-pub fn of(id: &Feed, live: &Value) -> Outcome {
+pub fn of(id: &Feed, live: &Value, context: &HealthContext) -> Outcome {
     let (spec, status) = (&live["spec"], &live["status"]);
     if live["metadata"]["deletionTimestamp"].is_string() {
         return (Health::Terminating, "");
@@ -31,11 +52,13 @@ pub fn of(id: &Feed, live: &Value) -> Outcome {
     match (id.group(), id.kind.as_str()) {
         ("apps", "Deployment" | "ReplicaSet" | "StatefulSet" | "DaemonSet") => workload(id, live),
         ("batch", "Job") if is_condition_true(live, "Failed") => (Health::Failed, "JobFailed"),
-        ("batch", "Job") => {
-            let has_started = status["startTime"].is_string() || is_condition_true(live, "Complete");
-            first_pending([(!has_started && spec["suspend"] != true, "JobNotStarted")])
+        ("batch", "Job") if is_condition_true(live, "Complete") || spec["suspend"] == true => CURRENT,
+        ("batch", "Job") if status["startTime"].is_string() => (Health::InProgress, "JobNotComplete"),
+        ("batch", "Job") => (Health::InProgress, "JobNotStarted"),
+        ("", "Pod") => pod(live, context.now),
+        ("", "PersistentVolumeClaim") if context.storage_class["volumeBindingMode"] == "WaitForFirstConsumer" => {
+            CURRENT
         }
-        ("", "Pod") => pod(live),
         ("", "PersistentVolumeClaim") => first_pending([(status["phase"] != "Bound", "NotBound")]),
         ("apiextensions.k8s.io", _) if condition(live, "NamesAccepted")["status"] == "False" => {
             (Health::Failed, "NamesNotAccepted")
@@ -92,7 +115,7 @@ fn workload(id: &Feed, live: &Value) -> Outcome {
     ])
 }
 
-fn pod(live: &Value) -> Outcome {
+fn pod(live: &Value, now: Timestamp) -> Outcome {
     let mut containers = items(&live["status"]["containerStatuses"]);
     match live["status"]["phase"].as_str() {
         Some("Succeeded") => CURRENT,
@@ -101,7 +124,12 @@ fn pod(live: &Value) -> Outcome {
         _ if containers.any(|container| container["state"]["waiting"]["reason"] == "CrashLoopBackOff") => {
             (Health::Failed, "CrashLoopBackOff")
         }
-        _ if condition(live, "PodScheduled")["reason"] == "Unschedulable" => (Health::Failed, "Unschedulable"),
+        _ if condition(live, "PodScheduled")["reason"] == "Unschedulable" => {
+            let created =
+                live["metadata"]["creationTimestamp"].as_str().and_then(|text| text.parse::<Timestamp>().ok());
+            let is_overdue = created.is_some_and(|created| now.as_second() - created.as_second() > SCHEDULING_SECONDS);
+            (if is_overdue { Health::Failed } else { Health::InProgress }, "Unschedulable")
+        }
         _ => (Health::InProgress, "NotReady"),
     }
 }
@@ -130,7 +158,7 @@ mod tests {
     fn health(kind: &str, spec: Value, status: Value) -> Outcome {
         let (api_version, kind) = kind.rsplit_once('/').unwrap();
         let live = json!({"apiVersion": api_version, "kind": kind, "metadata": {"generation": 2}, "spec": spec, "status": status});
-        of(&Feed::of(&live), &live)
+        of(&Feed::of(&live), &live, &HealthContext::default())
     }
 
     fn pods(all: i32, updated: i32, available: i32) -> Value {
@@ -169,6 +197,13 @@ mod tests {
     }
 
     #[test]
+    fn unschedulable_pod_fails_only_after_15_seconds() {
+        let metadata = json!({"creationTimestamp": "1970-01-01T00:00:00Z"});
+        let live = json!({"metadata": metadata, "status": conditions("PodScheduled", "False", "Unschedulable")});
+        assert_eq!([15, 16].map(|second| pod(&live, Timestamp::from_second(second).unwrap()).0), [InProgress, Failed]);
+    }
+
+    #[test]
     fn health_of_pods_jobs_pvcs_and_custom_resources_is_derived_from_status() {
         let outdated = json!({"conditions": [{"type": "Ready", "status": "True", "observedGeneration": 1}]});
         for (kind, status, expected) in [
@@ -176,7 +211,8 @@ mod tests {
             ("v1/PersistentVolumeClaim", json!({"phase": "Pending"}), InProgress),
             ("v1/Pod", json!({"phase": "Failed"}), Failed),
             ("apps/v1/DaemonSet", json!({"observedGeneration": 2, "desiredNumberScheduled": 1}), InProgress),
-            ("batch/v1/Job", json!({"startTime": "2026-01-01T00:00:00Z"}), Current),
+            ("batch/v1/Job", json!({"startTime": "2026-01-01T00:00:00Z", "failed": 3}), InProgress),
+            ("batch/v1/Job", conditions("Complete", "True", ""), Current),
             ("batch/v1/Job", conditions("Failed", "True", ""), Failed),
             ("apiextensions.k8s.io/v1/CustomResourceDefinition", conditions("Established", "True", ""), Current),
             ("example.com/v1/Deployment", json!({"observedGeneration": "a hash"}), Current),

@@ -1,9 +1,13 @@
 //! Describes deployed objects as they are in the child: their health, and their drift from the parent's versions.
 
 mod drift;
+mod expired_job;
 mod health;
 mod release;
 
+pub use expired_job::expired_job_status;
+pub use health::{HealthContext, class_of_unused_claim};
+pub(crate) use release::exact_version;
 pub use release::release_drift;
 use serde_json::{Value, json};
 
@@ -13,8 +17,9 @@ use super::model::{Feed, ObjectStatus, Observation};
 const MAX_OBJECTS_BYTES: usize = 48 << 10;
 
 /// The status of an object that exists.
-pub fn object_status(object: Feed, wanted: &Value, live: &Value) -> ObjectStatus {
-    let ((health, reason), replica_status) = (health::of(&object, live), health::replicas(&object, live));
+pub fn object_status(object: Feed, wanted: &Value, live: &Value, context: &HealthContext) -> ObjectStatus {
+    let (health, reason) = health::of(&object, live, context);
+    let replica_status = health::replicas(&object, live);
     ObjectStatus { replica_status, drift: drift::paths(wanted, live), ..ObjectStatus::new(object, health, reason) }
 }
 

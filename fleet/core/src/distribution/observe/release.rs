@@ -20,7 +20,7 @@ pub fn release_drift(spec: &HelmReleaseSpec, chart: &str, version: &str, values:
 }
 
 /// A version without its prefix and build metadata, or `None` for a range.
-fn exact_version(version: &str) -> Option<&str> {
+pub fn exact_version(version: &str) -> Option<&str> {
     let version = version.trim().trim_start_matches(['=', 'v']).split('+').next()?;
     let numbers = Vec::from_iter(version.split('-').next()?.split('.'));
     let is_exact = numbers.len() == 3 && numbers.iter().all(|number| number.parse::<u64>().is_ok());

@@ -157,7 +157,8 @@ fn description_may_delete(Description { metadata, spec, status }: &Description) 
 
 fn release_may_delete(Release { metadata, status, .. }: &Release) -> bool {
     let is_final = [HelmReleaseStatus::DEPLOYED, HelmReleaseStatus::UNINSTALLED].contains(&status.phase.as_str());
-    metadata.generation > 1 && !(is_final && status.observed_generation == metadata.generation)
+    (metadata.generation > 1 && !(is_final && status.observed_generation == metadata.generation))
+        || !status.retired_objects.is_empty()
 }
 
 fn set(action: &mut Action, claims: &Claims) {

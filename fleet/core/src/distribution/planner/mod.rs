@@ -4,6 +4,7 @@
 
 mod action;
 mod brake;
+mod chart_versions;
 mod claims;
 mod division;
 mod feeds;
@@ -22,6 +23,7 @@ mod render;
 mod report;
 mod rollout;
 mod schedule;
+mod serving;
 mod settle;
 mod state;
 mod status;

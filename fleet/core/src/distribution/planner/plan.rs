@@ -90,6 +90,7 @@ pub fn plan(input: &Input) -> Plan {
         };
         plan.add_cluster(input, namespace, input.installed_in(namespace), outcome);
     }
+    plan.add_refreshes(schedule.refreshes);
     let is_finished = matches!(request, Request::Delete { .. } | Request::Orphan) && !is_uninstalling;
     plan.finalizer = input.subscription.as_ref().and_then(|stored| finalizer(&stored.metadata, is_finished));
     if is_finished || input.subscription.is_none() {
@@ -182,6 +183,16 @@ impl Plan {
         }
         *guard = new;
         problems
+    }
+
+    /// Adds the requests for observations. Another write to the same objects would conflict, and causes a new plan.
+    fn add_refreshes(&mut self, refreshes: BTreeMap<&str, Vec<Action>>) {
+        for (namespace, requests) in refreshes.into_iter().filter(|(_, requests)| !requests.is_empty()) {
+            let actions = self.clusters.entry(namespace.to_owned()).or_default();
+            if actions.iter().all(|action| matches!(action.change, Change::Status(_))) {
+                actions.extend(requests);
+            }
+        }
     }
 
     fn plan_again_at(&mut self, due_ms: Option<i64>) {

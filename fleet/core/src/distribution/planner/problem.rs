@@ -51,6 +51,9 @@ pub enum Problem {
     /// An uninstallation is waiting for a division. This is not a failure.
     #[error("waiting until other clusters have taken over its replicas")]
     ReplicasMoving,
+    /// An uninstallation is waiting for another cluster of its sub-group. This is not a failure.
+    #[error("the eviction waits until its replacement {0} is healthy")]
+    ReplacementPending(String),
     #[error(
         "the cluster is deselected, but no other one can take over the replicas of {0}; see status.placement. If it is silent and \
          they have claims, set silentClusters.moveWorkloadsWithClaims, or delete its dedicated namespace once it is gone for good"

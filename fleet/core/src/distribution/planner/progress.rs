@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::action::{Action, Event, Kind, shorten};
-use super::input::{Description, Installed, Release};
-use crate::distribution::model::{Deployer, DescriptionPhase, HelmReleaseStatus};
+use super::input::{Description, Installed, Metadata, Release};
+use crate::distribution::model::{Deployer, DescriptionPhase, HelmReleaseStatus, Observation};
 
 /// The state of a deployment, from best to worst.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,6 +21,16 @@ pub enum Progress {
 pub fn of(installed: &Installed) -> Progress {
     let generic = installed.descriptions.iter().filter(|description| !is_helm(description)).map(of_generic);
     generic.chain(installed.releases.iter().map(of_release)).max().unwrap_or(Progress::Deployed)
+}
+
+/// Whether the deployment has failed only for causes that may pass.
+pub fn has_only_temporary_failures(installed: &Installed) -> bool {
+    let generic =
+        installed.descriptions.iter().filter(|it| !is_helm(it)).map(|it| (of_generic(it), it.status.is_temporary));
+    let releases = installed.releases.iter().map(|it| (of_release(it), it.status.is_temporary));
+    let mut failures =
+        generic.chain(releases).filter(|(progress, _)| matches!(progress, Progress::Failed(_))).peekable();
+    failures.peek().is_some() && failures.all(|(_, is_temporary)| is_temporary)
 }
 
 /// Returns a status update for the Helm Description, if its status does not match its HelmReleases.
@@ -55,6 +65,13 @@ pub fn wait_reason(installed: &Installed) -> Option<&str> {
         installed.releases.iter().map(|it| (&it.metadata, it.status.observed_generation, &it.status.description));
     let mut current = generic.chain(releases).filter(|(metadata, observed, _)| metadata.generation == *observed);
     current.find_map(|(.., reason)| (!reason.is_empty()).then_some(reason.as_str()))
+}
+
+/// The generic Description and the HelmReleases, each with its last observation.
+pub fn observations(installed: &Installed) -> impl Iterator<Item = (Kind, &Metadata, &Option<Observation>)> {
+    let generic = installed.descriptions.iter().filter(|it| !is_helm(it));
+    let generic = generic.map(|it| (Kind::Description, &it.metadata, &it.status.observation));
+    generic.chain(installed.releases.iter().map(|it| (Kind::HelmRelease, &it.metadata, &it.status.observation)))
 }
 
 pub fn is_helm(description: &Description) -> bool {

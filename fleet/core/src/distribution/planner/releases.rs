@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::chart_versions::keep_pin;
 use super::input::{Cluster, Input, Release, Stored};
 use super::problem::Problem;
 use crate::distribution::model::{DescriptionSpec, Feed, HelmChartSpec, HelmReleaseSpec, Reference};
@@ -49,7 +50,7 @@ impl Releases {
                 // The name becomes free when the old release is uninstalled.
                 Some(old) if old.uninstall => {}
                 Some(_) => return Err(Problem::MovedRelease(chart.clone())),
-                None => _ = releases.specs.insert(name, new),
+                None => _ = releases.specs.insert(name, keep_pin(new, old)),
             }
         }
         Ok(releases)

@@ -93,6 +93,10 @@ impl Report {
             Some(problem @ (Problem::ReplicasMoving | Problem::RolloutPending)) => {
                 Progress::Waiting(problem.to_string())
             }
+            Some(problem @ Problem::ReplacementPending(_)) => {
+                self.add_reason(Some(namespace), &problem.to_string(), false);
+                Progress::Waiting(problem.to_string())
+            }
             Some(problem) => Progress::Failed(shorten(&problem.to_string())),
             None if actions.is_empty() => progress::of(installed),
             None => Progress::Installing,

@@ -1,12 +1,15 @@
 //! Applies the division and the rollout to the installations in a Subscription's clusters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::action::Action;
+use super::chart_versions::ChartVersions;
 use super::division::Clusters;
 use super::feeds::{self, ResolvedFeed};
 use super::input::Input;
 use super::install::{Installation, Installer};
 use super::intent::Intent;
+use super::placement::eviction_obstacle;
 use super::problem::Problem;
 use super::report::Report;
 use super::rollout::{Member, Rollout, Step};
@@ -20,8 +23,10 @@ use crate::distribution::model::RolloutStrategy;
 pub struct Schedule<'a> {
     /// The writes for each cluster with [`Intent::Install`].
     pub installations: BTreeMap<&'a str, Installation>,
-    /// The deselected clusters whose replicas are still needed, with the reason.
+    /// The deselected clusters that are still needed, with the reason.
     pub draining: BTreeMap<&'a str, Problem>,
+    /// The requests for new observations, by dedicated namespace.
+    pub refreshes: BTreeMap<&'a str, Vec<Action>>,
     /// The time at which the rollout needs another plan.
     pub due_ms: Option<i64>,
 }
@@ -49,6 +54,10 @@ pub fn schedule<'a>(
                 schedule.installations.insert(namespace, installer.plan(items.as_deref()));
                 installers.insert(namespace, installer);
             }
+            Intent::Deselect if !selection.spec.is_dividing() => {
+                let obstacle = eviction_obstacle(input, selection.spec, &selection.placement, namespace);
+                schedule.draining.extend(obstacle.map(|problem| (namespace, problem)));
+            }
             // If no cluster matches, the user wants the replicas nowhere.
             Intent::Uninstall | Intent::Deselect if !selection.placement.is_empty() => {
                 schedule
@@ -64,8 +73,12 @@ pub fn schedule<'a>(
     let old = state.rollout.take();
     if let Some(strategy) = &selection.spec.rollout {
         let step = schedule.rollout_step(input, clusters, strategy, &installers);
-        let rollout = old.unwrap_or_else(|| Rollout::recovered(&step)).next(&step);
-        let held = step.members.iter().filter(|member| !rollout.allows(member));
+        let old = old.unwrap_or_else(|| Rollout::recovered(&step));
+        let mut rollout = old.next(&step);
+        let without_version = schedule.pin_chart_versions(input, &step, &rollout);
+        rollout.withdraw_starts(&old, &without_version);
+        schedule.refreshes = rollout.refreshes(&step);
+        let held = step.members.iter().filter(|it| !rollout.allows(it) || without_version.contains(it.namespace));
         for member in held {
             let Some(installation) = schedule.installations.get_mut(member.namespace) else { continue };
             let cancellations = settle::cancellations(input.installed_in(member.namespace), &installation.actions);
@@ -99,6 +112,27 @@ fn divide(
 }
 
 impl<'a> Schedule<'a> {
+    /// Gives all clusters the same versions of charts. Returns the started clusters that must wait for a version.
+    fn pin_chart_versions(&mut self, input: &Input, step: &Step<'a>, rollout: &Rollout) -> BTreeSet<&'a str> {
+        let mut members = Vec::from_iter(&step.members);
+        members.sort_by_key(|member| member.stage);
+        let mut versions = ChartVersions::default();
+        for member in &members {
+            if let Some(Installation { actions, problem: None, .. }) = self.installations.get(member.namespace) {
+                versions.learn(input.installed_in(member.namespace), actions, rollout.is_changing(member));
+            }
+        }
+        let mut waiting = BTreeSet::new();
+        for member in members.into_iter().filter(|member| rollout.allows(member)) {
+            if let Some(installation) = self.installations.get_mut(member.namespace)
+                && !versions.try_pin(input.installed_in(member.namespace), &mut installation.actions)
+            {
+                waiting.insert(member.namespace);
+            }
+        }
+        waiting
+    }
+
     fn rollout_step(
         &self,
         input: &'a Input,

@@ -26,6 +26,8 @@ pub struct Holder {
     /// The objects that this holder no longer wants, and that may still exist. Includes a chart's `crds/`, which are
     /// never deleted.
     pub removed: Vec<Feed>,
+    /// A wanted workload that replaces a removed one, and is not ready yet.
+    pub unready_replacement: Option<Feed>,
 }
 
 /// The progress of a release's removal.

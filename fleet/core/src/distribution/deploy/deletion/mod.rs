@@ -77,9 +77,11 @@ pub fn decide(removal: &Removal, candidates: &[Candidate]) -> Vec<Decision> {
             // Keep the object instead of waiting, because the other removal may be blocked until this upgrade or
             // rollback finishes.
             (Decision::Wait(reason), Step::Upgrade | Step::Undo { .. }) => Decision::Keep(reason),
+            (Decision::Wait(reason @ Reason::OldPods(_)), Step::Uninstall) => Decision::Keep(reason),
             (decision, _) => decision,
         };
-        if matches!(decisions[index], Decision::Keep(_)) {
+        // All candidates wait for a replacement together, so none of them keeps another one for good.
+        if matches!(&decisions[index], Decision::Keep(reason) if !matches!(reason, Reason::Replacement(_))) {
             rules.kept.push(&candidate.live.id);
         }
     }

@@ -27,6 +27,10 @@ pub enum Reason {
     Wanted(String),
     #[error("{0} in the child needs it")]
     InUse(Feed),
+    #[error("old pods of {0} still use it")]
+    OldPods(Feed),
+    #[error("the new {0} is not ready yet")]
+    Replacement(Feed),
     #[error("the objects that need it cannot be listed; check agent.deployerRules and the child's APIServices")]
     Unlisted,
     #[error("{0} is not deployed, and may need it")]
@@ -41,6 +45,11 @@ pub enum Reason {
 }
 
 impl Reason {
+    /// Whether the object is needed only until the new version serves. The deployment succeeds without its deletion.
+    pub fn ends_with_old_version(&self) -> bool {
+        matches!(self, Reason::OldPods(_) | Reason::Replacement(_))
+    }
+
     /// Whether the wait may require user action. Other waits depend on operations that report their own failures.
     pub fn needs_user(&self) -> bool {
         matches!(self, Reason::Finalizer(_))

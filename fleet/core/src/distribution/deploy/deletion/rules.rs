@@ -37,6 +37,7 @@ impl<'a> Rules<'a> {
         let keep = keep.or_else(|| self.possible_use_by_incomplete_holder(&live.id, Completeness::Partial));
         let wait = || {
             self.possible_use_by_incomplete_holder(&live.id, Completeness::Pending)
+                .or_else(|| self.needed_by_old_version(candidate))
                 .or_else(|| self.earlier_removal(candidate))
         };
         keep.map(Decision::Keep).or_else(|| wait().map(Decision::Wait)).unwrap_or(Decision::Delete)
@@ -47,9 +48,7 @@ impl<'a> Rules<'a> {
     fn resource_losing_its_operator(&self) -> Option<&'a Feed> {
         let is_replaced = |crd: &str| self.removal.holders().flat_map(|it| &it.wanted).any(|it| it.name == crd);
         let mut resources = self.finalizing().filter(|it| self.is_crd_removed(it) && !is_replaced(&it.crd));
-        resources
-            .find(|resource| matches!(self.dependent_outcome(resource), DependentOutcome::Stays))
-            .map(|resource| &resource.object.id)
+        resources.find(|resource| self.stays(resource)).map(|resource| &resource.object.id)
     }
 
     /// Returns a reason to keep the object based on its own metadata, such as a keep policy or another owner.
@@ -85,17 +84,32 @@ impl<'a> Rules<'a> {
 
     fn needed_in_child(&self, Candidate { live, dependents }: &Candidate) -> Option<Reason> {
         let Some(dependents) = dependents else { return holds_data(&live.id).then_some(Reason::Unlisted) };
-        // Ignore the pods of a workload that is still wanted, because its template determines what future pods need.
-        // The exception is a StatefulSet's PVCs, whose names end in a pod name and are not in the template.
-        let is_outdated = |Dependent { object, root, .. }: &Dependent| {
-            !is_namespace_or_crd(&live.id)
-                && !live.id.name.ends_with(&format!("-{}", object.id.name))
-                && root.as_ref().is_some_and(|root| is_workload(&root.id) && self.is_wanted(&root.id))
-        };
-        let user = dependents
-            .iter()
-            .find(|it| !is_outdated(it) && matches!(self.dependent_outcome(it), DependentOutcome::Stays))?;
+        let user = dependents.iter().find(|it| self.stays(it) && !self.is_old_pod(it, live))?;
         Some(Reason::InUse(user.root.as_ref().unwrap_or(&user.object).id.clone()))
+    }
+
+    /// The reason to wait until the new version has taken over from the old one.
+    fn needed_by_old_version(&self, Candidate { live, dependents }: &Candidate) -> Option<Reason> {
+        if matches!(self.removal.step, Step::Undo { .. }) {
+            return None;
+        }
+        if let Some(replacement) = &self.removal.remover.unready_replacement {
+            return Some(Reason::Replacement(replacement.clone()));
+        }
+        let pod = dependents.iter().flatten().find(|it| self.stays(it) && self.is_old_pod(it, live))?;
+        Some(Reason::OldPods(pod.root.as_ref()?.id.clone()))
+    }
+
+    /// Whether a pod uses `used`, although the template of its wanted workload no longer does. A StatefulSet's claims
+    /// are never in the template. Their names end in a pod's name.
+    fn is_old_pod(&self, Dependent { object, root, .. }: &Dependent, used: &LiveObject) -> bool {
+        !is_namespace_or_crd(&used.id)
+            && !used.id.name.ends_with(&format!("-{}", object.id.name))
+            && root.as_ref().is_some_and(|root| is_workload(&root.id) && self.is_wanted(&root.id))
+    }
+
+    fn stays(&self, dependent: &Dependent) -> bool {
+        matches!(self.dependent_outcome(dependent), DependentOutcome::Stays)
     }
 
     /// Finds a holder with an incomplete object list that may need `object`. Only objects that store data are

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 pub use self::members::Clusters;
 use super::input::Input;
 use super::problem::Problem;
+use super::serving::serves_apart_from;
 use super::status::{Finding, current_observation};
 use super::workload::Workload;
 use crate::distribution::model::{Feed, Readiness, ReplicaStatus};
@@ -66,8 +67,11 @@ impl Division {
             }
             let changes =
                 Vec::from_iter(namespaces.into_iter().zip(assigned).map(|(it, new)| (it, old_share(it), new)));
-            let available =
-                |namespace: &str| observed(input, namespace, &workload.id).map_or(0, |it| it.available_replicas);
+            let available = |namespace: &str| {
+                let is_divided = |object: &Feed| workloads.iter().any(|it| it.id.is_same_object(object));
+                let pods = observed(input, namespace, &workload.id);
+                pods.filter(|_| serves_apart_from(input, namespace, is_divided)).map_or(0, |it| it.available_replicas)
+            };
             next.push((workload.id.clone(), transition(&changes, available)));
         }
         Ok(Division(next))
@@ -128,6 +132,7 @@ impl Share {
 }
 
 /// Applies each cluster's new number to its old share. Replicas that move keep running until all that arrive are available.
+/// `available` counts only the replicas in a cluster that also has the other feeds.
 fn transition(changes: &[(&str, Share, u32)], available: impl Fn(&str) -> i32) -> Shares {
     let is_move = changes.iter().any(|(_, old, assigned)| *assigned > old.assigned);
     let mut shares = Shares::from_iter(changes.iter().map(|&(namespace, old, assigned)| {

@@ -1,5 +1,6 @@
 //! Chooses among the clusters that match a Subscription's selectors, by their taints, heartbeats and sub-groups.
 
+mod replacements;
 mod status;
 mod sub_groups;
 mod taints;
@@ -8,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::replacements::eviction_obstacle;
 pub use self::status::groups;
 use self::taints::Effect;
 use super::input::{Input, Installed, Metadata};
@@ -40,6 +42,9 @@ pub struct PlacementRecord {
     /// The sum of `minClusters` of the cluster's sub-groups when it was last chosen. `None` if all clusters were chosen.
     #[serde(skip_serializing_if = "Option::is_none")]
     min_clusters: Option<u64>,
+    /// Whether the cluster was chosen in place of one that is not uninstalled yet.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_replacement: bool,
 }
 
 /// Decides about the `matching` clusters. The selectors of `spec` must be valid.
@@ -53,6 +58,7 @@ pub fn choose<'a>(
     let mut placement = Placement::from_iter(matching.iter().map(|&it| (it, Decision::new(input, spec, it, timers))));
     if spec.scheduling_by_sub_group {
         sub_groups::apply(input, subscription, spec, &mut placement);
+        replacements::mark(input, spec, &mut placement);
     }
     placement
 }
@@ -87,7 +93,7 @@ impl<'a> Decision<'a> {
             is_chosen,
             reason,
             taint,
-            record: PlacementRecord { exempt_taints, min_clusters: None },
+            record: PlacementRecord { exempt_taints, ..PlacementRecord::default() },
             is_installed,
         }
     }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::super::input::{Input, Installed, Metadata};
+use super::super::serving::serves;
 use super::super::workload::{has_claims, is_workload};
 use super::{Decision, Placement, PlacementRecord, taints};
 use crate::distribution::model::{Feed, PlacementReason, Subscriber, SubscriptionSpec};
@@ -34,8 +35,10 @@ pub fn apply(input: &Input, subscription: &Metadata, spec: &SubscriptionSpec, pl
             // The hash spreads different Subscriptions over the clusters.
             let tie_breaker = hash(format!("{} {namespace}", subscription.reference()));
             let discouraged = taints::count_discouraging(cluster, &spec.cluster_tolerations);
+            // A division keeps its candidates for many plans, and their health must not move the replicas back.
+            let is_unhealthy = !spec.is_dividing() && !serves(input, namespace);
             candidates.push((
-                (!decision.is_installed, cluster.is_silent, discouraged, tie_breaker),
+                (!decision.is_installed, cluster.is_silent, is_unhealthy, discouraged, tie_breaker),
                 namespace,
                 old_size,
             ));

@@ -4,6 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::Step;
 use super::member::{Health, Member};
+use crate::distribution::names::hash;
+
+/// The time that a deployer may need for one observation.
+const MIN_REFRESH_TIMEOUT_MS: i64 = 60_000;
 
 /// One started cluster. Times are in Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
@@ -77,13 +81,16 @@ impl Attempt {
         self.started_ms = self.started_ms.min(step.now_ms);
         if health == Health::Healthy {
             self.healthy_since_ms = Some(self.healthy_since_ms.map_or(step.now_ms, |since| since.min(step.now_ms)));
-            self.has_passed |= self.deadline_ms(member, step) <= step.now_ms;
-            return Some(self);
+            self.has_passed |= self.awaited_refresh(member, step).is_some_and(|refresh| member.is_refreshed(&refresh));
+            if self.has_passed {
+                return Some(self);
+            }
+        } else {
+            if self.is_done() && self.failure.is_none() {
+                self.started_ms = step.now_ms;
+            }
+            self.healthy_since_ms = None;
         }
-        if self.is_done() && self.failure.is_none() {
-            self.started_ms = step.now_ms;
-        }
-        self.healthy_since_ms = None;
         let failure = match health {
             Health::Failed(_) => Some(Failure::Failed),
             _ => (self.deadline_ms(member, step) <= step.now_ms).then_some(Failure::TimedOut),
@@ -101,13 +108,26 @@ impl Attempt {
         }
     }
 
-    /// The end of the waiting time while the cluster is healthy, and otherwise of the timeout.
+    /// The end of the waiting time while that runs, and otherwise of the timeout. The observation after the waiting time
+    /// has a timeout of its own.
     pub fn deadline_ms(&self, member: &Member, step: &Step) -> i64 {
-        let (since_ms, seconds) = match self.healthy_since_ms {
-            Some(since_ms) => (since_ms, step.wait_seconds(member.stage)),
-            None => (self.started_ms, step.strategy.timeout_seconds),
-        };
-        since_ms.max(step.watched_since_ms) + i64::from(seconds) * 1000
+        let timeout_ms = i64::from(step.strategy.timeout_seconds) * 1000;
+        match self.wait_end_ms(member, step) {
+            Some(end_ms) if end_ms > step.now_ms => end_ms,
+            Some(end_ms) => end_ms + timeout_ms.max(MIN_REFRESH_TIMEOUT_MS),
+            None => self.started_ms.max(step.watched_since_ms) + timeout_ms,
+        }
+    }
+
+    /// The request that the observations must answer, once the waiting time has ended. An unchanged status can also mean
+    /// that nobody has looked.
+    pub fn awaited_refresh(&self, member: &Member, step: &Step) -> Option<String> {
+        let end_ms = self.wait_end_ms(member, step).filter(|&end_ms| end_ms <= step.now_ms && !self.has_passed)?;
+        Some(hash(format!("{} {end_ms}", self.revision)))
+    }
+
+    fn wait_end_ms(&self, member: &Member, step: &Step) -> Option<i64> {
+        Some(self.healthy_since_ms?.max(step.watched_since_ms) + i64::from(step.wait_seconds(member.stage)) * 1000)
     }
 
     /// Whether the cluster should have another version by now.

@@ -1,10 +1,14 @@
 //! The facts about one cluster that a rollout decides on.
 
-use super::super::input::Input;
+use serde_json::json;
+
+use super::super::action::{Action, Change};
+use super::super::input::{Input, Installed};
 use super::super::progress;
 use super::super::status::findings;
 use super::super::version::Versions;
 use crate::distribution::model::{Readiness, RolloutStrategy};
+use crate::distribution::names::{REFRESH_ANNOTATION, requested_refresh};
 use crate::link::{LinkStatus, State, classify};
 
 /// A chosen cluster.
@@ -13,9 +17,10 @@ pub struct Member<'a> {
     /// The ManagedCluster as `namespace/name`.
     pub(super) name: String,
     /// The index of its stage, or the number of stages if it matches none.
-    pub(super) stage: usize,
+    pub stage: usize,
     pub(super) versions: Versions,
     pub(super) is_silent: bool,
+    installed: &'a Installed,
     /// The health of the deployed objects.
     objects: Health,
     /// The Link and its health, if the strategy requires a healthy one.
@@ -38,6 +43,7 @@ impl<'a> Member<'a> {
         let mut findings = findings(Some(cluster), installed, &progress::of(installed)).into_iter();
         let objects = match findings.find(|finding| finding.readiness != Readiness::Drifted) {
             None => Health::Healthy,
+            Some(finding) if progress::has_only_temporary_failures(installed) => Health::Pending(finding.text),
             Some(finding) if finding.readiness == Readiness::Failed => Health::Failed(finding.text),
             Some(finding) => Health::Pending(finding.text),
         };
@@ -48,6 +54,7 @@ impl<'a> Member<'a> {
             stage: stage.unwrap_or(strategy.stages.len()),
             versions,
             is_silent: cluster.is_silent,
+            installed,
             objects,
             link: strategy.require_healthy_link.then(|| (link, link_health(link, input.now_ms))),
         }
@@ -61,6 +68,21 @@ impl<'a> Member<'a> {
     /// Whether the rollout cannot update the cluster, because it sends no heartbeats or an error leaves it without a version.
     pub(super) fn is_stuck(&self) -> bool {
         self.versions.wanted.is_none() || (self.versions.is_outdated && self.is_silent)
+    }
+
+    /// Whether all observations began after this request. A deployer of an earlier release cannot tell, and is believed.
+    pub(super) fn is_refreshed(&self, refresh: &str) -> bool {
+        let mut answers =
+            progress::observations(self.installed).filter_map(|(.., last)| last.as_ref()?.observed_refresh.as_ref());
+        answers.all(|answer| answer == refresh)
+    }
+
+    /// The writes that ask the deployer to read all objects again.
+    pub(super) fn request_refresh(&self, refresh: &str) -> Vec<Action> {
+        let patch = json!({"metadata": {"annotations": {REFRESH_ANNOTATION: refresh}}});
+        let unasked = progress::observations(self.installed)
+            .filter(|(_, metadata, _)| requested_refresh(&metadata.annotations) != refresh);
+        unasked.map(|(kind, metadata, _)| Action::new(kind, metadata, Change::Patch(patch.clone()))).collect()
     }
 
     /// The cluster's health. With a baseline, the Link needs a comparison that ended after it.

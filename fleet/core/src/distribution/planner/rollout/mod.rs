@@ -14,6 +14,7 @@ use serde_json::json;
 use self::attempt::Attempt;
 use self::member::Health;
 pub use self::member::Member;
+use super::action::Action;
 use super::input::Metadata;
 use crate::distribution::model::RolloutStrategy;
 use crate::distribution::names::{PAUSE_ANNOTATION, RETRY_ANNOTATION, SKIP_ANNOTATION, hash};
@@ -112,6 +113,26 @@ impl Rollout {
         !member.versions.is_outdated
             || self.skipped.get(member.namespace).is_some_and(|skip| skip.was_started)
             || self.attempts.get(member.namespace).is_some_and(|it| !it.is_superseded(member))
+    }
+
+    /// Whether a cluster has started, and has neither passed nor been skipped.
+    pub fn is_changing(&self, member: &Member) -> bool {
+        self.attempts.get(member.namespace).is_some_and(|attempt| !attempt.has_passed)
+    }
+
+    /// Takes back the start of those of the `clusters` that had not started in `old`, so that their timeout does not run.
+    pub fn withdraw_starts(&mut self, old: &Rollout, clusters: &BTreeSet<&str>) {
+        self.attempts
+            .retain(|namespace, _| old.attempts.contains_key(namespace) || !clusters.contains(namespace.as_str()));
+    }
+
+    /// The requests for a new observation of each cluster whose waiting time has ended.
+    pub fn refreshes<'a>(&self, step: &Step<'a>) -> BTreeMap<&'a str, Vec<Action>> {
+        let requests = |member: &Member<'a>| {
+            let refresh = self.attempts.get(member.namespace)?.awaited_refresh(member, step)?;
+            Some((member.namespace, member.request_refresh(&refresh)))
+        };
+        step.members.iter().filter_map(requests).collect()
     }
 
     /// Whether no further cluster starts until a user acts.

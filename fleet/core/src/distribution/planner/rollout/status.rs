@@ -6,6 +6,7 @@ use super::super::action::shorten;
 use super::attempt::{Attempt, Failure};
 use super::{Health, Member, Rollout, Step, is_paused};
 use crate::distribution::model::{RolloutPhase, RolloutStatus, StageStatus};
+use crate::distribution::names::requested_refresh;
 
 /// The name of the stage of the clusters that match no other.
 const LAST_STAGE: &str = "remaining";
@@ -19,6 +20,10 @@ impl Rollout {
         });
         let (phase, message) = match (self.failed().next(), awaited) {
             (Some((namespace, attempt)), _) => (RolloutPhase::Stopped, describe_failure(namespace, attempt, step)),
+            (None, None) if step.members.is_empty() => (
+                RolloutPhase::Progressing,
+                "no cluster is chosen; check the subscribers and status.placement".to_owned(),
+            ),
             (None, None) => {
                 let clusters = count(step.members.len() as u64, "cluster");
                 (RolloutPhase::Complete, format!("the current version is in {clusters}"))
@@ -31,11 +36,16 @@ impl Rollout {
             }
         };
         let resume_token = self.resume_token(step).unwrap_or_default();
-        RolloutStatus { phase, message: shorten(&message), resume_token, stages: self.stages(step) }
+        let observed_refresh = Some(requested_refresh(&step.subscription.annotations));
+        RolloutStatus { phase, message: shorten(&message), resume_token, observed_refresh, stages: self.stages(step) }
     }
 
     fn wait_reason(&self, member: &Member, step: &Step) -> String {
-        match self.attempts.get(member.namespace).map(|attempt| attempt.health(member)) {
+        let attempt = self.attempts.get(member.namespace);
+        if attempt.is_some_and(|attempt| attempt.awaited_refresh(member, step).is_some()) {
+            return "its deployer must read the objects once more".to_owned();
+        }
+        match attempt.map(|attempt| attempt.health(member)) {
             Some(Health::Pending(cause) | Health::Failed(cause)) => return cause,
             Some(Health::Healthy) if !member.is_stuck() => {
                 return format!("it must stay healthy for {} s", step.wait_seconds(member.stage));
@@ -80,6 +90,9 @@ fn describe_failure(namespace: &str, attempt: &Attempt, step: &Step) -> String {
         Some(Failure::Failed) | None => "failed".to_owned(),
     };
     let cause = match attempt.health(member) {
+        Health::Healthy if attempt.awaited_refresh(member, step).is_some() => {
+            ": its deployer has not reported the current health; check its log".to_owned()
+        }
         Health::Healthy => ", and is healthy now".to_owned(),
         Health::Pending(cause) | Health::Failed(cause) => format!(": {cause}"),
     };

@@ -27,12 +27,8 @@ pub fn findings(cluster: Option<&Cluster>, installed: &Installed, progress: &Pro
     match cluster.filter(|cluster| !cluster.is_silent) {
         None => found.push(unknown("the cluster sends no heartbeats; check its agent")),
         Some(cluster) => {
-            let generic = installed.descriptions.iter().filter(|it| !progress::is_helm(it));
-            let generic = generic.map(|it| current_observation(cluster, &it.metadata, &it.status.observation));
-            let releases =
-                installed.releases.iter().map(|it| current_observation(cluster, &it.metadata, &it.status.observation));
-            for observation in generic.chain(releases) {
-                match observation {
+            for (_, metadata, observation) in progress::observations(installed) {
+                match current_observation(cluster, metadata, observation) {
                     Some(observation) => found.extend(observation_findings(observation)),
                     None if *progress != Progress::Deployed => {}
                     None => found.push(unknown("not observed yet; if this lasts, upgrade the agent and the CRDs")),

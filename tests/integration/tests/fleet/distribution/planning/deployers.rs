@@ -4,6 +4,7 @@ use etcd_sync_fleet_api::apps::{Claims, Feed, Raw, Reference};
 use etcd_sync_fleet_core::distribution::deploy::deletion::{
     Candidate, Completeness, Decision, Dependent, Holder, LiveObject, Removal, State, Step, decide,
 };
+use etcd_sync_fleet_core::distribution::deploy::objects::used_by;
 use etcd_sync_fleet_core::distribution::names::OWNED_BY_ANNOTATION;
 use etcd_sync_fleet_core::distribution::planner::{Metadata, Origin};
 use serde_json::{Value, json};
@@ -52,7 +53,8 @@ impl Simulation {
     /// Runs all deployers until each is finished or waits for the hub.
     pub fn deploy(&mut self) {
         loop {
-            let due = Vec::from_iter(self.deployables().filter(|it| !is_confirmed(it) && !self.is_silent(it)).cloned());
+            let is_due = |stored: &Value| !is_confirmed(stored) || stored["status"]["phase"] == "Failure";
+            let due = Vec::from_iter(self.deployables().filter(|it| is_due(it) && !self.is_silent(it)).cloned());
             let before = self.removed.len();
             if due.iter().filter(|stored| self.reconcile(stored)).count() == 0 && self.removed.len() == before {
                 return self.observe();
@@ -64,7 +66,20 @@ impl Simulation {
     pub fn reconcile(&mut self, stored: &Value) -> bool {
         let (metadata, remover): (Metadata, _) = (parse(&stored["metadata"]), self.holder(stored));
         let (cluster, mut tracked) = (&metadata.namespace, remover.wanted.clone());
-        contents(stored).iter().for_each(|object| self.apply(&metadata, &remover, stored, object));
+        let is_refusing =
+            remover.release.is_none() && self.observers.as_ref().is_some_and(|it| it.refusing.contains(cluster));
+        let (refused, accepted): (Vec<_>, Vec<_>) =
+            contents(stored).into_iter().partition(|object| is_refusing && object["kind"] == "ConfigMap");
+        accepted.iter().for_each(|object| self.apply(&metadata, &remover, stored, object));
+        self.observers.iter_mut().for_each(|observers| observers.on_applied(cluster, stored));
+        if !refused.is_empty() {
+            tracked.extend(remover.removed);
+            let status = json!({
+                "phase": "Failure", "isTemporary": true, "observedGeneration": metadata.generation, "manifestStatuses": tracked,
+            });
+            self.patch(["Description", cluster, &metadata.name], json!({"status": status}));
+            return false;
+        }
         let waiting = if remover.removed.is_empty() { Vec::new() } else { self.remove(&metadata, stored) };
         tracked.extend(waiting.iter().cloned());
 
@@ -125,7 +140,10 @@ impl Simulation {
             let inside = all.iter().filter(|other| contains(&live.id, &other.id));
             let inside =
                 inside.map(|it| Dependent { object: it.clone(), root: Some(it.clone()), ..Dependent::default() });
-            Candidate { live: live.clone(), dependents: Some(inside.collect()) }
+            Candidate {
+                live: live.clone(),
+                dependents: Some(inside.chain(self.pod_using(cluster, &live.id)).collect()),
+            }
         };
         let candidates = Vec::from_iter(all.iter().filter(|live| remover.removed.contains(&live.id)).map(candidate));
         let removal = Removal { namespace: cluster.clone(), step, remover, others, ..Removal::default() };
@@ -142,6 +160,19 @@ impl Simulation {
             }
         }
         waiting
+    }
+
+    /// The serving pod of a cluster, if it uses this object.
+    pub fn pod_using(&self, cluster: &str, object: &Feed) -> Option<Dependent> {
+        let workload = self.observers.as_ref()?.serving.get(cluster)?;
+        let root = LiveObject::of(Feed::of(workload), workload);
+        let pod =
+            LiveObject { id: Feed { api_version: "v1".into(), kind: "Pod".into(), ..root.id.clone() }, ..root.clone() };
+        used_by(workload, "shop").contains(object).then(|| Dependent {
+            object: pod,
+            root: Some(root),
+            ..Dependent::default()
+        })
     }
 
     fn destroy(&mut self, deletion: Deletion) {

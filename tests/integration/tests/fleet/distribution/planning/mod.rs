@@ -2,6 +2,7 @@
 
 mod deployers;
 mod division;
+mod invariants;
 mod labels;
 mod limits;
 mod moves;

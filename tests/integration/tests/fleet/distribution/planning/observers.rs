@@ -1,9 +1,10 @@
 //! Simulated reports of health, and the edits that the tests of placement and rollouts share.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_sync_fleet_api::apps::Feed;
-use etcd_sync_fleet_core::distribution::observe::{object_status, summarize};
+use etcd_sync_fleet_core::distribution::names::requested_refresh;
+use etcd_sync_fleet_core::distribution::observe::{HealthContext, object_status, summarize};
 use etcd_sync_fleet_core::distribution::planner::{Metadata, Settings};
 use serde_json::{Value, json};
 
@@ -20,6 +21,16 @@ pub struct Observers {
     pub unavailable: BTreeSet<String>,
     /// The number to which autoscalers scale every workload.
     pub autoscaled: Option<u64>,
+    /// The clusters that send heartbeats and deploy, but whose observations hang.
+    pub frozen: BTreeSet<String>,
+    /// The clusters that refuse ConfigMaps for now.
+    pub refusing: BTreeSet<String>,
+    /// The minor number of the chart's latest version.
+    pub latest_minor: u32,
+    /// The chart's version in each cluster.
+    pub chart_versions: BTreeMap<String, String>,
+    /// The Deployment whose pods last became available in each cluster. They run until newer ones are available.
+    pub serving: BTreeMap<String, Value>,
 }
 
 impl Simulation {
@@ -102,13 +113,20 @@ impl Simulation {
     pub fn observe(&mut self) {
         let Some(observers) = self.observers.clone() else { return };
         for stored in Vec::from_iter(self.deployables().filter(|it| is_confirmed(it) && !self.is_silent(it)).cloned()) {
-            let Metadata { namespace, name, generation, .. } = parse(&stored["metadata"]);
+            let Metadata { namespace, name, generation, annotations, .. } = parse(&stored["metadata"]);
+            if observers.frozen.contains(&namespace) {
+                continue;
+            }
             let workloads = contents(&stored).into_iter().filter(|object| object["kind"] == "Deployment");
             let statuses = workloads.map(|listed| {
                 let live = observers.live(&namespace, &listed);
-                object_status(Feed::of(&listed), &live, &live)
+                object_status(Feed::of(&listed), &live, &live, &HealthContext::default())
             });
-            let observation = with(&json!(summarize(statuses.collect())), json!({"observedGeneration": generation}));
+            let header = json!({
+                "observedGeneration": generation, "observedRefresh": requested_refresh(&annotations),
+                "chartVersion": observers.chart_versions.get(&namespace).filter(|_| stored["kind"] == "HelmRelease"),
+            });
+            let observation = with(&json!(summarize(statuses.collect())), header);
             self.patch(
                 [stored["kind"].as_str().unwrap(), &namespace, &name],
                 json!({"status": {"observation": observation}}),
@@ -118,6 +136,19 @@ impl Simulation {
 }
 
 impl Observers {
+    /// Lets Helm resolve the chart's version, and the Deployment replace its pods.
+    pub fn on_applied(&mut self, cluster: &str, stored: &Value) {
+        if let Some(constraint) = stored["spec"]["version"].as_str().filter(|_| !is_confirmed(stored)) {
+            let version = constraint.rsplit('=').next().unwrap().replace('x', &format!("{}.0", self.latest_minor));
+            self.chart_versions.insert(cluster.to_owned(), version);
+        }
+        for listed in contents(stored).into_iter().filter(|object| object["kind"] == "Deployment") {
+            if self.live(cluster, &listed)["status"]["availableReplicas"] == listed["spec"]["replicas"] {
+                self.serving.insert(cluster.to_owned(), listed);
+            }
+        }
+    }
+
     fn live(&self, cluster: &str, listed: &Value) -> Value {
         let replicas = self.autoscaled.or(listed["spec"]["replicas"].as_u64()).unwrap();
         let image = listed["spec"]["template"]["spec"]["containers"][0]["image"].as_str().unwrap();

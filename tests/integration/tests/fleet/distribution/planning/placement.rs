@@ -13,7 +13,7 @@ fn installed(s: &Simulation) -> Vec<&'static str> {
     ALL.into_iter().filter(|name| s.children.contains_key(&format!("{name}/web"))).collect()
 }
 
-fn sub_group(size: u32) -> Value {
+pub fn sub_group(size: u32) -> Value {
     json!({"schedulingBySubGroup": true, "subscribers": [with(&named(&ALL), json!({"subGroupStrategy": {"minClusters": size}}))]})
 }
 
@@ -129,4 +129,22 @@ fn fields_without_an_effect_are_reported() {
         message.ends_with(": spec.dividingScheduling.dynamicDividing.maxClusters, spec.preemptionPolicy"),
         "{message}"
     );
+}
+
+#[test]
+fn eviction_waits_only_if_there_is_a_replacement_and_says_so() {
+    let mut s = Simulation::with_workload(&ALL[..2], 1, with(&sub_group(1), json!({"rollout": {}})));
+    s.taint("b", Some("PreferNoSchedule")).settle().set_paused(true).taint("a", Some("NoExecute")).settle();
+    assert_eq!(installed(&s), ["a"]);
+    assert_eq!(s.reason(SUBSCRIPTION), "a: the eviction waits until its replacement b/child is healthy");
+    assert!(installed(s.clone().taint("b", Some("NoSchedule")).settle()).is_empty());
+    assert_eq!(installed(s.set_paused(false).settle()), ["b"]);
+}
+
+#[test]
+fn lowering_min_clusters_keeps_the_healthy_cluster() {
+    for (broken, healthy) in [("a", "b"), ("b", "a")] {
+        let mut s = Simulation::with_workload(&ALL[..2], 1, sub_group(2));
+        assert_eq!(installed(s.set_available(broken, false).settle().patch_spec(sub_group(1)).settle()), [healthy]);
+    }
 }

@@ -22,13 +22,13 @@ fn deployed(rollout: Value) -> Simulation {
 }
 
 impl Simulation {
-    fn set_image(&mut self, image: &str) -> &mut Self {
+    pub fn set_image(&mut self, image: &str) -> &mut Self {
         let mut template = self.get(WORKLOAD)["template"].clone();
         template["spec"]["template"]["spec"]["containers"][0]["image"] = json!(image);
         self.patch(WORKLOAD, json!({"template": template}))
     }
 
-    fn image(&self, cluster: &str) -> String {
+    pub fn image(&self, cluster: &str) -> String {
         self.workload(cluster)["spec"]["template"]["spec"]["containers"][0]["image"].as_str().unwrap_or("-").to_owned()
     }
 
@@ -36,11 +36,11 @@ impl Simulation {
         ALL.map(|cluster| self.image(cluster)).join(" ")
     }
 
-    fn rollout(&self, field: &str) -> &str {
+    pub fn rollout(&self, field: &str) -> &str {
         self.get(SUBSCRIPTION)["status"]["rollout"][field].as_str().unwrap()
     }
 
-    fn set_paused(&mut self, is_paused: bool) -> &mut Self {
+    pub fn set_paused(&mut self, is_paused: bool) -> &mut Self {
         self.patch(SUBSCRIPTION, json!({"metadata": {"annotations": {PAUSE_ANNOTATION: is_paused.then_some("true")}}}))
     }
 
@@ -258,4 +258,19 @@ fn random_rollouts_with_crashes_keep_their_order_and_limits() -> Result<()> {
         ensure!(phase == if bad.is_some() { "Stopped" } else { "Complete" }, "seed {seed}: {phase}");
     }
     Ok(())
+}
+
+#[test]
+fn rollout_without_clusters_is_not_complete() {
+    let mut s = Simulation::with_workload(&ALL, 1, json!({"rollout": {}, "subscribers": [named(&["typo"])]}));
+    assert_eq!(s.settle().rollout("phase"), "Progressing");
+    assert!(s.rollout("message").starts_with("no cluster is chosen"));
+}
+
+#[test]
+fn observer_that_hangs_during_the_waiting_time_stops_the_rollout() {
+    let mut s = deployed(json!({"waitSeconds": 60}));
+    s.set_image("v2").advance_time(1000).observers.as_mut().unwrap().frozen.insert("d".into());
+    assert_eq!(s.settle().images(), "v1 v1 v1 v2");
+    assert!(s.rollout("message").contains("has not reported the current health"), "{}", s.rollout("message"));
 }

@@ -116,7 +116,19 @@ impl Fixture {
         self.api().patch(SUBSCRIPTION, &json!({"spec": {"rollout": {"timeoutSeconds": null}}})).await?;
         self.set_pod_labels(json!({STUCK: null})).await?;
         self.await_phase("Complete").await?;
-        self.expect("status app", 0, "the current version is in 2 clusters").await
+        self.expect("status app", 0, "the current version is in 2 clusters").await?;
+
+        // The stored status says Complete, but a hub that does not run cannot have read an edit.
+        self.parent.hub.process.pause()?;
+        let unconfirmed =
+            self.expect("status app --timeout=4s", 1, "Waiting for the hub to read the latest feeds").await;
+        self.parent.hub.process.resume()?;
+        unconfirmed?;
+
+        let nowhere = json!({"subscribers": [{"clusterAffinity": {"matchLabels": {"tier": "egde"}}}], "rollout": {}});
+        let typo = json!({"metadata": {"name": "typo"}, "spec": nowhere});
+        self.api().create(&with(&subscription("default", &[&deployment(3)]), typo)).await?;
+        self.expect("status typo", 1, "the rollout has no cluster").await
     }
 
     async fn an_autoscaler_is_reported(&self) -> Result<()> {

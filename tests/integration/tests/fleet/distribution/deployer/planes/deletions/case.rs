@@ -146,7 +146,7 @@ impl Case<'_> {
         self.fixture.api().patch(&path(object)?, &json!({"metadata": {"finalizers": null}})).await.map(drop)
     }
 
-    fn object(self, version: &str, kind: &str, name: &str, spec: Value) -> Value {
+    pub fn object(self, version: &str, kind: &str, name: &str, spec: Value) -> Value {
         let metadata = json!({"namespace": self.namespace, "name": name});
         let mut object = json!({"apiVersion": version, "kind": kind, "metadata": metadata});
         if !spec.is_null() {

@@ -3,7 +3,9 @@
 mod case;
 mod charts;
 mod kept;
+mod observed;
 mod order;
+mod retired;
 
 use anyhow::{Result, ensure};
 use case::Case;
@@ -32,12 +34,23 @@ async fn deployer_keeps_objects_in_use_and_deletes_in_dependency_order() -> Resu
         ("a disabled subchart", charts::existing_crds(case("crds")).boxed_local()),
         ("a refused deletion", charts::refused_deletion(case("refused")).boxed_local()),
         ("a kind that is no longer served", order::unserved_kind(case("unserved")).boxed_local()),
+        ("a renamed claim", retired::claim(case("claim"), Case::description).boxed_local()),
+        ("a chart's renamed claim", retired::claim(case("chart-claim"), Case::release).boxed_local()),
+        ("a renamed workload", retired::workload(case("renamed"), Case::description).boxed_local()),
+        ("a chart's renamed workload", retired::workload(case("chart-renamed"), Case::release).boxed_local()),
+        ("a token and an unused claim", observed::token_and_unused_claim(case("token")).boxed_local()),
+        ("Jobs with a TTL", observed::expired_jobs(case("expired")).boxed_local()),
     ];
     let mut results = join_all(cases.map(async |(name, case)| (name, case.await))).await;
     // These cases run alone, because a failing release of another case would block the deletion of the Namespace and
     // the CRD.
     results.push(("Subscriptions deleted together", order::subscriptions_deleted_together(case("together")).await));
     results.push(("a CRD in the templates", order::crd_in_templates(case("operator")).await));
+    results.push(("a missing CRD", observed::missing_crd_is_temporary(case("early")).await));
+    results.push((
+        "a pinned range, and a hanging chart",
+        observed::pinned_release_beside_hanging_one(case("hanging")).await,
+    ));
     let failures = results.into_iter().filter_map(|(name, result)| Some(format!("CASE {name}: {:#}", result.err()?)));
     let failures = Vec::from_iter(failures);
     ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
