@@ -4,6 +4,7 @@ use etcd_sync_fleet_api::apps::{Claims, HelmRelease, HelmReleaseStatus};
 use etcd_sync_fleet_core::distribution::deploy::chart::{digest, validate, validate_release};
 use etcd_sync_fleet_core::distribution::deploy::history::{DEPLOYER_LABEL, Revision, UNINSTALLING};
 use etcd_sync_fleet_core::distribution::deploy::redact::printable;
+use etcd_sync_fleet_core::distribution::planner::is_same_apart_from_pin;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
@@ -108,6 +109,11 @@ async fn deploy(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRelea
     }
     match oldest_claimant(parent, release).await? {
         Some(first) if first.uid() != release.uid() && digest(&first.spec) != wanted_digest => {
+            if is_same_apart_from_pin(&first.spec, spec) {
+                let pending =
+                    || Error::Deferred(format!("the HelmRelease {} deploys the same release", first.name_any()));
+                return history.deployed_with_digest(&digest(&first.spec)).cloned().ok_or_else(pending);
+            }
             return Err(Error::Failed(format!(
                 "the HelmRelease {} deploys the same release with another chart or other values; rename one HelmChart",
                 first.name_any()

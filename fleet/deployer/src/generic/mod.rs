@@ -12,6 +12,7 @@ use common_runtime::retry::{self, Retryable};
 use etcd_sync_fleet_api::apps::{Deployer, Description, DescriptionPhase, Feed};
 use etcd_sync_fleet_core::distribution::deploy::objects::{MAX_TRACKED, stage};
 use etcd_sync_fleet_core::distribution::deploy::redact::printable;
+use etcd_sync_fleet_core::distribution::deploy::replacement::Change;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
@@ -105,7 +106,8 @@ async fn deploy(parent: &Parent, child: &Child, description: &mut Description) -
     }
     let known = description.status.as_ref().map_or(&[][..], |status| &status.replacements);
     let workloads = replacements::workloads(objects.iter().cloned(), "");
-    let replacements = replacements::find(child, known, &workloads, tracked, &removed).await?;
+    let replacements =
+        replacements::find(child, Change { wanted: &workloads, deployed: tracked, removed: &removed, known }).await?;
     let has_new_replacements = replacements != known;
     let checked = apply::check(child, tracked, objects).await?;
     // Objects are tracked before they exist, so none is forgotten if this process is killed.

@@ -12,6 +12,7 @@ use etcd_sync_fleet_core::distribution::deploy::deletion::{Holder, State, Step};
 use etcd_sync_fleet_core::distribution::deploy::history::UNINSTALLING;
 use etcd_sync_fleet_core::distribution::deploy::manifest::{self, Summary};
 use etcd_sync_fleet_core::distribution::deploy::objects::{CUSTOM_STAGE, stage};
+use etcd_sync_fleet_core::distribution::deploy::replacement::Change;
 use serde_json::json;
 
 use crate::child::Child;
@@ -63,7 +64,9 @@ impl<'a> Deletions<'a> {
         let mut holder = self.holder_after(next);
         let deployed = Summary::of(&self.contents.manifest, self.namespace()).objects;
         let wanted = replacements::workloads(next.objects(), self.namespace());
-        let found = replacements::find(self.child, self.replacements(), &wanted, &deployed, &holder.removed).await?;
+        let change =
+            Change { wanted: &wanted, deployed: &deployed, removed: &holder.removed, known: self.replacements() };
+        let found = replacements::find(self.child, change).await?;
         holder.unready_replacement = found.first().cloned();
         let objects = holder.removed.clone();
         let review = self.remover.review(Step::Upgrade, holder, &objects).await?;
@@ -121,8 +124,9 @@ impl<'a> Deletions<'a> {
         let in_unserved_version =
             Vec::from_iter(review.deleted.extract_if(.., |found| unserved.contains(&found.live.id)));
         removal::delete(self.child, &in_unserved_version).await?;
-        // A claim among them is released only when Helm has deleted the workloads.
-        let retired = Vec::from_iter(review.deleted.extract_if(.., |found| self.retired().contains(&found.live.id)));
+        // Helm does not know the retired objects. A claim among them is released only when Helm has deleted the workloads.
+        let listed = Summary::of(&self.contents.manifest, self.namespace()).objects;
+        let retired = Vec::from_iter(review.deleted.extract_if(.., |found| !listed.contains(&found.live.id)));
         removal::start_deletion(self.child, &retired).await?;
         self.remove_from_manifest(&review, &unserved, Some(UNINSTALLING)).await?;
         Ok(review.deleted)

@@ -146,7 +146,9 @@ impl Workspace<'_> {
         let (stdout, stderr) = (process.stdout.take(), process.stderr.take());
         let completion =
             async { tokio::try_join!(read(stdout, MAX_STDOUT_BYTES), read(stderr, MAX_STDERR_BYTES), process.wait()) };
-        let problem = match timeout(self.limit, completion).await {
+        let result = timeout(self.limit, completion).await;
+        let is_slow_download = result.is_err() && matches!(command, "pull" | "repo update");
+        let problem = match result {
             Ok(Ok((stdout, _, status))) if status.success() => return Ok(stdout),
             Ok(Ok((_, stderr, status))) => {
                 // Keep only the final error. The warnings and hook logs before it can quote whole objects.
@@ -166,7 +168,8 @@ impl Workspace<'_> {
         };
         // An error means that the process has ended already.
         let _ = process.kill().await;
-        Err(Error::Failed(format!("helm {command}: {problem}")))
+        let message = format!("helm {command}: {problem}");
+        Err(if is_slow_download { Error::Temporary(message) } else { Error::Failed(message) })
     }
 
     fn command(&self) -> Command {

@@ -4,7 +4,7 @@ use std::slice::from_ref;
 
 use etcd_sync_fleet_api::apps::{Feed, Health};
 use etcd_sync_fleet_core::distribution::deploy::manifest::references;
-use etcd_sync_fleet_core::distribution::deploy::replacement::{is_long_running, must_start_first};
+use etcd_sync_fleet_core::distribution::deploy::replacement::{Change, is_long_running};
 use etcd_sync_fleet_core::distribution::observe::{HealthContext, object_status};
 use serde_json::Value;
 
@@ -21,24 +21,9 @@ pub(crate) fn workloads(objects: impl Iterator<Item = Value>, namespace: &str) -
     identified.filter(|(id, _)| is_long_running(id)).collect()
 }
 
-/// Returns those of the `wanted` workloads that replace `removed` ones. Each is either a `known` replacement, or is not
-/// among the objects that were `deployed` before this change.
-pub(crate) async fn find(
-    child: &Child,
-    known: &[Feed],
-    wanted: &[(Feed, Value)],
-    deployed: &[Feed],
-    removed: &[Feed],
-) -> Result<Vec<Feed>> {
-    let is_new = |id: &Feed| known.contains(id) || !deployed.iter().any(|old| old.is_same_object(id));
-    let new = Vec::from_iter(wanted.iter().filter(|(id, _)| is_new(id)));
-    let old = Vec::from_iter(removed.iter().filter(|id| is_long_running(id)).cloned());
-    if new.is_empty() || old.is_empty() {
-        return Ok(Vec::new());
-    }
-    let old = read(child, &old).await?;
-    let replacements = new.into_iter().filter(|(id, object)| known.contains(id) || must_start_first(object, &old));
-    Ok(replacements.map(|(id, _)| id.clone()).collect())
+pub(crate) async fn find(child: &Child, change: Change<'_>) -> Result<Vec<Feed>> {
+    let old = change.removed.iter().filter(|id| is_long_running(id) && !change.wanted.is_empty());
+    Ok(change.replacements(&read(child, &Vec::from_iter(old.cloned())).await?))
 }
 
 pub(crate) async fn first_unready(child: &Child, replacements: &[Feed]) -> Result<Option<Feed>> {

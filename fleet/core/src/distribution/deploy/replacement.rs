@@ -1,4 +1,4 @@
-//! Recognizes a workload that replaces another one under a new name or kind.
+//! Recognizes the workloads that replace a removed workload, or that move to a new claim.
 
 use serde_json::Value;
 
@@ -10,9 +10,41 @@ pub fn is_long_running(object: &Feed) -> bool {
     is_workload(object) && object.group() != "batch"
 }
 
-/// Whether a change that removes the `old` workloads must keep them until `new` is ready. `old` are live objects.
-pub fn must_start_first(new: &Value, old: &[Value]) -> bool {
-    old.iter().any(has_ready_pods) && old.iter().all(|old| can_run_together(new, old))
+/// One change of a Description or a release.
+pub struct Change<'a> {
+    /// The long-running workloads that are wanted now.
+    pub wanted: &'a [(Feed, Value)],
+    /// The objects that were deployed before.
+    pub deployed: &'a [Feed],
+    pub removed: &'a [Feed],
+    /// The replacements that an earlier attempt has found.
+    pub known: &'a [Feed],
+}
+
+impl Change<'_> {
+    /// The workloads that must be ready before anything is deleted. `old` has the live objects of the removed workloads.
+    pub fn replacements(&self, old: &[Value]) -> Vec<Feed> {
+        let is_new = |id: &Feed| !self.deployed.iter().any(|deployed| deployed.is_same_object(id));
+        let removes_claim = self.removed.iter().any(is_claim);
+        let is_replacement = |(id, workload): &&(Feed, Value)| {
+            let uses_new_claim = || used_by(workload, &id.namespace).iter().any(|used| is_claim(used) && is_new(used));
+            self.known.contains(id)
+                || (is_new(id) && old.iter().any(has_ready_pods))
+                || (removes_claim && uses_new_claim())
+        };
+        let found = Vec::from_iter(self.wanted.iter().filter(is_replacement));
+        // The new workloads may need each other, so one that cannot start would keep all of them waiting.
+        let can_start = found.iter().all(|(_, new)| old.iter().all(|old| can_run_together(new, old)));
+        if can_start && !self.removed.is_empty() {
+            found.into_iter().map(|(id, _)| id.clone()).collect()
+        } else {
+            Vec::new()
+        }
+    }
+}
+
+fn is_claim(object: &Feed) -> bool {
+    is_core(object, "PersistentVolumeClaim")
 }
 
 fn has_ready_pods(live: &Value) -> bool {
@@ -23,8 +55,7 @@ fn has_ready_pods(live: &Value) -> bool {
 /// With a shared claim or ports of the node, the new pods may be unable to start until the old ones are gone.
 fn can_run_together(new: &Value, old: &Value) -> bool {
     let used_by_old = used_by(old, "");
-    let shares_claim =
-        used_by(new, "").iter().any(|it| is_core(it, "PersistentVolumeClaim") && used_by_old.contains(it));
+    let shares_claim = used_by(new, "").iter().any(|it| is_claim(it) && used_by_old.contains(it));
     let shares_ports = uses_host_ports(new) && uses_host_ports(old);
     !shares_claim && !shares_ports
 }
@@ -54,7 +85,11 @@ mod tests {
                 "apiVersion": "apps/v1", "kind": "Deployment", "spec": {"template": {"spec": pod}},
                 "status": {"readyReplicas": ready},
             });
-            assert_eq!(must_start_first(&old.clone(), &[old]), stays, "{pod}");
+            let deployed = [Feed::of(&old)];
+            let new = |name: &str, object: Value| (Feed { name: name.into(), ..Feed::of(&old) }, object);
+            let wanted = [new("renamed", old.clone()), new("other", Value::Null)];
+            let change = Change { wanted: &wanted, deployed: &deployed, removed: &deployed, known: &[] };
+            assert_eq!(change.replacements(&[old]).len(), if stays { 2 } else { 0 }, "{pod}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Recognizes the errors of a deployment that can pass without a change of the spec.
 
 /// Parts of the messages of Helm, of Go's HTTP client and of API servers, in lower case.
-const TEMPORARY_CAUSES: [&str; 27] = [
+const TEMPORARY_CAUSES: &[&str] = &[
     // Another feed may still create the CRD, the Namespace, the ServiceAccount or the webhook's server.
     "no matches for kind",
     "could not find the requested resource",
@@ -29,6 +29,10 @@ const TEMPORARY_CAUSES: [&str; 27] = [
     "etcdserver: request timed out",
     "currently unable to handle",
     "too many requests",
+    "500 internal server error",
+    "client.timeout exceeded",
+    "server misbehaving",
+    "network is unreachable",
     "bad gateway",
     "service unavailable",
     "gateway timeout",

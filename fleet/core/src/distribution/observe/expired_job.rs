@@ -8,6 +8,8 @@ use crate::distribution::model::{Feed, Health, ObjectStatus};
 /// The reasons of the events with which the Job controller reports a failed Job.
 const FAILURES: [&str; 5] =
     ["BackoffLimitExceeded", "DeadlineExceeded", "PodFailurePolicy", "FailedIndexes", "MaxFailedIndexesExceeded"];
+/// From this many events on, the controller combines them, and may drop the last one.
+const COMBINED_EVENTS: usize = 10;
 const OUTCOME_UNKNOWN: &str = "JobOutcomeUnknown";
 
 /// Decides by the list of the Job's `events`, which outlive it by an hour, and otherwise by its `last` observed status.
@@ -18,9 +20,14 @@ pub fn expired_job_status(job: Feed, events: &Value, last: Option<&ObjectStatus>
         _ if reasons.contains(&"Completed") => (Health::Current, ""),
         _ if reasons.iter().any(|reason| FAILURES.contains(reason)) => (Health::Failed, "JobFailed"),
         Some(last) if last.health == Health::Failed => (Health::Failed, "JobFailed"),
-        Some(last) if had_failed_pods(last) || last.reason == OUTCOME_UNKNOWN => (Health::Unknown, OUTCOME_UNKNOWN),
+        Some(last) if had_failed_pods(last) => {
+            return ObjectStatus {
+                replica_status: last.replica_status,
+                ..ObjectStatus::new(job, Health::Unknown, OUTCOME_UNKNOWN)
+            };
+        }
         // The controller's last event can follow the deletion.
-        _ if !reasons.is_empty() => (Health::Unknown, OUTCOME_UNKNOWN),
+        _ if (1..COMBINED_EVENTS).contains(&reasons.len()) => (Health::Unknown, OUTCOME_UNKNOWN),
         _ => (Health::Current, ""),
     };
     ObjectStatus::new(job, health, reason)

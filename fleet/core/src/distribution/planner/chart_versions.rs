@@ -21,33 +21,40 @@ type ChartRange = (String, String);
 #[derive(Default)]
 pub struct ChartVersions {
     resolved: BTreeMap<ChartRange, String>,
+    /// The versions in the clusters that the rollout does not change.
+    unchanged: BTreeMap<ChartRange, String>,
     /// The ranges that a changing cluster is about to resolve.
     resolving: BTreeSet<ChartRange>,
 }
 
 impl ChartVersions {
     /// Learns from the releases of a cluster that its planned `actions` do not upgrade. The first cluster counts.
-    pub fn learn(&mut self, installed: &Installed, actions: &[Action], is_changing: bool) {
+    pub fn learn(&mut self, installed: &Installed, actions: &[Action], has_started: bool) {
         for release in &installed.releases {
             let is_outdated =
                 actions.iter().any(|it| it.metadata.name == release.metadata.name && upgrades(installed, it));
             let Some(range) = release.spec.as_ref().filter(|_| !is_outdated).and_then(range_of) else { continue };
             if let Some(version) = installed_version(release) {
-                self.resolved.entry(range).or_insert(version.to_owned());
-            } else if is_changing {
+                let versions = if has_started { &mut self.resolved } else { &mut self.unchanged };
+                versions.entry(range).or_insert(version.to_owned());
+            } else if has_started && !is_observed(release) {
                 self.resolving.insert(range);
             }
         }
     }
 
     /// Adds the resolved versions to a cluster's planned writes. Returns false if the cluster must wait for one.
-    pub fn try_pin(&mut self, installed: &Installed, actions: &mut [Action]) -> bool {
+    pub fn try_pin(&mut self, installed: &Installed, actions: &mut [Action], is_revert: bool) -> bool {
         let mut unresolved = BTreeSet::new();
         for action in actions.iter_mut().filter(|action| upgrades(installed, action)) {
             let Change::Put(content) = &mut action.change else { continue };
             let Content::HelmRelease(spec) = &mut **content else { continue };
             let Some(range) = range_of(spec) else { continue };
-            match self.resolved.get(&range) {
+            // Clusters can have different versions from before the rollout. A change of only some must not downgrade them.
+            let mut releases = installed.releases.iter();
+            let own = releases.find(|old| !is_revert && old.spec.as_ref().and_then(range_of).as_ref() == Some(&range));
+            let kept = self.unchanged.get(&range).map(|other| own.and_then(installed_version).unwrap_or(other));
+            match self.resolved.get(&range).map(String::as_str).or(kept) {
                 Some(version) => spec.options.version = pinned(&range.1, version),
                 None => _ = unresolved.insert(range),
             }
@@ -67,6 +74,19 @@ pub fn keep_pin(new: HelmReleaseSpec, old: Option<&HelmReleaseSpec>) -> HelmRele
     let options = HelmChartSpec { version: pinned(&new.options.version, version), ..new.options.clone() };
     let with_pin = HelmReleaseSpec { options, ..new.clone() };
     if digest(&with_pin) == digest(old) { with_pin } else { new }
+}
+
+/// Whether two HelmReleases differ at most in the version that a rollout has added to their range.
+pub fn is_same_apart_from_pin(one: &HelmReleaseSpec, other: &HelmReleaseSpec) -> bool {
+    let options = HelmChartSpec { version: other.options.version.clone(), ..one.options.clone() };
+    let has_same_range = range_of(one).is_some() && range_of(one) == range_of(other);
+    has_same_range && digest(&HelmReleaseSpec { options, ..one.clone() }) == digest(other)
+}
+
+/// Whether a release is deployed and was read. If it still has no usable version, waiting would not help.
+fn is_observed(Release { metadata, status, .. }: &Release) -> bool {
+    let observation = status.observation.as_ref().filter(|it| it.observed_generation == metadata.generation);
+    status.phase == HelmReleaseStatus::DEPLOYED && observation.is_some_and(|it| !it.chart_version.is_empty())
 }
 
 /// Whether the action makes a deployer run Helm.

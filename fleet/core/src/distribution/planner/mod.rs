@@ -33,6 +33,7 @@ mod version;
 mod workload;
 
 pub use action::{Action, Change, Content, Event, Kind};
+pub use chart_versions::is_same_apart_from_pin;
 pub use input::{
     AllSubscriptions, Cluster, DelayedRemoval, Description, History, Input, Installed, Metadata, Origin, Release,
     Settings, Source, Stored, Subscription, Timers,

@@ -119,13 +119,17 @@ impl<'a> Schedule<'a> {
         let mut versions = ChartVersions::default();
         for member in &members {
             if let Some(Installation { actions, problem: None, .. }) = self.installations.get(member.namespace) {
-                versions.learn(input.installed_in(member.namespace), actions, rollout.is_changing(member));
+                versions.learn(input.installed_in(member.namespace), actions, rollout.has_started(member));
             }
         }
         let mut waiting = BTreeSet::new();
         for member in members.into_iter().filter(|member| rollout.allows(member)) {
             if let Some(installation) = self.installations.get_mut(member.namespace)
-                && !versions.try_pin(input.installed_in(member.namespace), &mut installation.actions)
+                && !versions.try_pin(
+                    input.installed_in(member.namespace),
+                    &mut installation.actions,
+                    rollout.reverts(member),
+                )
             {
                 waiting.insert(member.namespace);
             }

@@ -77,7 +77,10 @@ pub fn decide(removal: &Removal, candidates: &[Candidate]) -> Vec<Decision> {
             // Keep the object instead of waiting, because the other removal may be blocked until this upgrade or
             // rollback finishes.
             (Decision::Wait(reason), Step::Upgrade | Step::Undo { .. }) => Decision::Keep(reason),
-            (Decision::Wait(reason @ Reason::OldPods(_)), Step::Uninstall) => Decision::Keep(reason),
+            // An uninstallation must end, although another holder's pods may never be replaced.
+            (Decision::Wait(reason @ Reason::OldPods(_)), _) if removal.remover.wanted.is_empty() => {
+                Decision::Keep(reason)
+            }
             (decision, _) => decision,
         };
         // All candidates wait for a replacement together, so none of them keeps another one for good.

@@ -148,7 +148,7 @@ fn pvc_is_kept_while_pods_still_need_it() {
     let mut wanted = description("b", &[web.clone(), db.clone()], &[]);
     let used_by = |pod, root| candidate(&claim(), &[dependent(&id("Pod", pod), root)]);
     assert_eq!(prune(used_by("web-1", &web), &[]), Decision::Keep(Reason::InUse(web.clone())));
-    assert_eq!(prune(used_by("web-1", &web), &[wanted.clone()]), Decision::Wait(Reason::OldPods(web.clone())));
+    assert_eq!(prune(used_by("web-1", &web), &[wanted.clone()]), Decision::Keep(Reason::OldPods(web.clone())));
     assert_eq!(prune(used_by("db-0", &db), &[wanted.clone()]), Decision::Keep(Reason::InUse(db.clone())));
     let spec = json!({"volumes": [{"persistentVolumeClaim": {"claimName": claim().name}}]});
     wanted.want(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": "shop"}, "spec": spec}));

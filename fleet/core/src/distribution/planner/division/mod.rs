@@ -47,8 +47,11 @@ impl Division {
             return Err(Problem::TooManyShares(count));
         }
         let (mut next, mut free) = (Vec::new(), input.capacities.clone());
+        let is_divided = |object: &Feed| workloads.iter().any(|it| it.id.is_same_object(object));
+        let mut removed = self.0.iter().filter(|(id, _)| !is_divided(id)).map(|(_, shares)| shares);
         for workload in workloads {
-            let old = self.shares(&workload.id).cloned().unwrap_or_else(|| {
+            // A renamed workload starts where the old one runs, because a cluster deletes that when its new pods are ready.
+            let old = self.shares(&workload.id).or_else(|| removed.next()).cloned().unwrap_or_else(|| {
                 let deployed = clusters.deployed_replicas(input, &workload.id);
                 deployed
                     .map(|(namespace, assigned)| (namespace.to_owned(), Share { assigned, ..Share::default() }))
@@ -67,12 +70,10 @@ impl Division {
             }
             let changes =
                 Vec::from_iter(namespaces.into_iter().zip(assigned).map(|(it, new)| (it, old_share(it), new)));
-            let available = |namespace: &str| {
-                let is_divided = |object: &Feed| workloads.iter().any(|it| it.id.is_same_object(object));
-                let pods = observed(input, namespace, &workload.id);
-                pods.filter(|_| serves_apart_from(input, namespace, is_divided)).map_or(0, |it| it.available_replicas)
-            };
-            next.push((workload.id.clone(), transition(&changes, available)));
+            let available =
+                |namespace: &str| observed(input, namespace, &workload.id).map_or(0, |it| it.available_replicas);
+            let has_other_feeds = |namespace: &str| serves_apart_from(input, namespace, is_divided);
+            next.push((workload.id.clone(), transition(&changes, available, has_other_feeds)));
         }
         Ok(Division(next))
     }
@@ -131,14 +132,20 @@ impl Share {
     }
 }
 
-/// Applies each cluster's new number to its old share. Replicas that move keep running until all that arrive are available.
-/// `available` counts only the replicas in a cluster that also has the other feeds.
-fn transition(changes: &[(&str, Share, u32)], available: impl Fn(&str) -> i32) -> Shares {
+/// Applies each cluster's new number to its old share. Replicas that move keep running until all that arrive are available,
+/// in clusters that also have the other feeds.
+fn transition(
+    changes: &[(&str, Share, u32)],
+    available: impl Fn(&str) -> i32,
+    has_other_feeds: impl Fn(&str) -> bool,
+) -> Shares {
     let is_move = changes.iter().any(|(_, old, assigned)| *assigned > old.assigned);
+    let has_departures = changes.iter().any(|(_, old, assigned)| old.running() > *assigned);
     let mut shares = Shares::from_iter(changes.iter().map(|&(namespace, old, assigned)| {
         let departing = if is_move { old.running().saturating_sub(assigned) } else { old.departing };
         let has_grown = old.is_arriving || assigned > old.assigned;
-        let is_arriving = has_grown && i64::from(available(namespace)) < i64::from(assigned);
+        let lacks_pods = i64::from(available(namespace)) < i64::from(assigned);
+        let is_arriving = has_grown && assigned > 0 && (lacks_pods || (has_departures && !has_other_feeds(namespace)));
         (namespace.to_owned(), Share { assigned, departing, is_arriving })
     }));
     if !shares.values().any(|share| share.is_arriving) {

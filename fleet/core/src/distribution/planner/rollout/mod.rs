@@ -115,9 +115,14 @@ impl Rollout {
             || self.attempts.get(member.namespace).is_some_and(|it| !it.is_superseded(member))
     }
 
-    /// Whether a cluster has started, and has neither passed nor been skipped.
-    pub fn is_changing(&self, member: &Member) -> bool {
-        self.attempts.get(member.namespace).is_some_and(|attempt| !attempt.has_passed)
+    /// Whether a cluster has started, and was not skipped.
+    pub fn has_started(&self, member: &Member) -> bool {
+        self.attempts.contains_key(member.namespace)
+    }
+
+    /// Whether a cluster returns to the version that it had before this rollout.
+    pub fn reverts(&self, member: &Member) -> bool {
+        self.attempts.get(member.namespace).is_some_and(|attempt| attempt.is_reverted(member))
     }
 
     /// Takes back the start of those of the `clusters` that had not started in `old`, so that their timeout does not run.

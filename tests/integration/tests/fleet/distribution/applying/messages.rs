@@ -45,7 +45,7 @@ fn values_are_redacted_even_inside_or_resembling_field_paths() {
 #[test]
 fn field_names_file_matches_kubernetes_field_table() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let table = std::fs::read_to_string(root.join("catalog/core/src/decode/fields.txt")).unwrap();
+    let table = std::fs::read_to_string(root.join("common/decode/src/fields.txt")).unwrap();
     let names = table.lines().filter_map(|line| line.strip_prefix('\t')?.split(' ').nth(1)).filter(|name| *name != "-");
     let expected = String::from_iter(BTreeSet::from_iter(names).into_iter().flat_map(|name| [name, "\n"]));
     let file = root.join("fleet/core/src/distribution/deploy/field_names.txt");

@@ -19,9 +19,12 @@ pub async fn claim<'a>(case: Case<'a>, holder: Holder<'a>) -> Result<()> {
     case.deploy(&version("first")).await?;
     make_ready(case, "claim=first").await?;
     case.deploy(&version("second")).await?;
-    case.check_kept(&case.claim("first"), &format!("old pods of Deployment {}/web", case.namespace)).await?;
+    case.check_kept(&case.claim("first"), &format!("the new Deployment {}/web", case.namespace)).await?;
     make_ready(case, "claim=second").await?;
-    await_gone(case, &case.claim("first")).await
+    await_gone(case, &case.claim("first")).await?;
+
+    case.deploy(&holder(case, "app", &[&case.deployment("web", Value::Null)])).await?;
+    case.check_kept(&case.claim("second"), &format!("old pods of Deployment {}/web", case.namespace)).await
 }
 
 pub async fn workload<'a>(case: Case<'a>, holder: Holder<'a>) -> Result<()> {
