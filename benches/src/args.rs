@@ -67,6 +67,7 @@ pub enum Part {
     Steady,
     Backlog,
     Rewind,
+    Snapshot,
     Shapes,
     Ingest,
     Profile,

@@ -67,12 +67,12 @@ fn namespace_name(number: usize) -> String {
 }
 
 /// A core object in the API server's protobuf envelope.
-fn object(kind: &str, fields: &[(u32, &[u8])]) -> Bytes {
+pub fn object(kind: &str, fields: &[(u32, &[u8])]) -> Bytes {
     let type_meta = message(&[(1, b"v1"), (2, kind.as_bytes())]);
     [&b"k8s\0"[..], &message(&[(1, &type_meta), (2, &message(fields))])].concat().into()
 }
 
-fn message(fields: &[(u32, &[u8])]) -> Vec<u8> {
+pub fn message(fields: &[(u32, &[u8])]) -> Vec<u8> {
     let mut message = Vec::new();
     fields.iter().for_each(|(tag, content)| encode(*tag, &content.to_vec(), &mut message));
     message

@@ -21,6 +21,7 @@ mod report;
 mod results;
 mod rewind;
 mod run;
+mod snapshot;
 mod steady;
 mod switch;
 
@@ -102,6 +103,7 @@ async fn measure_part(part: Part, args: &Args, fixtures: &mut Fixtures) -> Resul
         Part::Steady => steady::measure(args).await,
         Part::Backlog => backlog::measure(args).await,
         Part::Rewind => rewind::measure(args).await,
+        Part::Snapshot => snapshot::measure(args).await,
         Part::Shapes => first_sync::shapes(args).await,
         Part::Ingest => first_sync::ingest(args).await,
         Part::Profile => profile::measure(args, fixtures.real_objects(args).await?).await,

@@ -4,10 +4,11 @@
 pub mod decode;
 pub mod feed;
 pub mod fill;
-pub mod kind;
 pub mod pace;
 pub mod pair;
 pub mod query;
 pub mod row;
 pub mod table;
 pub mod version;
+
+pub use common_decode::kind;

@@ -1,4 +1,4 @@
-//! Progress of a long pass over keys, with rate and remaining time.
+//! Progress of a long pass over keys or a file, with rate and remaining time.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -10,6 +10,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct Progress {
     message: &'static str,
+    counts_keys: bool,
     is_terminal: bool,
     /// Time and count of the first update of the current pass.
     start: Option<(Instant, u64)>,
@@ -18,7 +19,12 @@ pub struct Progress {
 impl Progress {
     /// `message` is the message of the log lines, such as `copying`.
     pub fn new(message: &'static str) -> Progress {
-        Progress { message, is_terminal: std::io::stderr().is_terminal(), start: None }
+        Progress { message, counts_keys: true, is_terminal: std::io::stderr().is_terminal(), start: None }
+    }
+
+    /// Like [`Progress::new`], for a pass over a file.
+    pub fn in_mebibytes(message: &'static str) -> Progress {
+        Progress { counts_keys: false, ..Progress::new(message) }
     }
 
     /// How often [`Progress::update`] should be called.
@@ -26,7 +32,7 @@ impl Progress {
         if self.is_terminal { TERMINAL_INTERVAL } else { LOG_INTERVAL }
     }
 
-    /// Shows that `done` of `total` keys are done.
+    /// Shows that `done` of `total` keys or MiB are done.
     pub fn update(&mut self, done: u64, total: u64) {
         let (since, from) = *self.start.get_or_insert((Instant::now(), done));
         let rate = done.saturating_sub(from) as f64 / since.elapsed().as_secs_f64().max(0.001);
@@ -34,12 +40,15 @@ impl Progress {
         if self.is_terminal {
             let left = left.map_or(String::new(), |left| format!(", about {left:?} left"));
             let percent = 100 * done / total.max(1);
-            eprint!("\r\x1b[K{done} of {total} keys ({percent} %), {rate:.0} keys/s{left}");
+            let unit = if self.counts_keys { "keys" } else { "MiB" };
+            eprint!("\r\x1b[K{done} of {total} {unit} ({percent} %), {rate:.0} {unit}/s{left}");
             // A closed terminal is no reason to stop.
             let _ = std::io::stderr().flush();
-        } else {
+        } else if self.counts_keys {
             let seconds_left = left.map(|left| left.as_secs());
             tracing::info!(done, total, keys_per_s = rate as u64, seconds_left, "{}", self.message);
+        } else {
+            tracing::info!(done_mib = done, total_mib = total, "{}", self.message);
         }
     }
 

@@ -53,4 +53,7 @@ const CONFIRMATIONS: &[&str] = &[
     "revert-edits",
     "credentials",
     "jobs",
+    "unproved-versions",
+    "other-cluster-gone",
+    "show-values",
 ];

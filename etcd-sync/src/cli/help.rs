@@ -83,6 +83,28 @@ const PAGES: &[Page] = &[
         exit_codes: &[(0, "Success."), (1, "The link has no usable undo log, or the time is invalid."), ERROR],
     },
     Page {
+        command: "etcd-sync rewind show",
+        own_headings: &[],
+        examples: [
+            ("Print a namespace from a snapshot", "etcd-sync rewind show --from snapshot.db --namespace shop"),
+            ("Print the writes that a failover lost", "etcd-sync rewind show --from saved"),
+        ],
+        exit_codes: &[(0, "Success."), (1, "Nothing matches, or values are unknown or cannot be decrypted."), ERROR],
+    },
+    Page {
+        command: "etcd-sync rewind diff",
+        own_headings: &[],
+        examples: [
+            ("Compare a namespace with a snapshot", "etcd-sync rewind diff --from snapshot.db --namespace shop"),
+            ("See an edit before reverting it", "etcd-sync rewind diff --to 10m --kind Deployment --name web"),
+        ],
+        exit_codes: &[
+            (0, "The primary has all these values."),
+            (1, "Values differ or are unknown, or nothing matches."),
+            ERROR,
+        ],
+    },
+    Page {
         command: "etcd-sync rewind restore",
         own_headings: &[],
         examples: [

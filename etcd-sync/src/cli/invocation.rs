@@ -82,6 +82,7 @@ impl CommandConfig {
             | C::Console => {
                 return None;
             }
+            C::Rewind(rewind) if rewind.is_offline() => return None,
             C::Status(_) | C::Plan(_) | C::Check(_) | C::Preflight(_) | C::Drill(_) => Purpose::Link,
             C::Accept(_) | C::Prune(_) | C::Repair(_) | C::Restore(_) | C::Rewind(_) | C::Unlink(_) => Purpose::Link,
             C::Switchover(_) | C::Failover(_) | C::Undo(_) | C::Discard(_) => Purpose::Link,
@@ -176,10 +177,10 @@ impl Invocation {
             | CommandConfig::Console => NeedsEtcd { primary: false, standby: false },
             // The journal is stored in the standby, and must be readable without the primary.
             CommandConfig::Journal(journal) => NeedsEtcd { primary: journal.abandon, standby: true },
-            CommandConfig::Activate(_)
-            | CommandConfig::Repair(_)
-            | CommandConfig::Rewind(RewindArgs::List(_))
-            | CommandConfig::Unlink(_) => NeedsEtcd { primary: false, standby: true },
+            CommandConfig::Activate(_) | CommandConfig::Repair(_) | CommandConfig::Unlink(_) => {
+                NeedsEtcd { primary: false, standby: true }
+            }
+            CommandConfig::Rewind(rewind) => rewind.needs(),
             _ => NeedsEtcd::BOTH,
         };
         // One-shot commands report failed endpoints in their output, so these need not be logged too.

@@ -11,4 +11,4 @@ mod reporter;
 pub use confirm::{Confirmation, Unconfirmed, confirm};
 pub use ending::{Ending, Outcome, Report};
 pub use refusal::{OnRefusal, Refused, is_refusal, refuse};
-pub use reporter::{Reporter, instruct, palette, print, show};
+pub use reporter::{Reporter, instruct, palette, print, remark, show};

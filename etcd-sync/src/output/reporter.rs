@@ -80,7 +80,7 @@ impl Reporter {
 
     fn write_document(self, document: &str) {
         if !HAS_PRINTED_DOCUMENT.swap(true, Ordering::Relaxed) {
-            self.write(&format!("{document}\n"));
+            self.write(&format!("{}\n", common_text::escape_json(document)));
         }
     }
 
@@ -115,6 +115,11 @@ pub fn show(text: &str) {
 pub fn instruct(text: &str) {
     let reporter = Reporter::installed();
     if reporter.is_json() { write_to_stderr(text) } else { reporter.write(text) }
+}
+
+/// Prints a note on stderr, for a command whose stdout other programs read.
+pub fn remark(text: &str) {
+    write_to_stderr(text);
 }
 
 /// Writes data to stdout unchanged. Any failure but a closed pipe makes the command end with exit code 2.

@@ -1,40 +1,25 @@
 //! Turns stored values and API responses into redacted rows.
 //!
-//! Protobuf, JSON and CBOR are read into one kind of tree. The tree is converted, pruned and redacted, and then written
-//! as JSON. An object that fails at any step becomes a flagged row.
+//! [`common_decode`] reads the object. It is then converted, pruned and redacted, and written as JSON. An object that
+//! fails at any step becomes a flagged row.
 
-mod annotations;
-mod cbor;
-mod convert;
-mod json;
-mod kinds;
-mod mark;
-mod node;
-mod policy;
-mod protobuf;
-mod redact;
 mod rows;
-mod schema;
 mod stored;
-pub(crate) mod time;
-mod write;
 
 use std::collections::BTreeMap;
 
-use common_object::Encoding;
+pub(crate) use common_decode::convert::EVENT_FIELDS;
+pub use common_decode::kinds::{built_in, built_in_kinds, stored_resource};
+pub use common_decode::mark::{APPLY_GUARD, REDACTED_ANNOTATION, has_mark, remove_marks};
+use common_decode::node::{DecodeError, Node};
+pub use common_decode::node::{MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH};
+use common_decode::policy::Policy;
+pub use common_decode::policy::{Options, OptionsError, Secrets};
+use common_decode::{Parsed, convert, json, mark, policy};
+pub use common_decode::{UNKNOWN_FIELD_PREFIX, is_harmless_annotation, protobuf_to_value};
 use common_object::object_key::ObjectKey;
 use serde_json::Value;
 
-pub use self::annotations::is_harmless_annotation;
-pub(crate) use self::convert::EVENT_FIELDS;
-pub use self::kinds::{built_in, built_in_kinds, kind_of, stored_resource};
-pub use self::mark::{APPLY_GUARD, REDACTED_ANNOTATION, has_mark, remove_marks};
-use self::node::{DecodeError, Node};
-pub use self::node::{MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH};
-use self::policy::Policy;
-pub use self::policy::{Options, OptionsError, Secrets};
-pub use self::protobuf::UNKNOWN_FIELD_PREFIX;
-use self::protobuf::{Envelope, Reader};
 pub use self::rows::flagged;
 pub use self::stored::{REDACTION_REVISION, is_redacted};
 use crate::kind::{GroupResource, Kind, api_version};
@@ -73,17 +58,6 @@ pub struct Decoder {
     keep_managed_fields: bool,
 }
 
-/// A parsed object, which may be incomplete.
-#[derive(Default)]
-struct Parsed<'a> {
-    /// The complete object. After a parse error, it holds only the type and metadata, or is null.
-    object: Node<'a>,
-    problem: Option<DecodeError>,
-    unknown_fields: u64,
-}
-
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-
 impl Decoder {
     /// Validates the options.
     pub fn new(options: &Options) -> Result<Decoder, OptionsError> {
@@ -95,18 +69,10 @@ impl Decoder {
     pub fn etcd_value(&self, origin: Origin<'_>, value: Result<&[u8], &str>) -> Option<Decoded> {
         let key = ObjectKey::parse(origin.relative_key.as_bytes())?;
         let plaintext = value.unwrap_or_default();
-        let parsed = match Encoding::of(plaintext) {
-            Some(Encoding::Protobuf) => Envelope::parse(plaintext).map(|envelope| self.protobuf(&key, &envelope)),
-            Some(Encoding::Json) => json::parse(plaintext, 1).map(Parsed::from),
-            Some(Encoding::Cbor) => cbor::parse(plaintext, 1).map(Parsed::from),
-            None => Err(DecodeError::UnknownEncoding),
-        };
-        let parsed = parsed.unwrap_or_else(|problem| {
-            let object = common_object::header(plaintext).map(rows::from_header).unwrap_or_default();
-            Parsed { object, problem: Some(problem), unknown_fields: 0 }
-        });
-        let (resource, namespace) =
-            kinds::locate(&key, parsed.object.get("apiVersion").str(), parsed.object.get("kind").str());
+        // Drop unknown fields if the resource has redaction rules, because such a field could contain a credential.
+        let keeps_unknown_fields = |resource: &GroupResource| self.policy.rules_for(resource).is_none();
+        let parsed = Parsed::from_etcd(&key, plaintext, keeps_unknown_fields, self.keep_managed_fields);
+        let (resource, namespace) = parsed.locate(&key);
         if self.excludes(&resource) {
             return None;
         }
@@ -179,56 +145,28 @@ impl Decoder {
         fingerprints
     }
 
-    fn protobuf<'a>(&self, key: &ObjectKey<'_>, envelope: &Envelope<'a>) -> Parsed<'a> {
-        // Drop unknown fields if the resource has redaction rules, because such a field could contain a credential.
-        let (resource, _) = kinds::locate(key, envelope.api_version, envelope.kind);
-        let mut reader = Reader::new(self.policy.rules_for(&resource).is_none(), self.keep_managed_fields);
-        match reader.object(envelope) {
-            Ok(object) => Parsed { object, problem: None, unknown_fields: reader.unknown_fields },
-            Err(problem) => {
-                let object = Node::object([
-                    ("kind", Node::text(envelope.kind)),
-                    ("apiVersion", Node::text(envelope.api_version)),
-                    ("metadata", Reader::metadata(envelope).unwrap_or_default()),
-                ]);
-                Parsed { object, problem: Some(problem), unknown_fields: 0 }
-            }
-        }
-    }
-
     /// Converts, prunes and redacts an object, and completes its row.
-    fn finish<'a>(&self, cluster: &'a str, row: Row, parsed: Parsed<'a>, size_hint: usize) -> Decoded {
+    fn finish<'a>(&self, cluster: &'a str, row: Row, mut parsed: Parsed<'a>, size_hint: usize) -> Decoded {
+        parsed.normalize(self.keep_managed_fields);
+        parsed.remove_last_applied();
         let Parsed { mut object, mut problem, unknown_fields } = parsed;
-        if object.get("kind").str().is_empty() || !matches!(object.get("metadata"), Node::Object(_)) {
-            problem.get_or_insert(DecodeError::NotAnObject);
-        }
         if [&row.resource.group, &row.resource.resource, &row.namespace, &row.name]
             .iter()
             .any(|text| text.contains('\0'))
         {
             problem.get_or_insert(DecodeError::Nul);
         }
-        let mut defines = None;
-        if row.resource.resource == "customresourcedefinitions" && row.resource.group == "apiextensions.k8s.io" {
-            if object.get("apiVersion").str() == "apiextensions.k8s.io/v1beta1" {
-                problem = problem.or(convert::definition_to_v1(&mut object).err());
-            }
-            defines = convert::defined_kind(&object);
-        }
-        if let Some(metadata) = object.get_mut("metadata") {
-            if !self.keep_managed_fields {
-                metadata.take("managedFields");
-            }
-            if let Some(annotations) = metadata.get_mut("annotations") {
-                annotations.take(LAST_APPLIED);
-            }
-        }
+        let is_definition =
+            row.resource.resource == "customresourcedefinitions" && row.resource.group == "apiextensions.k8s.io";
+        let defines = is_definition.then(|| convert::defined_kind(&object)).flatten();
         if self.redact(&row.resource, &mut object) {
             mark::add_marks(&mut object, &row.resource);
         }
         let row = match problem {
             None => rows::complete(cluster, row, object, size_hint),
-            Some(problem) => rows::build_flagged_row(cluster, row, &object, problem.flag(), &problem.to_string()),
+            Some(problem) => {
+                rows::build_flagged_row(cluster, row, &object, rows::flag_of(problem), &problem.to_string())
+            }
         };
         Decoded { row, unknown_fields, defines }
     }
@@ -244,17 +182,21 @@ impl Decoder {
     }
 }
 
-/// Converts a protobuf object to JSON without redacting it. `None`: it is malformed, or has unknown fields.
-pub fn protobuf_to_value(bytes: &[u8]) -> Option<Value> {
-    let mut reader = Reader::new(false, false);
-    let object = reader.object(&Envelope::parse(bytes).ok()?).ok()?;
-    object.to_value().filter(|_| reader.unknown_fields == 0)
-}
-
-impl<'a> From<Node<'a>> for Parsed<'a> {
-    fn from(object: Node<'a>) -> Parsed<'a> {
-        Parsed { object, problem: None, unknown_fields: 0 }
+/// Returns the discovery data of a row's resource. For a custom resource, it is inferred from the row.
+///
+/// The kind and the versions are empty for a custom resource that could not be read.
+pub fn kind_of(row: &Row) -> Kind {
+    let mut kind = built_in(&row.resource).cloned().unwrap_or_else(|| Kind {
+        resource: row.resource.clone(),
+        kind: row.kind.clone(),
+        singular: row.kind.to_lowercase(),
+        namespaced: !row.namespace.is_empty(),
+        ..Kind::default()
+    });
+    if !row.version.is_empty() && !kind.versions.contains(&row.version) {
+        kind.versions.push(row.version.clone());
     }
+    kind
 }
 
 /// The key of an object from an API server.

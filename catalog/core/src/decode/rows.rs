@@ -1,16 +1,15 @@
 //! Builds database rows from parsed objects. An unusable object gets a flagged row, which holds only metadata.
 
-use common_object::Header;
 use common_object::definition::version_name;
 use serde::Deserialize;
 
-use super::json;
-use super::kinds::built_in;
-use super::mark::add_marks;
-use super::node::{DecodeError, Node, storable};
-use super::time::{format_time, parse_time};
-use super::write::to_json;
 use crate::row::{CLUSTER_ANNOTATION, Flag, Json, NewRow, Row};
+use common_decode::json;
+use common_decode::kinds::built_in;
+use common_decode::mark::add_marks;
+use common_decode::node::{DecodeError, Node, storable};
+use common_decode::time::{format_time, parse_time};
+use common_decode::write::to_json;
 
 /// Builds a flagged row, whose object is reduced to its metadata and an annotation with `reason`.
 ///
@@ -30,7 +29,7 @@ pub(super) fn complete<'a>(cluster: &'a str, mut row: Row, mut object: Node<'a>,
             row.object = Json(json);
             fill_metadata_columns(row, &object)
         }
-        Err(problem) => build_flagged_row(cluster, row, &object, problem.flag(), &problem.to_string()),
+        Err(problem) => build_flagged_row(cluster, row, &object, flag_of(problem), &problem.to_string()),
     }
 }
 
@@ -85,28 +84,6 @@ pub(super) fn build_flagged_row(cluster: &str, mut row: Row, object: &Node<'_>, 
     fill_metadata_columns(row, &object)
 }
 
-/// The type and the metadata of an object whose other parts cannot be read.
-pub(super) fn from_header(header: Header) -> Node<'static> {
-    let owners = header.owners.into_iter().map(|owner| {
-        let texts = [("apiVersion", owner.api_version), ("kind", owner.kind), ("name", owner.name), ("uid", owner.uid)];
-        let texts = texts.map(|(key, text)| (key, Node::owned(text)));
-        Node::object(texts.into_iter().chain([("controller", Node::Bool(owner.controller))]))
-    });
-    let labels = header.labels.into_iter().map(|(key, value)| (key.into_bytes().into(), Node::owned(value)));
-    let created = header.created.and_then(|seconds| format_time(seconds, None));
-    let metadata = Node::object([
-        ("uid", Node::owned(header.uid)),
-        ("creationTimestamp", created.map(Node::owned).unwrap_or_default()),
-        ("labels", Node::map(labels.collect())),
-        ("ownerReferences", Node::List(owners.collect())),
-    ]);
-    Node::object([
-        ("kind", Node::owned(header.kind)),
-        ("apiVersion", Node::owned(header.api_version)),
-        ("metadata", metadata),
-    ])
-}
-
 /// The identity of a JSON object that cannot be read as a whole; null if that is unreadable too.
 pub(super) fn identity(json: &[u8]) -> Node<'static> {
     #[derive(Deserialize)]
@@ -127,19 +104,17 @@ pub(super) fn identity(json: &[u8]) -> Node<'static> {
     Node::object([("metadata", Node::object(texts.map(|(key, text)| (key, Node::owned(text)))))])
 }
 
-impl DecodeError {
-    pub(super) fn flag(self) -> Flag {
-        match self {
-            DecodeError::UnknownEncoding
-            | DecodeError::Malformed(_)
-            | DecodeError::NotAnObject
-            | DecodeError::UnknownKind => Flag::Undecodable,
-            DecodeError::TooLarge(_)
-            | DecodeError::TooDeep(_)
-            | DecodeError::TooManyValues
-            | DecodeError::InvalidText
-            | DecodeError::Nul => Flag::CannotBeStored,
-        }
+pub(super) fn flag_of(problem: DecodeError) -> Flag {
+    match problem {
+        DecodeError::UnknownEncoding
+        | DecodeError::Malformed(_)
+        | DecodeError::NotAnObject
+        | DecodeError::UnknownKind => Flag::Undecodable,
+        DecodeError::TooLarge(_)
+        | DecodeError::TooDeep(_)
+        | DecodeError::TooManyValues
+        | DecodeError::InvalidText
+        | DecodeError::Nul => Flag::CannotBeStored,
     }
 }
 

@@ -6,12 +6,13 @@ use std::sync::LazyLock;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::mark::add_marks;
-use super::policy::{Options, Secrets, fingerprint};
-use super::{Decoder, json, rows};
+use super::{Decoder, rows};
 use crate::feed::Feed;
 use crate::kind::GroupResource;
 use crate::row::{Flag, Json, NewRow, Row};
+use common_decode::json;
+use common_decode::mark::add_marks;
+use common_decode::policy::{Options, Secrets, fingerprint};
 
 /// Increases when a release redacts more with the same options. Stored rows are then cleaned in place.
 pub const REDACTION_REVISION: u32 = 1;

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::decode::time::parse_time;
 use crate::kind::GroupResource;
+use common_decode::time::parse_time;
 
 pub(super) const NONE: &str = "<none>";
 pub(super) const UNSET: &str = "<unset>";

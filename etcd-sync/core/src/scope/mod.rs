@@ -15,6 +15,7 @@ pub mod readable;
 mod reason;
 pub mod rules;
 mod settings;
+mod snapshot;
 
 pub use self::config::{EXCLUDED_NAMESPACES, ScopeConfig};
 pub use self::error::ScopeError;
@@ -31,6 +32,9 @@ use crate::scope::policy::{Line, MatchLevel, Policy, lines_with};
 use crate::scope::prefixes::{Prefix, check_key, prefixes};
 use crate::scope::profiles::{Profiles, local_lines};
 use crate::scope::rules::{RULES_MAX, Rule, SYSTEM_NAMESPACES};
+
+/// The beginnings of the names of the objects in the synchronizer's installation.
+const OWN_NAMES: [&str; 3] = ["etcd-sync", "remote-etcd-", "sh.helm.release.v1.etcd-sync"];
 
 /// A validated, immutable scope, optimized to classify hundreds of thousands of keys per second.
 #[derive(Clone, Debug)]
@@ -154,7 +158,7 @@ impl Scope {
             }
         }
         match self.policy.find(relative, |names| {
-            rule.is_some_and(|rule| rule.is_explicit_at(names) || self.includes_namespace(relative, names))
+            rule.is_some_and(|rule| rule.is_explicit_at(names)) || self.includes_namespace(relative, names)
         }) {
             Some(Line { reason, why, .. }) => Decision::Out(Reason::ClusterLocal { reason, why }),
             None => Decision::InScope,
@@ -365,8 +369,7 @@ fn excluded_namespaces(config: &ScopeConfig) -> Result<Vec<String>, ScopeError> 
 /// Whether an object's name shows that it belongs to the synchronizer's installation, which is in an excluded
 /// namespace. Copying it would point the standby's synchronizer at the wrong cluster.
 fn is_own_installation(relative: &[u8]) -> bool {
-    const OWN: [&[u8]; 3] = [b"etcd-sync", b"remote-etcd-", b"sh.helm.release.v1.etcd-sync"];
-    Parts::of(relative).is_some_and(|object| OWN.iter().any(|own| object.name.starts_with(own)))
+    Parts::of(relative).is_some_and(|object| OWN_NAMES.iter().any(|own| object.name.starts_with(own.as_bytes())))
 }
 
 fn sorted<'a>(list: impl IntoIterator<Item = &'a String>) -> Vec<String> {

@@ -209,6 +209,13 @@ impl Rule {
         }
     }
 
+    /// Whether the rule excludes all objects of some namespaces, or the Namespace objects.
+    pub(super) fn excludes_whole_namespaces(&self) -> bool {
+        let Subject::Objects { resource, namespace, name, .. } = &self.subject else { return false };
+        let has_all_contents = *resource == Resource::Any && !is_any(namespace) && is_any(name);
+        !self.includes && !self.needs_content() && (has_all_contents || self.key_prefix().starts_with("namespaces/"))
+    }
+
     /// Prevents wildcards in include rules from matching in the system namespaces.
     fn respects_system_namespaces(&self, relative: &[u8], object: &Parts) -> bool {
         let Subject::Objects { namespace, .. } = &self.subject else { return true };

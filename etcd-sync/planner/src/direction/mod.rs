@@ -15,7 +15,7 @@ use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 
 pub use self::fixed::without_follow_roles;
-pub use self::serving::{NotServing, serving_side};
+pub use self::serving::{NotServing, may_serve, serving_side};
 
 /// One cluster, and the link's record in it.
 #[derive(Clone, Debug, PartialEq, Eq)]

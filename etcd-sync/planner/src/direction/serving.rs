@@ -34,14 +34,19 @@ pub fn serving_side(clusters: &Sides<Option<ClusterRecord>>) -> (Side, Result<()
     (side, check(clusters.get(side).as_ref(), clusters.get(side.other()).as_ref()))
 }
 
+/// Whether a cluster's own role allows writes for users.
+pub fn may_serve(role: &Role) -> Result<(), NotServing> {
+    match role {
+        Role::None | Role::Primary => Ok(()),
+        Role::Standby => Err(NotServing::Standby),
+        Role::Demoted { .. } => Err(NotServing::Demoted),
+        Role::Other(_) => Err(NotServing::UnknownRole),
+    }
+}
+
 fn check(target: Option<&ClusterRecord>, other: Option<&ClusterRecord>) -> Result<(), NotServing> {
     let target = target.ok_or(NotServing::Unreadable)?;
-    match target.role {
-        Role::None | Role::Primary => {}
-        Role::Standby => return Err(NotServing::Standby),
-        Role::Demoted { .. } => return Err(NotServing::Demoted),
-        Role::Other(_) => return Err(NotServing::UnknownRole),
-    }
+    may_serve(&target.role)?;
     let Some(other) = other else { return Ok(()) };
     match other.role {
         Role::Standby if other.checkpoint.is_some() && !follows(other, target) => Err(NotServing::OtherCluster),

@@ -3,9 +3,11 @@
 pub mod brake;
 pub mod bursts;
 mod deletions;
+pub mod inventory;
 pub mod list;
 pub mod saved;
 pub mod standby;
 #[cfg(test)]
 mod tests;
 pub mod time;
+pub mod view;

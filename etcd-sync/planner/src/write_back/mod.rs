@@ -1,10 +1,11 @@
 //! The one path on which commands write earlier values back.
 //!
-//! 1. A source supplies [candidates](plan::Candidate): the undo log, a file, or the values that are saved in etcd.
+//! 1. A source supplies [candidates](plan::Candidate): the undo log, a snapshot, or saved values.
 //! 2. A [`Selection`] chooses among them.
 //! 3. For a serving primary, a [plan](plan::Plan) makes the checks that a direct write to etcd bypasses.
 //! 4. [`order::stages`] sorts the writes, and the crate `etcd-sync-write-back` sends them.
 
+mod decodable;
 pub mod families;
 pub mod hazard;
 mod kinds;

@@ -49,7 +49,18 @@ pub fn is_container(scope: &Scope, key: &[u8]) -> bool {
 pub fn containers(scope: &Scope, key: &[u8]) -> impl Iterator<Item = Bytes> + use<> {
     let crd = scope.split(key).zip(name(scope, key).filter(|name| name.group.is_some()));
     let crd = crd.map(|((prefix, _), name)| Bytes::from(format!("{prefix}{CRDS}{}", name.resource_name())));
-    content::namespace_key(scope, key).into_iter().chain(crd)
+    namespace_key(scope, key).into_iter().chain(crd)
+}
+
+/// The key of an object's Namespace. OpenShift's own API servers use those of kube-apiserver.
+pub fn namespace_key(scope: &Scope, key: &[u8]) -> Option<Bytes> {
+    let own = content::namespace_key(scope, key)?;
+    // A key such as `oauth/clients/NAME` only looks as if it had a namespace.
+    if key.starts_with(b"/openshift.io/oauth/") {
+        return None;
+    }
+    let shared = own.strip_prefix(b"/openshift.io/").map(|relative| [b"/kubernetes.io/", relative].concat());
+    Some(shared.filter(|shared| scope.split(shared).is_some()).map_or(own, Bytes::from))
 }
 
 pub fn owner_uids(header: Option<&Header>) -> impl Iterator<Item = String> + use<> {
@@ -58,4 +69,9 @@ pub fn owner_uids(header: Option<&Header>) -> impl Iterator<Item = String> + use
 
 fn relative<'a>(scope: &Scope, key: &'a [u8]) -> Option<&'a [u8]> {
     scope.split(key).map(|(prefix, _)| &key[prefix.len()..])
+}
+
+/// The Kubernetes prefix and the resource directory of an object's key.
+pub fn resource<'a>(scope: &'a Scope, key: &'a [u8]) -> Option<(&'a str, &'a [u8])> {
+    Some((scope.split(key)?.0, directory(scope, key))).filter(|(_, directory)| !directory.is_empty())
 }

@@ -1,11 +1,12 @@
 //! The flags of `rewind`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use clap::{Args, Subcommand, ValueEnum};
 use common_runtime::config::Environment;
 use common_runtime::flags::{Switch, non_empty_text};
+use etcd_sync_config::NeedsEtcd;
 use etcd_sync_config::environment::service_host;
 use etcd_sync_planner::rewind::time::When;
 use etcd_sync_planner::write_back::Selection;
@@ -19,10 +20,18 @@ const SELECTION: &str = "Selection (a key must match every flag, and one entry o
 /// `etcd-sync rewind`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum RewindArgs {
-    /// Show the primary's recent changes and bursts of deletions.
+    /// Show recent changes, or the contents of a snapshot.
     ///
-    /// The undo log is in the standby, so the command works while the primary is down.
+    /// The undo log is in the standby, so the command works while the primary is down. A snapshot needs no server.
     List(ListArgs),
+    /// Print earlier objects as YAML.
+    ///
+    /// They come from a snapshot, the undo log or saved values. A file needs no server.
+    Show(ViewArgs),
+    /// Compare earlier objects with the live primary.
+    ///
+    /// Lines with + are those that a restore would bring back.
+    Diff(ViewArgs),
     /// Put objects back on the live primary as they were.
     ///
     /// Shows a plan and asks first. It brings back deleted objects with their UIDs, and never deletes anything. The
@@ -39,6 +48,10 @@ pub struct ListArgs {
     #[arg(long, value_name = "WHEN", help_heading = SELECTION)]
     pub since: Option<When>,
 
+    /// Count the objects of an etcd snapshot instead
+    #[arg(long, value_name = "FILE", help_heading = SELECTION)]
+    pub from: Option<PathBuf>,
+
     #[command(flatten)]
     pub selection: SelectionArgs,
 
@@ -51,14 +64,14 @@ pub struct ListArgs {
     pub limit: usize,
 }
 
-/// `etcd-sync rewind restore`.
+/// The earlier values that a command works on.
 #[derive(Clone, Debug, Args)]
-#[group(id = "RewindRestoreArgs")]
-pub struct RestoreArgs {
-    /// The moment whose objects are restored.
+#[group(id = "RewindSourceArgs")]
+pub struct SourceArgs {
+    /// The moment whose objects are taken.
     ///
     /// A duration (10m), a local or RFC 3339 time (14:02:10), or revision:N of the primary. While the brake is on, the
-    /// default is to restore the objects that it counted, each with its last value.
+    /// default is the objects that it counted, each with its last value.
     #[arg(long, value_name = "WHEN", help_heading = SELECTION)]
     pub to: Option<When>,
 
@@ -68,15 +81,49 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "WHEN", requires = "to", help_heading = SELECTION)]
     pub until: Option<When>,
 
-    /// Restore saved values instead of a moment.
+    /// Take a snapshot or saved values instead.
     ///
-    /// A file that a command has saved, or `saved` for the values in the etcd of either cluster. Without a selection,
-    /// only lost writes and the values that a rewind removed are restored.
+    /// An etcd snapshot, also compressed or in an archive; a file that a command has saved; or `saved` for the values in
+    /// the etcd of either cluster. Without a selection, only lost writes and the values that a rewind removed are restored.
     #[arg(long, value_name = "FILE|saved", conflicts_with_all = ["to", "until"], help_heading = SELECTION)]
     pub from: Option<PathBuf>,
 
     #[command(flatten)]
     pub selection: SelectionArgs,
+}
+
+/// `etcd-sync rewind show` and `etcd-sync rewind diff`.
+#[derive(Clone, Debug, Args)]
+pub struct ViewArgs {
+    #[command(flatten)]
+    pub source: SourceArgs,
+
+    /// Also show credentials and plain values.
+    ///
+    /// Without it, they are hidden, and their objects get a mark that prevents applying them.
+    #[arg(long, switch = false, help_heading = "Output")]
+    pub show_values: bool,
+
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", default_value = "yaml", help_heading = "Output")]
+    pub output: ViewOutput,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ViewOutput {
+    /// Objects as YAML.
+    #[value(aliases = ["table", "text"])]
+    Yaml,
+    /// One JSON document.
+    Json,
+}
+
+/// `etcd-sync rewind restore`.
+#[derive(Clone, Debug, Args)]
+#[group(id = "RewindRestoreArgs")]
+pub struct RestoreArgs {
+    #[command(flatten)]
+    pub source: SourceArgs,
 
     /// Also revert objects that were edited since.
     ///
@@ -102,6 +149,24 @@ pub struct RestoreArgs {
     /// Default: ask.
     #[arg(long, value_name = "ACTION", help_heading = "Guards")]
     pub other_values: Option<SectionAction>,
+
+    /// Restore or skip objects in an unproved version.
+    ///
+    /// No live object and no CRD shows that the API servers can decode them. --yes does not cover them. Default: ask.
+    #[arg(long, value_name = "ACTION", help_heading = "Guards", hide_short_help = true)]
+    pub unproved_versions: Option<SectionAction>,
+
+    /// Accept a snapshot of another cluster.
+    ///
+    /// Its volumes and Machines are still skipped. --yes does not cover this.
+    #[arg(long, switch = false, help_heading = "Guards", hide_short_help = true)]
+    pub accept_other_cluster: bool,
+
+    /// Also restore another cluster's volumes and Machines.
+    ///
+    /// Use it only if the snapshot's cluster is gone for good. Otherwise two clusters would control them.
+    #[arg(long, switch = false, help_heading = "Guards", hide_short_help = true)]
+    pub other_cluster_gone: bool,
 
     /// Continue although the other cluster cannot be read.
     ///
@@ -170,7 +235,39 @@ pub struct SelectionArgs {
     below: Vec<Bytes>,
 }
 
+impl SourceArgs {
+    /// The file that `--from` names. A file with the name `saved` is `./saved`.
+    pub fn file(&self) -> Option<&Path> {
+        self.from.as_deref().filter(|from| from.as_os_str() != "saved")
+    }
+}
+
 impl RewindArgs {
+    /// The clusters whose endpoints must be given.
+    pub fn needs(&self) -> NeedsEtcd {
+        let live = |source: &SourceArgs| NeedsEtcd { primary: true, standby: source.file().is_none() };
+        match self {
+            RewindArgs::List(list) => NeedsEtcd { primary: false, standby: list.from.is_none() },
+            RewindArgs::Show(show) if show.source.file().is_some() => NeedsEtcd { primary: false, standby: false },
+            RewindArgs::Show(view) | RewindArgs::Diff(view) => live(&view.source),
+            RewindArgs::Restore(restore) => live(&restore.source),
+        }
+    }
+
+    /// Whether the command reads only a file.
+    pub fn is_offline(&self) -> bool {
+        matches!(self.needs(), NeedsEtcd { primary: false, standby: false })
+    }
+
+    pub fn output(&self) -> TableOutput {
+        match self {
+            RewindArgs::List(list) => list.output,
+            RewindArgs::Show(view) | RewindArgs::Diff(view) if view.output == ViewOutput::Json => TableOutput::Json,
+            RewindArgs::Show(_) | RewindArgs::Diff(_) => TableOutput::Table,
+            RewindArgs::Restore(restore) => restore.confirm.output,
+        }
+    }
+
     pub fn with_environment(mut self, environment: &Environment) -> Self {
         if let RewindArgs::Restore(restore) = &mut self {
             restore.in_pod = service_host(environment).is_some();

@@ -17,10 +17,10 @@ use etcd_sync_store::link::record::{Record, verify_witness};
 use etcd_sync_undo_log::{EarlierValue, Ending, Moment, Replayed, Target as Asked, Unreachable};
 
 use super::changes::{Changes, Values};
-use super::flags::RestoreArgs;
+use super::flags::SourceArgs;
 use super::logs::{Logs, StoredHistory, brake, is_standby};
 use super::source::Offer;
-use super::target::Target;
+use super::target::{Peer, Target};
 use crate::executor::undo_log;
 use crate::output::{is_refusal, refuse};
 
@@ -35,13 +35,14 @@ enum Refusal {
     EmptyRange,
 }
 
-pub(super) async fn read(config: &Config, target: &Target, options: &RestoreArgs) -> Result<Offer> {
+/// `is_unattended` means that the values will be written without a prompt.
+pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs, is_unattended: bool) -> Result<Offer> {
     let pair = &target.pair;
     let logs = match target.has_standby() {
         true => Logs::read(config, &pair.standby, Some(&pair.primary)).await?,
         false => Logs::read(config, &pair.primary, None).await?,
     };
-    if let (Err(error), []) = (&target.other, &logs.histories[..]) {
+    if let (Peer::Unreadable(error), []) = (&target.other, &logs.histories[..]) {
         bail!("the undo log is in the standby. {error}");
     }
     let changes = Changes { pair, scope: &config.scope };
@@ -50,7 +51,7 @@ pub(super) async fn read(config: &Config, target: &Target, options: &RestoreArgs
     let reader = Reader { logs: &logs, changes, unapplied, has_same_history };
     let mut offer = match &options.to {
         Some(to) => reader.at_moment(to, options.until.as_ref()).await?,
-        None => reader.after_brake(options, &config.encryption()?.keyring)?,
+        None => reader.after_brake(options, is_unattended, &config.encryption()?.keyring)?,
     };
     offer.notes.extend(logs.notes.iter().cloned());
     offer.paused = logs.record.paused_kinds;
@@ -123,7 +124,7 @@ impl Reader<'_> {
     }
 
     /// Offers the objects that the brake has counted, each with its last value.
-    fn after_brake(&self, options: &RestoreArgs, keyring: &Keyring) -> Result<Offer> {
+    fn after_brake(&self, options: &SourceArgs, is_unattended: bool, keyring: &Keyring) -> Result<Offer> {
         let Some(request) = brake(&self.logs.record) else { return refuse(Refusal::NoMoment) };
         let checkpoint = self.logs.record.checkpoint()?.context("the standby has no checkpoint")?;
         let mut moment = Moment { revision: checkpoint.applied(), at_ms: checkpoint.at_ms };
@@ -153,7 +154,7 @@ impl Reader<'_> {
             && let Some(unrelated) = UnrelatedDeletions::find(self.changes.scope, &request.evidence, &values)
         {
             // `--yes` does not answer for the operator.
-            if options.confirm.yes && !options.confirm.dry_run {
+            if is_unattended {
                 return refuse(unrelated);
             }
             offer.notes.push(format!("{unrelated}."));

@@ -17,19 +17,13 @@ use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::saved::{SavedValue, all_saved};
 
 use super::source::Offer;
-use super::target::Target;
+use super::target::{Peer, Target};
 use crate::executor::saved_entries::delete_entries;
 use crate::executor::saved_file::SavedFile;
 use crate::output::refuse;
 
-/// The value of `--from` for the values in etcd. A file of this name is `./saved`.
-const IN_ETCD: &str = "saved";
-
-pub(super) async fn read(from: &Path, target: &Target, selection: &Selection) -> Result<Offer> {
-    if from.as_os_str() == IN_ETCD { read_etcd(target).await } else { read_file(from, target, selection).await }
-}
-
-async fn read_file(path: &Path, target: &Target, selection: &Selection) -> Result<Offer> {
+/// Reads a file that is no snapshot. With a `target`, it warns if the file is from another pair.
+pub(super) async fn read_file(path: &Path, target: Option<&Target>, selection: &Selection) -> Result<Offer> {
     let mut all = SavedChoice::default();
     let mut below = SavedChoice::default();
     let (_, head) = SavedFile::open(path, async |kv, reason, _| {
@@ -38,10 +32,10 @@ async fn read_file(path: &Path, target: &Target, selection: &Selection) -> Resul
         }
         all.add(kv, reason);
     })
-    .await?;
-    let mut is_from_pair = false;
-    for etcd in [Some(&target.pair.primary), target.other.is_ok().then_some(&target.pair.standby)].into_iter().flatten()
-    {
+    .await
+    .context("--from needs saved values, or a regular file with an etcd snapshot")?;
+    let mut is_from_pair = target.is_none();
+    for etcd in target.into_iter().flat_map(Target::readable_clusters) {
         is_from_pair |= cluster_id_text(etcd.identity().await?.cluster_id) == head.cluster;
     }
     let [cluster, at] = [head.cluster, head.at].map(|text| printable(text.as_bytes()));
@@ -55,12 +49,14 @@ async fn read_file(path: &Path, target: &Target, selection: &Selection) -> Resul
     })
 }
 
-async fn read_etcd(target: &Target) -> Result<Offer> {
+pub(super) async fn read_etcd(target: &Target) -> Result<Offer> {
     let mut offer = Offer { description: "of the values that are saved in etcd".to_owned(), ..Offer::default() };
     let mut places = vec![target.pair.reversed()];
     match target.other {
-        Ok(_) => places.push(target.pair.clone()),
-        Err(_) => offer.notes.push("Values that are saved in the other cluster are not included.".to_owned()),
+        Peer::Read(_) => places.push(target.pair.clone()),
+        Peer::Unreadable(_) | Peer::NotConfigured => {
+            offer.notes.push("Values that are saved in the other cluster are not included.".to_owned())
+        }
     }
     for place in places {
         let values = all_saved(&place.standby, &place.keys).await.context("the saved values cannot be read")?;

@@ -1,12 +1,18 @@
-//! `etcd-sync rewind`: lists the primary's recent changes, and restores earlier objects on it.
+//! `etcd-sync rewind`: lists the primary's recent changes, and shows, compares and restores earlier objects.
 
 mod changes;
+mod diff;
+mod earlier;
 pub mod flags;
 mod from_log;
 mod from_saved;
+mod from_snapshot;
 mod list;
+mod list_snapshot;
 mod logs;
 mod restore;
+mod show;
+mod snapshot;
 mod source;
 mod target;
 mod write;
@@ -18,8 +24,11 @@ use self::flags::RewindArgs;
 use crate::output::{Ending, Outcome};
 
 pub async fn run(config: Config, args: RewindArgs) -> Result<Ending> {
-    match args {
-        RewindArgs::List(options) => Ok(Ending::new(list::run(&config, &options).await?, Ok(Outcome::Success))),
-        RewindArgs::Restore(options) => Box::pin(restore::run(&config, &options)).await,
+    match &args {
+        RewindArgs::List(options) if let Some(file) = &options.from => list_snapshot::run(&config, file, options).await,
+        RewindArgs::Show(options) => Box::pin(show::run(&config, options)).await,
+        RewindArgs::Diff(options) => Box::pin(diff::run(&config, options)).await,
+        RewindArgs::List(options) => Ok(Ending::new(list::run(&config, options).await?, Ok(Outcome::Success))),
+        RewindArgs::Restore(options) => Box::pin(restore::run(&config, options)).await,
     }
 }

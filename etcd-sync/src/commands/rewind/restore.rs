@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use common_kms::Encryption;
 use common_runtime::clock::now_ms;
-use common_text::{count, wrap};
+use common_text::{count, escape, quoted, wrap};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::fence::is_standby;
@@ -12,17 +13,19 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_planner::saved::Location;
-use etcd_sync_planner::write_back::plan::{NO_ADMISSION, Options, Plan, PrimaryFacts, Section};
+use etcd_sync_planner::write_back::plan::{NO_ADMISSION, Options, Plan, PrimaryFacts, Refusal as Harm, Section};
 use etcd_sync_planner::write_back::{Selection, key_value};
 use etcd_sync_undo_log::Moment;
 use etcd_sync_write_back::Primary;
 use serde_json::{Value, json};
 
+use super::earlier::read_offer;
 use super::flags::{RestoreArgs, SectionAction};
-use super::source::{Offer, resolve_kinds};
-use super::target::Target;
+use super::snapshot::OpenSnapshot;
+use super::source::{Offer, SnapshotFacts, resolve_kinds};
+use super::target::{Peer, Target};
 use super::write::write;
-use super::{from_log, from_saved};
+use super::{from_saved, from_snapshot};
 use crate::executor::rewind_backup::RewindBackup;
 use crate::output::{Confirmation, Ending, OnRefusal, Outcome, Report, Unconfirmed, confirm, refuse, show};
 
@@ -38,6 +41,15 @@ enum Refusal {
     Undecided { section: Section, objects: u64 },
     #[error("the other cluster cannot be read, and may have taken over. If users work on {0}, pass --accept-unchecked")]
     Unchecked(String),
+    #[error("the snapshot is not known to be of this cluster. If it is the right file, pass --accept-other-cluster")]
+    OtherCluster,
+    #[error(
+        "no live value shows that the API servers can decrypt {key} as the snapshot has it. The safe way is to create such \
+         objects with kubectl, with new UIDs, and then to repeat this command:\n\n    {}\n\nOnly if every API server \
+         still has that very key, pass --allow-unproved-encryption. After a key rotation, that makes the whole resource unreadable",
+        commands.join("\n    ")
+    )]
+    UnprovedEncryption { key: String, commands: Vec<String> },
 }
 
 #[derive(Default)]
@@ -45,6 +57,7 @@ struct RestoreReport {
     /// The endpoints of the cluster that is written to.
     target: Option<String>,
     moment: Option<Moment>,
+    snapshot: Option<SnapshotFacts>,
     notes: Vec<String>,
     paused_kinds: Vec<String>,
     /// The commands that keep the disks of terminating claims.
@@ -67,7 +80,7 @@ impl Report for RestoreReport {
     fn json(&self) -> Value {
         let RestoreReport { target, moment, notes, paused_kinds, protect_disks, plan, saved_in, result, .. } = self;
         json!({
-            "target": target, "moment": moment, "notes": notes, "pausedKinds": paused_kinds,
+            "target": target, "moment": moment, "snapshot": self.snapshot, "notes": notes, "pausedKinds": paused_kinds,
             "protectDisks": protect_disks, "plan": plan, "refused": null, "error": null, "savedIn": saved_in,
             "result": result.as_ref().map(|(plan, _)| plan.json()),
         })
@@ -82,19 +95,34 @@ pub(super) async fn run(config: &Config, options: &RestoreArgs) -> Result<Ending
 }
 
 async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreReport) -> Result<Outcome> {
-    let scope = &config.scope;
     let encryption = config.encryption()?;
     let keyring = &encryption.keyring;
     let target = Target::find(config).await?;
+    report.target = Some(target.endpoints.clone());
+    let (mut offer, scope, selection) = Box::pin(read_source(config, &encryption, &target, options)).await?;
+    show_title(&target, &mut offer, report);
+    let scope = &scope;
     let primary = Primary { etcd: &target.pair.primary, scope, encryption: &encryption };
-    let mut offer = Box::pin(read_source(config, &target, options, report)).await?;
-    let mut plan = select(primary, &mut offer, options).await?;
+    let mut plan = select(primary, &mut offer, selection, options).await?;
     let facts = primary.check(&mut plan, PrimaryFacts::default()).await.context(UNREADABLE)?;
     for (section, _) in sections(options).into_iter().filter(|(_, action)| *action == Some(SectionAction::Skip)) {
         plan.decline(section, scope, keyring, &facts);
     }
     show_plan(&plan, scope, report);
-    plan.refusal(scope, keyring, &facts, options.allow_unproved_encryption).map_or(Ok(()), refuse)?;
+    let check_safety = |plan: &Plan, facts: &PrimaryFacts| match plan.refusal(
+        scope,
+        keyring,
+        facts,
+        options.allow_unproved_encryption,
+    ) {
+        Some(Harm::KeyNotInUse { key }) if offer.snapshot.is_some() => {
+            let selections = plan.select_unproved(scope, keyring, &facts.samples);
+            let commands = selections.iter().map(|selection| create_command(config, options, selection)).collect();
+            refuse(Refusal::UnprovedEncryption { key, commands })
+        }
+        harm => harm.map_or(Ok(()), refuse),
+    };
+    check_safety(&plan, &facts)?;
     if !options.confirm.dry_run {
         confirm_sections(&mut plan, primary, &facts, options)?;
     }
@@ -107,13 +135,14 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreRep
         return Ok(outcome(&plan));
     }
     confirm_target(&target, options)?;
+    confirm_other_cluster(&offer, options)?;
     options.confirm.ask_count(planned, "write them to the primary")?.or_refuse()?;
     // The clusters may have changed while the prompts waited.
     if !options.confirm.yes {
         target.verify(config).await?;
     }
     let facts = primary.check(&mut plan, facts).await.context(UNREADABLE)?;
-    plan.refusal(scope, keyring, &facts, options.allow_unproved_encryption).map_or(Ok(()), refuse)?;
+    check_safety(&plan, &facts)?;
     report.saved_in = save_replaced(config, &target, &plan, options).await?;
     let (plan, _) = report.result.insert((plan, Arc::clone(scope)));
     write(&target, scope, keyring, plan).await?;
@@ -123,43 +152,67 @@ async fn restore(config: &Config, options: &RestoreArgs, report: &mut RestoreRep
     Ok(outcome(plan))
 }
 
-/// Reads the source, and prints the title of the plan with all notes.
+/// Returns the source's values, with the scope and the selection that apply to them.
 async fn read_source(
     config: &Config,
+    encryption: &Encryption,
     target: &Target,
     options: &RestoreArgs,
-    report: &mut RestoreReport,
-) -> Result<Offer> {
-    let selection = Selection::from(&options.selection);
-    report.target = Some(target.endpoints.clone());
-    let mut offer = match &options.from {
-        Some(from) => from_saved::read(from, target, &selection).await?,
-        None => from_log::read(config, target, options).await?,
-    };
-    offer.notes.extend(selection.outside_scope(&config.scope));
-    if let Err(error) = &target.other {
+) -> Result<(Offer, Arc<Scope>, Selection)> {
+    let selection = Selection::from(&options.source.selection);
+    if let Some(path) = options.source.file()
+        && let Some(snapshot) = OpenSnapshot::open(config, encryption, path, selection.clone()).await?
+    {
+        let scope = Arc::clone(&snapshot.scope);
+        let selection = snapshot.selection.clone();
+        return Ok((from_snapshot::read(snapshot, target, options).await?, scope, selection));
+    }
+    let is_unattended = options.confirm.yes && !options.confirm.dry_run;
+    let offer = read_offer(config, Some(target), &options.source, is_unattended).await?;
+    Ok((offer, Arc::clone(&config.scope), selection))
+}
+
+/// The command that creates objects through the API server, which encrypts them with its present key.
+fn create_command(config: &Config, options: &RestoreArgs, selection: &Selection) -> String {
+    let files = [("from", options.source.file()), ("encryption-config", config.encryption_config.as_deref())];
+    let flags =
+        files.iter().filter_map(|(flag, path)| Some(format!(" --{flag}={}", quoted(&(*path)?.to_string_lossy()))));
+    escape(&format!(
+        "etcd-sync rewind show --show-values{}{} | kubectl create -f -",
+        String::from_iter(flags),
+        selection.flags()
+    ))
+}
+
+/// Prints the title of the plan with all notes.
+fn show_title(target: &Target, offer: &mut Offer, report: &mut RestoreReport) {
+    if let Peer::Unreadable(error) = &target.other {
         offer.notes.push(format!("The other cluster cannot be read, so it may have taken over. {error}."));
     }
-    if matches!(target.other, Ok(Role::None | Role::Primary)) && target.role.is_some() {
+    if matches!(target.other, Peer::Read(Role::None | Role::Primary)) && target.role.is_some() {
         offer.notes.push("The old primary is up and has not rejoined. If users still work there, cancel now.".into());
     }
     show(&wrap(&format!("RESTORE on the primary {}, {}.", target.endpoints, offer.description), "", ""));
     offer.notes.iter().for_each(|note| show(&wrap(note, "NOTE: ", "      ")));
     report.moment = offer.moment;
+    report.snapshot = offer.snapshot.clone();
     report.notes = offer.notes.clone();
-    Ok(offer)
 }
 
 /// Takes the offer's candidates, and keeps the selected ones that differ from the primary.
-async fn select(primary: Primary<'_>, offer: &mut Offer, options: &RestoreArgs) -> Result<Plan> {
+async fn select(
+    primary: Primary<'_>,
+    offer: &mut Offer,
+    mut selection: Selection,
+    options: &RestoreArgs,
+) -> Result<Plan> {
     let Primary { etcd, scope, encryption } = primary;
     let mut candidates = std::mem::take(&mut offer.candidates);
     primary.add_current(&mut candidates).await.context(UNREADABLE)?;
-    let mut selection = Selection::from(&options.selection);
     let earlier = candidates.iter().filter_map(|one| Some(key_value(&one.key, one.earlier.as_ref()?)));
     resolve_kinds(&mut selection, etcd, scope, encryption, earlier).await.context(UNREADABLE)?;
     if !candidates.iter().any(|one| selection.matches(scope, &one.key)) && !offer.paused.lacks_objects() {
-        match options.from {
+        match options.source.from {
             None => return refuse(Refusal::NoChanges),
             Some(_) if !selection.is_empty() => return refuse(Refusal::NotSaved),
             Some(_) => {}
@@ -173,7 +226,9 @@ async fn select(primary: Primary<'_>, offer: &mut Offer, options: &RestoreArgs) 
         paused: &offer.paused,
         now_ms: now_ms(),
     };
-    Ok(Plan::new(options, candidates))
+    let plan = Plan::new(options, candidates);
+    // A snapshot offers only some of its other keys, so their number would mislead.
+    Ok(if offer.snapshot.is_some() { Plan { unselected: 0, ..plan } } else { plan })
 }
 
 fn show_plan(plan: &Plan, scope: &Scope, report: &mut RestoreReport) {
@@ -205,7 +260,7 @@ async fn save_replaced(
     let backup = RewindBackup::new(&pair, &config.link, options.backup.clone(), options.in_pod);
     backup.check_room(&replaced, plan.planned().map(|item| item.earlier.value.len() as u64).sum()).await?;
     // A second `--from saved` must not swap the values back.
-    let reason = if options.from.is_some() { Reason::Replaced } else { Reason::Rewound };
+    let reason = if options.source.from.is_some() { Reason::Replaced } else { Reason::Rewound };
     let location = backup.save(&target.pair.primary, &replaced, reason, &role).await?;
     show(&wrap(&format!("The replaced values are saved in {}.", location.describe()), "", ""));
     Ok(Some(location))
@@ -213,7 +268,7 @@ async fn save_replaced(
 
 /// Asks whether users work on the target, if the other cluster cannot be read. `--yes` does not answer for the operator.
 fn confirm_target(target: &Target, options: &RestoreArgs) -> Result<()> {
-    if target.other.is_ok() || options.accept_unchecked {
+    if !target.is_unchecked() || options.accept_unchecked {
         return Ok(());
     }
     let prompt = format!("Type primary if users work on {}, or press Enter to cancel: ", target.endpoints);
@@ -223,8 +278,23 @@ fn confirm_target(target: &Target, options: &RestoreArgs) -> Result<()> {
     }
 }
 
-fn sections(options: &RestoreArgs) -> [(Section, Option<SectionAction>); 3] {
+/// Asks about a snapshot of another cluster. `--yes` does not answer for the operator.
+fn confirm_other_cluster(offer: &Offer, options: &RestoreArgs) -> Result<()> {
+    if offer.snapshot.as_ref().is_none_or(|snapshot| snapshot.other_cluster != Some(true))
+        || options.accept_other_cluster
+    {
+        return Ok(());
+    }
+    let prompt = "Type other-cluster to restore from another cluster's snapshot, or press Enter to cancel: ";
+    match !options.confirm.yes && confirm(prompt, "other-cluster", false)? == Confirmation::Yes {
+        true => Ok(()),
+        false => refuse(Refusal::OtherCluster),
+    }
+}
+
+fn sections(options: &RestoreArgs) -> [(Section, Option<SectionAction>); 4] {
     [
+        (Section::UnprovedVersions, options.unproved_versions),
         (Section::OtherValues, options.other_values),
         (Section::Credentials, options.credentials),
         (Section::Jobs, options.jobs),

@@ -2,7 +2,9 @@
 
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::KeyValue;
+use common_runtime::clock::now_ms;
+use common_text::{ago, moment};
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
@@ -12,6 +14,7 @@ use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::saved::SavedValue;
 use etcd_sync_undo_log::Moment;
 use etcd_sync_write_back::read_values;
+use serde::Serialize;
 
 #[derive(Default)]
 pub(super) struct Offer {
@@ -25,8 +28,42 @@ pub(super) struct Offer {
     /// The source may lack keys that should be restored.
     pub is_incomplete: bool,
     pub paused: Paused,
+    pub snapshot: Option<SnapshotFacts>,
     /// The entries to delete once their values are restored, with the pair whose standby has them.
     pub entries: Vec<(Pair, Vec<SavedValue>)>,
+}
+
+/// The facts about a snapshot that reports include.
+#[derive(Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SnapshotFacts {
+    pub revision: Revision,
+    pub has_checksum: bool,
+    /// The prefixes of its Kubernetes objects.
+    pub prefixes: Vec<String>,
+    /// The creation time of its newest object, in Unix milliseconds.
+    pub newest_object_ms: Option<u64>,
+    /// Whether it is not known to be of the live cluster. `None` if no cluster was read.
+    pub other_cluster: Option<bool>,
+}
+
+impl SnapshotFacts {
+    pub(super) fn description(&self) -> String {
+        let age = match self.newest_object_ms {
+            Some(at_ms) => format!("its newest object was created at {}, {}", moment(at_ms), ago(now_ms(), at_ms)),
+            None => "its age is unknown".to_owned(),
+        };
+        format!("revision {}; {age}", self.revision)
+    }
+
+    pub(super) fn notes(&self) -> Vec<String> {
+        let no_checksum = "The file has no checksum, so damage can go unnoticed. If it is a member's snap/db, it may also \
+                           lack the last writes.";
+        let other_cluster = "The snapshot is of another cluster, or of an unknown one: the UID of kube-system is not the \
+                             live cluster's. Its cluster IPs and node names may not fit here.";
+        let notes = [(!self.has_checksum, no_checksum), (self.other_cluster == Some(true), other_cluster)];
+        notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned()).collect()
+    }
 }
 
 /// Lets a selection know the names from the CRDs in a cluster, and from those among `earlier` values.

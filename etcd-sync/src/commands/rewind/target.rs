@@ -1,14 +1,16 @@
 //! The cluster to which `rewind restore` writes.
 
 use anyhow::{Context, Result};
+use common_etcd::Etcd;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_facts::roles::{FIRST_TIMEOUT, observe};
-use etcd_sync_planner::direction::{NotServing, serving_side};
+use etcd_sync_planner::direction::{NotServing, may_serve, serving_side};
 use etcd_sync_store::link::pair::Pair;
 use etcd_sync_store::link::record::Record;
 use etcd_sync_store::link::role::reclaim;
@@ -26,18 +28,29 @@ enum Refusal {
 }
 
 pub(super) struct Target {
-    /// The pair, with the target as its primary.
+    /// The pair, with the target as its primary. A cluster without a standby is on both sides.
     pub pair: Pair,
     pub endpoints: String,
     /// The target's role key when the plan was made.
     pub role: Option<KeyValue>,
-    /// The other cluster's role, or the reason why it cannot be read.
-    pub other: Result<Role, String>,
+    pub other: Peer,
+}
+
+/// The other cluster of the pair.
+#[derive(PartialEq)]
+pub(super) enum Peer {
+    Read(Role),
+    /// The cluster cannot be read, for this reason.
+    Unreadable(String),
+    NotConfigured,
 }
 
 impl Target {
     /// Refuses a standby, and a demoted or superseded primary.
     pub(super) async fn find(config: &Config) -> Result<Target> {
+        if config.standby.endpoints().is_empty() {
+            return Target::without_standby(config).await;
+        }
         let mut observed = observe(config, FIRST_TIMEOUT).await?;
         if observed.errors().is_some() {
             observed = observe(config, FIRST_TIMEOUT).await?;
@@ -50,8 +63,8 @@ impl Target {
             Side::Standby => (Pair::new(config)?.reversed(), &config.standby),
         };
         let endpoints = connection.endpoints().join(",");
-        let other = observed.role(side.other()).cloned().ok_or(errors);
-        if other == Ok(Role::Primary) && is_overridden(&pair).await.context("the records cannot be read")? {
+        let other = observed.role(side.other()).cloned().map_or(Peer::Unreadable(errors), Peer::Read);
+        if other == Peer::Read(Role::Primary) && is_overridden(&pair).await.context("the records cannot be read")? {
             verdict = verdict.and(Err(NotServing::Superseded));
         }
         if let Err(reason) = verdict {
@@ -64,15 +77,37 @@ impl Target {
         Ok(Target { pair, endpoints, role, other })
     }
 
+    async fn without_standby(config: &Config) -> Result<Target> {
+        let etcd = config.primary.etcd()?;
+        let pair = Pair { primary: etcd.clone(), standby: etcd, keys: StateKeys::new(&config.link) };
+        let endpoints = config.primary.endpoints().join(",");
+        // The fence uses the cluster's role key. The record also has the role that an earlier release stored for its link.
+        let role = pair.primary.get(&pair.keys.role).await.context("the primary cannot be read")?.0;
+        let record = Record::read(&pair.primary, &pair.keys).await.context("the primary cannot be read")?;
+        match may_serve(&Role::of_key(record.role.as_ref())) {
+            Ok(()) => Ok(Target { pair, endpoints, role, other: Peer::NotConfigured }),
+            Err(reason) => refuse(Refusal::NotServing { endpoints, reason }),
+        }
+    }
+
+    /// Whether the other cluster cannot be read, and so may have taken over.
+    pub(super) fn is_unchecked(&self) -> bool {
+        matches!(self.other, Peer::Unreadable(_))
+    }
+
+    pub(super) fn readable_clusters(&self) -> impl Iterator<Item = &Etcd> {
+        [&self.pair.primary].into_iter().chain(matches!(self.other, Peer::Read(_)).then_some(&self.pair.standby))
+    }
+
     /// Refuses if the other cluster has taken over meanwhile. A failover does not change the role of the target.
     pub(super) async fn verify(&self, config: &Config) -> Result<()> {
         let now = Target::find(config).await?;
         let is_same = now.endpoints == self.endpoints && now.role == self.role;
-        if is_same && (now.other.is_ok() || self.other.is_err()) { Ok(()) } else { refuse(Refusal::Changed) }
+        if is_same && (!now.is_unchecked() || self.is_unchecked()) { Ok(()) } else { refuse(Refusal::Changed) }
     }
 
     pub(super) fn has_standby(&self) -> bool {
-        self.other == Ok(Role::Standby)
+        self.other == Peer::Read(Role::Standby)
     }
 
     /// The compare that guards every write to the target.

@@ -61,6 +61,7 @@ mod rules;
 mod runbook;
 mod security;
 mod slow;
+mod snapshot;
 mod stdout;
 mod steady_state;
 mod store;

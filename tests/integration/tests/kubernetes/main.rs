@@ -35,6 +35,7 @@ mod rewind;
 mod rules;
 mod service;
 mod skew;
+mod snapshot;
 mod throttled;
 mod untouched;
 mod upstream;

@@ -1,5 +1,7 @@
 //! Pruning, redaction and the options.
 
+use common_decode::LAST_APPLIED;
+
 use super::*;
 
 /// Decodes an object with these members, and returns them as they are stored.

@@ -1,7 +1,7 @@
 //! Checks the planned objects against the primary's other objects. A direct write to etcd bypasses the API server, which
 //! would otherwise validate them.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use bytes::Bytes;
 use etcd_sync_compare::conflicts::{Allocation, allocations};
@@ -17,7 +17,7 @@ use etcd_sync_core::scope::readable::check_readable;
 use super::{Item, Plan, Section, State};
 use crate::activate::{is_bound_elsewhere, required_claim};
 use crate::write_back::hazard;
-use crate::write_back::object::{self, SERVICES};
+use crate::write_back::object::{self, SERVICES, resource};
 use crate::write_back::relations::{self, Group};
 
 /// The parts of the primary that a plan depends on.
@@ -125,22 +125,17 @@ impl Plan {
                 false => Refusal::TerminatingWithDisks { key },
             });
         }
-        let mut in_use: BTreeMap<_, HashSet<&[u8]>> = BTreeMap::new();
-        for kv in &primary.samples {
-            in_use.entry(resource(scope, &kv.key)).or_default().insert(encryption_key(&kv.value));
-        }
-        self.planned().filter(|item| scope.split(&item.earlier.key).is_some()).find_map(|Item { earlier, .. }| {
-            let key = printable(&earlier.key);
-            let needed = encryption_key(&earlier.value);
-            let is_unused = match in_use.get(&resource(scope, &earlier.key)) {
-                Some(used) => !used.contains(needed),
-                // The primary has no object of this resource, so only its other resources can show that it has the key.
-                None => !needed.is_empty() && !in_use.values().any(|used| used.contains(needed)),
-            };
-            match check_readable(scope, keyring, earlier) {
-                Err(why) => Some(Refusal::Undecryptable { key, why: why.to_string() }),
-                Ok(()) => (is_unused && !allow_unproved).then_some(Refusal::KeyNotInUse { key }),
-            }
+        let mut objects = self.planned().filter(|item| scope.split(&item.earlier.key).is_some());
+        let undecryptable = objects.find_map(|Item { earlier, .. }| {
+            let why = check_readable(scope, keyring, earlier).err()?.to_string();
+            Some(Refusal::Undecryptable { key: printable(&earlier.key), why })
+        });
+        undecryptable.or_else(|| {
+            let unproved = self.with_unproved_encryption(scope, keyring, &primary.samples);
+            unproved
+                .first()
+                .filter(|_| !allow_unproved)
+                .map(|item| Refusal::KeyNotInUse { key: printable(&item.earlier.key) })
         })
     }
 
@@ -184,6 +179,8 @@ impl Plan {
         // Repeat, because a skipped object can be the owner of others.
         while self.check_references(scope, keyring, primary) {}
         self.check_volumes(scope, keyring, primary);
+        let readable = primary.objects.values().filter(|kv| content::header(keyring, kv).is_some());
+        self.check_versions(scope, keyring, &primary.samples, readable.map(|kv| &kv.key));
     }
 
     /// Returns whether it has skipped an object.
@@ -255,6 +252,8 @@ struct Outlook<'a> {
     objects: HashMap<&'a Bytes, &'a KeyValue>,
     /// The UIDs of the objects that are not being deleted.
     uids: HashSet<String>,
+    /// The UIDs of the objects that get their earlier values.
+    returning: HashSet<&'a str>,
     /// The keys that are known to have existed.
     former: HashSet<&'a Bytes>,
 }
@@ -264,7 +263,9 @@ impl<'a> Outlook<'a> {
         let present = primary.objects.values().filter_map(|kv| content::header(keyring, kv));
         let planned = plan.planned().filter_map(|item| Some(item.header.as_ref()?.uid.clone()));
         let objects = primary.objects.values().chain(plan.planned().map(|item| &item.earlier));
+        let returning = plan.items.iter().filter(|item| item.state <= State::Reverted);
         Outlook {
+            returning: returning.filter_map(|item| Some(item.header.as_ref()?.uid.as_str())).collect(),
             scope,
             keyring,
             objects: objects.map(|kv| (&kv.key, kv)).collect(),
@@ -291,11 +292,24 @@ impl<'a> Outlook<'a> {
         if item.has_owners() && !object::owner_uids(item.header.as_ref()).any(|uid| uids.contains(&uid)) {
             return Some((State::OwnerGone, None));
         }
+        if self.is_pruned(item) {
+            return Some((State::Pruned, None));
+        }
         let (claim_key, claim) = required_claim(scope, keyring, &item.earlier).ok().flatten()?;
         // The volume controller also destroys a provisioned volume whose claim has got another one.
         let bound_to = self.header(&claim_key).and_then(|header| volume_of(scope, &claim_key, &header));
         let is_released = !uids.contains(&claim.uid) || bound_to.is_some_and(|volume| volume != key);
         is_released.then_some((State::ClaimGone, Some(claim_key)))
+    }
+
+    /// Whether a live workload has moved on from a snapshot's object. Such a ReplicaSet would start old code.
+    fn is_pruned(&self, item: &Item) -> bool {
+        let directory = object::directory(self.scope, &item.earlier.key);
+        item.is_from_snapshot
+            && item.state == State::ToRestore
+            && matches!(directory, b"replicasets" | b"controllerrevisions" | b"jobs")
+            && item.has_owners()
+            && !object::owner_uids(item.header.as_ref()).any(|uid| self.returning.contains(uid.as_str()))
     }
 
     /// Whether an item needs a Namespace or CRD that is absent.
@@ -330,16 +344,4 @@ fn api_service(scope: &Scope, key: &[u8], header: &Header) -> Option<Bytes> {
     let prefix = scope.split(key)?.0;
     let is_built_in = matches!(group, "apiextensions.k8s.io" | "apiregistration.k8s.io");
     (!is_built_in).then(|| format!("{prefix}apiregistration.k8s.io/apiservices/{name}").into())
-}
-
-/// The Kubernetes prefix and the resource directory of an object's key.
-fn resource<'a>(scope: &'a Scope, key: &'a [u8]) -> Option<(&'a str, &'a [u8])> {
-    Some((scope.split(key)?.0, object::directory(scope, key))).filter(|(_, directory)| !directory.is_empty())
-}
-
-/// The provider and key name at the start of an encrypted value, as in `k8s:enc:aescbc:v1:key1`. Empty for plaintext.
-fn encryption_key(value: &[u8]) -> &[u8] {
-    const FIELDS: usize = 5;
-    let end = value.iter().enumerate().filter(|(_, byte)| **byte == b':').nth(FIELDS - 1).map(|(index, _)| index);
-    &value[..end.filter(|_| value.starts_with(b"k8s:enc:")).unwrap_or(0)]
 }

@@ -6,10 +6,11 @@ use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::{Header, job};
-use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_core::scope::{Decision, Reason, Scope};
 use serde::Serialize;
 
+use crate::write_back::decodable::is_undecodable;
 use crate::write_back::hazard::{self, Hazard};
 use crate::write_back::relations::{self, Group};
 use crate::write_back::{Selection, object, real};
@@ -39,6 +40,12 @@ pub enum Origin {
     LostWrite,
     /// A saved value that is not known to be a lost write.
     OtherValue,
+    /// A value of any age, and of any key.
+    Snapshot {
+        has_lease: bool,
+        /// The snapshot is of another cluster, which may still use its disks and machines.
+        is_of_running_cluster: bool,
+    },
 }
 
 /// The state of a key at the moment of `--until`.
@@ -80,6 +87,12 @@ pub enum State {
     NotLost,
     /// The Job has ended, and its TTL has passed.
     Expired,
+    /// A snapshot's key belongs to one cluster at one time, or is excluded.
+    ClusterLocal,
+    /// A snapshot's key has a lease, so it would never expire.
+    Leased,
+    /// A snapshot's object is an old revision or run of a workload that still exists.
+    Pruned,
     /// The operator has declined this object's section.
     Declined,
     /// The object was already being deleted at the earlier moment.
@@ -101,6 +114,12 @@ pub enum State {
     /// The key has changed again after `--until`.
     ChangedLater,
     OutOfScope,
+    /// A snapshot's object is in an excluded namespace that the selection does not name.
+    ExcludedNamespace,
+    /// A snapshot's value is no valid object.
+    Undecodable,
+    /// The object stands for a disk, a machine or a load balancer of another cluster.
+    OtherCluster,
     #[serde(untagged)]
     Unsafe(Hazard),
 }
@@ -115,6 +134,8 @@ pub enum Section {
     Jobs,
     /// Saved values that are not known to be lost writes.
     OtherValues,
+    /// A snapshot's objects in a version that the API servers may be unable to decode.
+    UnprovedVersions,
 }
 
 #[derive(Clone, Debug)]
@@ -136,6 +157,7 @@ pub struct Item {
     pub(super) is_irreplaceable: bool,
     /// The earlier value brings back a deleted object or an uninstalled release.
     pub(super) revives: bool,
+    pub(super) is_from_snapshot: bool,
 }
 
 impl Item {
@@ -144,7 +166,8 @@ impl Item {
         let Options { scope, keyring, .. } = options;
         let key = &candidate.key;
         let earlier = object::key_value(key, &candidate.earlier.clone().unwrap_or_default());
-        if content::is_filtered(scope, &Kinds::default(), keyring, &earlier) {
+        let is_from_snapshot = matches!(candidate.origin, Origin::Snapshot { .. });
+        if !is_from_snapshot && content::is_filtered(scope, &Kinds::default(), keyring, &earlier) {
             return None;
         }
         let header = object::header(scope, keyring, key, &earlier.value);
@@ -161,7 +184,7 @@ impl Item {
             memberships.push(Group::Volume(key.clone()));
         }
         Some(Item {
-            state: values.state()?,
+            state: values.state_by_origin()?,
             sections: values.sections(last.as_ref()),
             revives: current.is_none() || values.is_uninstalled_now(),
             is_irreplaceable: current.is_some_and(|kv| {
@@ -176,6 +199,7 @@ impl Item {
             header,
             memberships,
             lacks_volume: false,
+            is_from_snapshot,
         })
     }
 
@@ -215,6 +239,31 @@ struct Values<'a> {
 }
 
 impl Values<'_> {
+    /// Adds the rules for a snapshot, whose values no link has filtered.
+    fn state_by_origin(self) -> Option<State> {
+        let Values { options: Options { scope, keyring, revert_edits, .. }, candidate, earlier, .. } = self;
+        let state = self.state()?;
+        let Origin::Snapshot { has_lease, is_of_running_cluster } = candidate.origin else { return Some(state) };
+        let current = candidate.current.as_ref();
+        let if_wanted = |omitted| (current.is_none() || revert_edits).then_some(omitted);
+        match state {
+            _ if has_lease || current.is_some_and(|kv| kv.lease != 0) => if_wanted(State::Leased),
+            // Only the selection of its namespace is missing.
+            State::OutOfScope if matches!(scope.decide(&earlier.key), Decision::Out(Reason::ExcludedNamespace(_))) => {
+                if_wanted(State::ExcludedNamespace)
+            }
+            State::OutOfScope => if_wanted(State::ClusterLocal),
+            _ if content::is_filtered(scope, &Kinds::default(), keyring, earlier) => if_wanted(State::ClusterLocal),
+            State::ToRestore | State::ToRevert if is_undecodable(scope, keyring, earlier) => Some(State::Undecodable),
+            State::ToRestore | State::ToRevert
+                if is_of_running_cluster && real::is_real(scope, keyring, &earlier.key, &earlier.value) =>
+            {
+                Some(State::OtherCluster)
+            }
+            state => Some(state),
+        }
+    }
+
     fn state(self) -> Option<State> {
         let Values { options: Options { scope, selection, revert_edits, paused, .. }, candidate, earlier, .. } = self;
         let key = &earlier.key;
@@ -289,7 +338,11 @@ impl Values<'_> {
         let directory = object::directory(scope, &earlier.key);
         let runs_again = match directory {
             b"jobs" => !keyring.decrypt(&earlier.key, &earlier.value).is_ok_and(|plain| job::has_ended(&plain)),
-            b"cronjobs" => last.is_some_and(|last| hazard::repeats_run(keyring, earlier, last)),
+            b"cronjobs" => match last {
+                Some(last) => hazard::repeats_run(keyring, earlier, last),
+                // A snapshot does not show the runs that came after it.
+                None => matches!(self.candidate.origin, Origin::Snapshot { .. }),
+            },
             _ => false,
         };
         let grants_access =

@@ -4,6 +4,7 @@
 
 mod check;
 mod item;
+mod proof;
 mod text;
 
 use std::collections::{BTreeSet, HashSet};

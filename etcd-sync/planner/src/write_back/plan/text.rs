@@ -33,6 +33,21 @@ impl State {
                 "skipped: changed again after --until. To restore one anyway, select only that key, and omit --until"
             }
             State::OutOfScope => "NOT restored: not in scope with the current flags (--prefix, --rule, ...)",
+            State::ClusterLocal => {
+                "skipped: cluster-local or excluded by a rule, and never restored. Controllers create new pods"
+            }
+            State::Leased => "skipped: keys with a lease are never restored, because they would not expire",
+            State::Pruned => "omitted: old revisions and runs of workloads that still exist",
+            State::ExcludedNamespace => {
+                "NOT restored: the namespace is excluded. To restore them, name it in --namespace"
+            }
+            State::Undecodable => {
+                "NOT restored: no valid object, so the resource would become unreadable. Try another snapshot"
+            }
+            State::OtherCluster => {
+                "NOT restored: the other cluster may still use these disks, machines and load balancers. If it is gone \
+                 for good, pass --other-cluster-gone"
+            }
             State::Unsafe(hazard) => hazard.text(),
             State::Declined => "skipped at your request",
             State::WasTerminating => "skipped: already being deleted at that moment. Choose an earlier one",
@@ -114,6 +129,7 @@ impl Section {
             Section::Credentials => "credentials",
             Section::Jobs => "jobs",
             Section::OtherValues => "other-values",
+            Section::UnprovedVersions => "unproved-versions",
         }
     }
 
@@ -124,6 +140,10 @@ impl Section {
                 "Jobs that had not finished, and will run again, or CronJobs that will repeat their last run"
             }
             Section::OtherValues => "saved values that may be outdated, deleted on purpose, or from a test",
+            Section::UnprovedVersions => {
+                "objects in a version that no live object has. If the API servers cannot decode it, the whole resource becomes \
+                 unreadable. Compare `rewind show` with `kubectl api-resources`"
+            }
         }
     }
 }

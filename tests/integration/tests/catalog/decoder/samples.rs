@@ -50,10 +50,10 @@ fn every_sample_decodes_to_its_json() -> Result<()> {
 #[test]
 #[ignore = "runs in make soak"]
 fn generated_protobuf_field_table_is_up_to_date() -> Result<()> {
-    let committed = include_str!("../../../../../catalog/core/src/decode/fields.txt");
+    let committed = include_str!("../../../../../common/decode/src/fields.txt");
     ensure!(
         fs::read_to_string(tools::field_table()?)? == committed,
-        "run tools/kubernetes-schema/generate.sh >catalog/core/src/decode/fields.txt"
+        "run tools/kubernetes-schema/generate.sh >common/decode/src/fields.txt"
     );
     Ok(())
 }

@@ -6,11 +6,11 @@ use aws_lc_rs::digest::{SHA256, digest};
 use common_text::names::NameRule;
 use serde::Deserialize;
 
-use super::annotations;
-use super::kinds::{built_in_kinds, stored_resource};
-use super::node::Node;
-use super::redact::Path;
+use crate::annotations;
 use crate::kind::{GroupResource, Kind};
+use crate::kinds::{built_in_kinds, stored_resource};
+use crate::node::Node;
+use crate::redact::Path;
 
 /// Storage mode for Secrets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,11 +45,11 @@ pub struct OptionsError(String);
 
 /// Rules for the resources that are redacted or excluded.
 #[derive(Debug, Default)]
-pub(super) struct Policy(BTreeMap<GroupResource, ResourceRules>);
+pub struct Policy(BTreeMap<GroupResource, ResourceRules>);
 
 #[derive(Debug, Default)]
-pub(super) struct ResourceRules {
-    pub(super) excluded: bool,
+pub struct ResourceRules {
+    pub excluded: bool,
     paths: BTreeSet<Path>,
     /// Paths that are redacted only in Secrets with a service account token.
     token_paths: BTreeSet<Path>,
@@ -70,7 +70,7 @@ struct Rule {
 }
 
 impl Policy {
-    pub(super) fn new(options: &Options) -> Result<Policy, OptionsError> {
+    pub fn new(options: &Options) -> Result<Policy, OptionsError> {
         let mut policy = Policy::default();
         let rules: Vec<Rule> = serde_saphyr::from_str(include_str!("redaction.yaml")).expect("redaction.yaml is valid");
         for rule in rules {
@@ -103,21 +103,21 @@ impl Policy {
         Ok(policy)
     }
 
-    pub(super) fn rules_for(&self, resource: &GroupResource) -> Option<&ResourceRules> {
+    pub fn rules_for(&self, resource: &GroupResource) -> Option<&ResourceRules> {
         self.0.get(resource)
     }
 
-    pub(super) fn resources(&self) -> impl Iterator<Item = &GroupResource> {
+    pub fn resources(&self) -> impl Iterator<Item = &GroupResource> {
         self.0.keys()
     }
 
     /// Treats every object of a resource as redacted.
-    pub(super) fn assume_redacted(&mut self, resource: GroupResource) {
+    pub fn assume_redacted(&mut self, resource: GroupResource) {
         let resource_rules = self.0.entry(resource).or_default();
         (resource_rules.hides_annotations, resource_rules.has_unknown_paths) = (true, true);
     }
 
-    pub(super) fn fingerprints(&self) -> BTreeMap<String, String> {
+    pub fn fingerprints(&self) -> BTreeMap<String, String> {
         let entry = |(resource, resource_rules): (&GroupResource, &ResourceRules)| {
             let text = |paths: &BTreeSet<Path>| paths.iter().map(Path::canonical).collect::<Vec<_>>().join(",");
             let description = match resource_rules.excluded {
@@ -152,7 +152,7 @@ impl Policy {
 impl ResourceRules {
     /// Redacts the configured paths, and the annotations and managed fields that could repeat their values. Returns
     /// whether anything matched.
-    pub(super) fn redact(&self, object: &mut Node<'_>) -> bool {
+    pub fn redact(&self, object: &mut Node<'_>) -> bool {
         let is_token =
             !self.token_paths.is_empty() && object.get("type").str() == "kubernetes.io/service-account-token";
         let mut found = self.has_unknown_paths;
@@ -170,7 +170,7 @@ impl ResourceRules {
     }
 }
 
-pub(super) fn fingerprint(description: &str) -> String {
+pub fn fingerprint(description: &str) -> String {
     digest(&SHA256, description.as_bytes()).as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

@@ -6,25 +6,25 @@ use std::ops::Range;
 use common_object::Encoding;
 use common_object::wire::{self, Field as Wire, WireError};
 
-use super::node::{DecodeError, MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH, Members, Node};
-use super::schema::{Field, MessageId, SCHEMA, Schema, Shape, Type};
-use super::time::{ZERO_TIME, format_duration, format_time};
-use super::{cbor, json};
+use crate::node::{DecodeError, MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH, Members, Node};
+use crate::schema::{Field, MessageId, SCHEMA, Schema, Shape, Type};
+use crate::time::{ZERO_TIME, format_duration, format_time};
+use crate::{cbor, json};
 
 /// Prefix of the JSON key for a protobuf field that is missing from the schema. The field number follows it.
 pub const UNKNOWN_FIELD_PREFIX: &str = "catalog.etcd-sync.io/field-";
 
 /// The `runtime.Unknown` message around a stored object.
-pub(super) struct Envelope<'a> {
-    pub(super) api_version: &'a str,
-    pub(super) kind: &'a str,
+pub(crate) struct Envelope<'a> {
+    pub(crate) api_version: &'a str,
+    pub(crate) kind: &'a str,
     object: &'a [u8],
 }
 
 /// Reads the messages of one object.
-pub(super) struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     /// The number of unknown fields so far, whether they were kept or not.
-    pub(super) unknown_fields: u64,
+    pub(crate) unknown_fields: u64,
     keep_unknown_fields: bool,
     keep_managed_fields: bool,
     schema: &'static Schema,
@@ -44,7 +44,7 @@ impl From<WireError> for DecodeError {
 
 impl<'a> Envelope<'a> {
     /// Reads a value that starts with protobuf's four magic bytes.
-    pub(super) fn parse(value: &'a [u8]) -> Result<Envelope<'a>, DecodeError> {
+    pub(crate) fn parse(value: &'a [u8]) -> Result<Envelope<'a>, DecodeError> {
         let [type_meta, object, content_encoding] = first_fields(value.get(4..).ok_or(MALFORMED)?)?;
         let [api_version, kind] = first_fields(bytes(type_meta)?)?;
         let text = |field| str::from_utf8(bytes(field)?).map_err(|_| MALFORMED);
@@ -56,13 +56,13 @@ impl<'a> Envelope<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(keep_unknown_fields: bool, keep_managed_fields: bool) -> Reader<'a> {
+    pub(crate) fn new(keep_unknown_fields: bool, keep_managed_fields: bool) -> Reader<'a> {
         let (schema, stack) = (&*SCHEMA, Vec::with_capacity(96));
         Reader { unknown_fields: 0, keep_unknown_fields, keep_managed_fields, schema, stack, size: 0 }
     }
 
     /// Reads the whole object.
-    pub(super) fn object(&mut self, envelope: &Envelope<'a>) -> Result<Node<'a>, DecodeError> {
+    pub(crate) fn object(&mut self, envelope: &Envelope<'a>) -> Result<Node<'a>, DecodeError> {
         let message = self.schema.kind(envelope.api_version, envelope.kind).ok_or(DecodeError::UnknownKind)?;
         let mut members = Vec::with_capacity(6);
         members.push((b"kind".into(), Node::text(envelope.kind)));
@@ -72,7 +72,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads only the metadata, which is the first field of every kind.
-    pub(super) fn metadata(envelope: &Envelope<'a>) -> Option<Node<'a>> {
+    pub(crate) fn metadata(envelope: &Envelope<'a>) -> Option<Node<'a>> {
         let (_, metadata) = wire::fields(envelope.object).map_while(Result::ok).find(|(number, _)| *number == 1)?;
         let (node, _) = Reader::new(false, false).value(Type::Message(SCHEMA.metadata), Some(metadata), 2).ok()?;
         Some(node)

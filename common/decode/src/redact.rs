@@ -1,10 +1,10 @@
 //! Paths whose values are emptied. `redaction.yaml` describes their syntax.
 
-use super::node::Node;
+use crate::node::Node;
 
 /// A path in an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Path(Vec<Step>);
+pub(crate) struct Path(Vec<Step>);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
@@ -22,7 +22,7 @@ const IDENTITY: [&[u8]; 3] = [b"apiVersion", b"kind", b"metadata"];
 
 impl Path {
     /// Reads a path. The error says what is wrong with it.
-    pub(super) fn parse(text: &str) -> Result<Path, String> {
+    pub(crate) fn parse(text: &str) -> Result<Path, String> {
         let (mut rest, mut steps, mut any_depth) = (text.strip_prefix('.').unwrap_or(text), Vec::new(), false);
         loop {
             let (key, quoted, after) = first_key(rest)?;
@@ -63,12 +63,12 @@ impl Path {
     }
 
     /// Empties the values at this path, and returns whether there are any.
-    pub(super) fn redact(&self, object: &mut Node<'_>) -> bool {
+    pub(crate) fn redact(&self, object: &mut Node<'_>) -> bool {
         redact(object, &self.0, true)
     }
 
     /// Returns the path in normalized notation. Stored fingerprints depend on this format, so it must not change.
-    pub(super) fn canonical(&self) -> String {
+    pub(crate) fn canonical(&self) -> String {
         let step = |step: &Step| match step {
             Step::Key(key) => format!(".{}:{key}", key.len()),
             Step::AnyKey => ".*".to_owned(),
@@ -127,7 +127,7 @@ fn redact(node: &mut Node<'_>, steps: &[Step], top: bool) -> bool {
 /// Replaces strings with empty ones and other scalars with null, so that the object still fits its schema.
 ///
 /// Returns whether any scalar was found. This includes empty scalars, which may have been redacted earlier.
-pub(super) fn clear_values(node: &mut Node<'_>) -> bool {
+pub(crate) fn clear_values(node: &mut Node<'_>) -> bool {
     match node {
         Node::List(items) => return items.iter_mut().fold(false, |found, item| found | clear_values(item)),
         Node::Object(members) => {

@@ -5,11 +5,11 @@
 
 use std::collections::HashSet;
 
-use super::node::{DecodeError, MAX_JSON_VALUES, MAX_OBJECT_DEPTH, Members, Node, Text};
-use super::write::plain_length;
+use crate::node::{DecodeError, MAX_JSON_VALUES, MAX_OBJECT_DEPTH, Members, Node, Text};
+use crate::write::plain_length;
 
 /// Parses a complete JSON document. `level` is its nesting depth in the enclosing object.
-pub(super) fn parse(text: &[u8], level: usize) -> Result<Node<'_>, DecodeError> {
+pub fn parse(text: &[u8], level: usize) -> Result<Node<'_>, DecodeError> {
     let mut parser = Parser { rest: text, values: 0 };
     let node = parser.value(level);
     if parser.values > MAX_JSON_VALUES {

@@ -6,7 +6,6 @@ use common_object::object_key::ObjectKey;
 use common_object::plural::{Spelling, plural};
 
 use crate::kind::{GroupResource, Kind};
-use crate::row::Row;
 
 /// The discovery data of all built-in resources that are stored in etcd.
 pub fn built_in_kinds() -> &'static [Kind] {
@@ -17,23 +16,6 @@ pub fn built_in_kinds() -> &'static [Kind] {
         kinds
     });
     &KINDS
-}
-
-/// Returns the discovery data of a row's resource. For a custom resource, it is inferred from the row.
-///
-/// The kind and the versions are empty for a custom resource that could not be read.
-pub fn kind_of(row: &Row) -> Kind {
-    let mut kind = built_in(&row.resource).cloned().unwrap_or_else(|| Kind {
-        resource: row.resource.clone(),
-        kind: row.kind.clone(),
-        singular: row.kind.to_lowercase(),
-        namespaced: !row.namespace.is_empty(),
-        ..Kind::default()
-    });
-    if !row.version.is_empty() && !kind.versions.contains(&row.version) {
-        kind.versions.push(row.version.clone());
-    }
-    kind
 }
 
 /// The resource under which the catalog stores the objects of this one. Both event groups are one resource.
@@ -47,7 +29,7 @@ pub fn built_in(resource: &GroupResource) -> Option<&'static Kind> {
 }
 
 /// The resource and the namespace of a key. The value's type, which may be unknown, matters only if the key has no group.
-pub(super) fn locate<'a>(key: &ObjectKey<'a>, api_version: &str, kind: &str) -> (GroupResource, &'a str) {
+pub(crate) fn locate<'a>(key: &ObjectKey<'a>, api_version: &str, kind: &str) -> (GroupResource, &'a str) {
     let namespace = key.namespace.unwrap_or_default();
     let group = api_version.split_once('/').map_or("", |(group, _)| group);
     let is_third_party_group = group.contains('.') && !group.ends_with(".k8s.io");

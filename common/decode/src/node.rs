@@ -14,17 +14,17 @@ pub const MAX_OBJECT_DEPTH: usize = 500;
 
 /// Maximum number of values in a JSON document. Each takes about 100 bytes while it is parsed, however short its text
 /// is.
-pub(super) const MAX_JSON_VALUES: usize = 500_000;
+pub const MAX_JSON_VALUES: usize = 500_000;
 
 /// Text that is not validated until it is written, so that a redacted value cannot flag its row.
-pub(super) type Text<'a> = Cow<'a, [u8]>;
+pub type Text<'a> = Cow<'a, [u8]>;
 
 /// The members of an object, in the order of output.
-pub(super) type Members<'a> = Vec<(Text<'a>, Node<'a>)>;
+pub type Members<'a> = Vec<(Text<'a>, Node<'a>)>;
 
 /// A JSON value.
 #[derive(Clone, Default)]
-pub(super) enum Node<'a> {
+pub enum Node<'a> {
     #[default]
     Null,
     Bool(bool),
@@ -42,14 +42,14 @@ pub(super) enum Node<'a> {
 
 /// The reason why an object cannot be decoded or stored. It never contains a stored value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum DecodeError {
+pub enum DecodeError {
     #[error("the value is not protobuf, JSON or CBOR")]
     UnknownEncoding,
     #[error("the value is malformed {0}")]
     Malformed(&'static str),
     #[error("the value has no kind or no metadata")]
     NotAnObject,
-    #[error("the catalog has no protobuf schema for this kind and version")]
+    #[error("there is no protobuf schema for this kind and version")]
     UnknownKind,
     #[error("the object has at least {0} bytes as JSON; the limit is {MAX_OBJECT_BYTES} (4 MiB)")]
     TooLarge(usize),
@@ -64,20 +64,20 @@ pub(super) enum DecodeError {
 }
 
 impl<'a> Node<'a> {
-    pub(super) fn text(text: &'a str) -> Node<'a> {
+    pub fn text(text: &'a str) -> Node<'a> {
         Node::Text(text.as_bytes().into())
     }
 
-    pub(super) fn owned(text: String) -> Node<'a> {
+    pub fn owned(text: String) -> Node<'a> {
         Node::Text(text.into_bytes().into())
     }
 
-    pub(super) fn object(members: impl IntoIterator<Item = (&'a str, Node<'a>)>) -> Node<'a> {
+    pub fn object(members: impl IntoIterator<Item = (&'a str, Node<'a>)>) -> Node<'a> {
         Node::Object(members.into_iter().map(|(key, value)| (key.as_bytes().into(), value)).collect())
     }
 
     /// Builds a map as Go writes it: sorted by key, and with the last value of a repeated key.
-    pub(super) fn map(mut members: Members<'a>) -> Node<'a> {
+    pub fn map(mut members: Members<'a>) -> Node<'a> {
         if !members.is_sorted_by(|a, b| a.0 < b.0) {
             members.reverse();
             members.sort_by(|a, b| a.0.cmp(&b.0));
@@ -87,26 +87,26 @@ impl<'a> Node<'a> {
     }
 
     /// The value of a key; null if it is absent.
-    pub(super) fn get(&self, key: &str) -> &Node<'a> {
+    pub fn get(&self, key: &str) -> &Node<'a> {
         let member = self.members().iter().rfind(|(name, _)| **name == *key.as_bytes());
         member.map_or(&Node::Null, |(_, value)| value)
     }
 
-    pub(super) fn get_mut(&mut self, key: &str) -> Option<&mut Node<'a>> {
+    pub fn get_mut(&mut self, key: &str) -> Option<&mut Node<'a>> {
         let Node::Object(members) = self else { return None };
         let position = members.iter().rposition(|(name, _)| **name == *key.as_bytes())?;
         Some(&mut members[position].1)
     }
 
     /// Removes a key and returns its value, unless that is null.
-    pub(super) fn take(&mut self, key: &str) -> Option<Node<'a>> {
+    pub fn take(&mut self, key: &str) -> Option<Node<'a>> {
         let Node::Object(members) = self else { return None };
         let position = members.iter().rposition(|(name, _)| **name == *key.as_bytes())?;
         Some(members.remove(position).1).filter(|value| !matches!(value, Node::Null))
     }
 
     /// Replaces or appends a member. A value that is not an object becomes one.
-    pub(super) fn set(&mut self, key: &'a str, value: Node<'a>) {
+    pub fn set(&mut self, key: &'a str, value: Node<'a>) {
         match self.get_mut(key) {
             Some(existing) => *existing = value,
             None => self.insert(usize::MAX, key, value),
@@ -114,37 +114,37 @@ impl<'a> Node<'a> {
     }
 
     /// Adds a member at a position, or at the end. A value that is not an object becomes one.
-    pub(super) fn insert(&mut self, position: usize, key: &'a str, value: Node<'a>) {
+    pub fn insert(&mut self, position: usize, key: &'a str, value: Node<'a>) {
         match self {
             Node::Object(members) => members.insert(position.min(members.len()), (key.as_bytes().into(), value)),
             _ => *self = Node::object([(key, value)]),
         }
     }
 
-    pub(super) fn members(&self) -> &[(Text<'a>, Node<'a>)] {
+    pub fn members(&self) -> &[(Text<'a>, Node<'a>)] {
         if let Node::Object(members) = self { members } else { &[] }
     }
 
-    pub(super) fn items(&self) -> &[Node<'a>] {
+    pub fn items(&self) -> &[Node<'a>] {
         if let Node::List(items) = self { items } else { &[] }
     }
 
     /// The text of a string that is valid UTF-8 without NUL characters.
-    pub(super) fn as_str(&self) -> Option<&str> {
+    pub fn as_str(&self) -> Option<&str> {
         if let Node::Text(text) = self { storable(text) } else { None }
     }
 
     /// The result of [`Node::as_str`], or else an empty string.
-    pub(super) fn str(&self) -> &str {
+    pub fn str(&self) -> &str {
         self.as_str().unwrap_or_default()
     }
 
-    pub(super) fn is_true(&self) -> bool {
+    pub fn is_true(&self) -> bool {
         matches!(self, Node::Bool(true))
     }
 
     /// Converts the tree. A number beyond the range of `f64` becomes null.
-    pub(super) fn to_value(&self) -> Option<Value> {
+    pub fn to_value(&self) -> Option<Value> {
         Some(match self {
             Node::Null => Value::Null,
             Node::Bool(flag) => Value::Bool(*flag),
@@ -172,6 +172,6 @@ impl<'a> Node<'a> {
 }
 
 /// The text, if every database accepts it.
-pub(super) fn storable(text: &[u8]) -> Option<&str> {
+pub fn storable(text: &[u8]) -> Option<&str> {
     str::from_utf8(text).ok().filter(|_| !text.contains(&0))
 }

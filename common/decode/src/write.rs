@@ -5,10 +5,10 @@ use std::io::Write;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use super::node::{DecodeError, MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH, Node};
+use crate::node::{DecodeError, MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH, Node};
 
 /// Writes compact JSON. `size_hint` is the expected length.
-pub(super) fn to_json(node: &Node<'_>, size_hint: usize) -> Result<String, DecodeError> {
+pub fn to_json(node: &Node<'_>, size_hint: usize) -> Result<String, DecodeError> {
     let mut out = Vec::with_capacity(size_hint.min(MAX_OBJECT_BYTES));
     value(&mut out, node, 1)?;
     if out.len() > MAX_OBJECT_BYTES {
@@ -82,6 +82,6 @@ fn string(out: &mut Vec<u8>, mut text: &[u8]) -> Result<(), DecodeError> {
 }
 
 /// The number of bytes before the first one that a JSON string must escape.
-pub(super) fn plain_length(text: &[u8]) -> usize {
+pub fn plain_length(text: &[u8]) -> usize {
     text.iter().position(|&byte| byte < 0x20 || byte == b'"' || byte == b'\\').unwrap_or(text.len())
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use super::node::{Node, storable};
-use super::redact::clear_values;
+use crate::node::{Node, storable};
+use crate::redact::clear_values;
 
 static HARMLESS: LazyLock<BTreeSet<String>> =
     LazyLock::new(|| serde_saphyr::from_str(include_str!("annotations.yaml")).expect("annotations.yaml is valid"));
@@ -15,7 +15,7 @@ pub fn is_harmless_annotation(name: &str) -> bool {
 }
 
 /// Empties all annotations that are not on the allowlist, also in embedded templates. Returns whether there were any.
-pub(super) fn redact(node: &mut Node<'_>) -> bool {
+pub(crate) fn redact(node: &mut Node<'_>) -> bool {
     let mut found = match node.get_mut("metadata").and_then(|metadata| metadata.get_mut("annotations")) {
         None | Some(Node::Null) => false,
         Some(Node::Object(annotations)) => {

@@ -4,33 +4,33 @@ use std::sync::LazyLock;
 
 use foldhash::HashMap;
 
-pub(super) static SCHEMA: LazyLock<Schema> = LazyLock::new(|| Schema::parse(include_str!("fields.txt")));
+pub(crate) static SCHEMA: LazyLock<Schema> = LazyLock::new(|| Schema::parse(include_str!("fields.txt")));
 
 /// The position of a message in the [`Schema`].
-pub(super) type MessageId = usize;
+pub(crate) type MessageId = usize;
 
-pub(super) struct Schema {
+pub(crate) struct Schema {
     messages: Vec<Vec<Field>>,
     /// Messages by `apiVersion` and kind.
     kinds: HashMap<(&'static str, &'static str), MessageId>,
     /// The message `ObjectMeta`.
-    pub(super) metadata: MessageId,
+    pub(crate) metadata: MessageId,
 }
 
-pub(super) struct Field {
-    pub(super) number: u32,
+pub(crate) struct Field {
+    pub(crate) number: u32,
     /// The JSON name; `None` for an inline field.
-    pub(super) name: Option<&'static str>,
-    pub(super) shape: Shape,
-    pub(super) value: Type,
-    pub(super) omit_empty: bool,
-    pub(super) omit_zero: bool,
+    pub(crate) name: Option<&'static str>,
+    pub(crate) shape: Shape,
+    pub(crate) value: Type,
+    pub(crate) omit_empty: bool,
+    pub(crate) omit_zero: bool,
     /// Whether this field is missing from the message in some Kubernetes releases.
-    pub(super) release_specific: bool,
+    pub(crate) release_specific: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Shape {
+pub(crate) enum Shape {
     Plain,
     Pointer,
     List,
@@ -38,7 +38,7 @@ pub(super) enum Shape {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Type {
+pub(crate) enum Type {
     Bool,
     Int32,
     Int64,
@@ -57,12 +57,12 @@ pub(super) enum Type {
 }
 
 impl Schema {
-    pub(super) fn kind(&self, api_version: &str, kind: &str) -> Option<MessageId> {
+    pub(crate) fn kind(&self, api_version: &str, kind: &str) -> Option<MessageId> {
         self.kinds.get(&(api_version, kind)).copied()
     }
 
     /// The fields of a message in the order of its JSON.
-    pub(super) fn fields(&self, message: MessageId) -> &[Field] {
+    pub(crate) fn fields(&self, message: MessageId) -> &[Field] {
         &self.messages[message]
     }
 
@@ -122,7 +122,7 @@ impl Field {
 
 impl Type {
     /// Whether Go has the type as a struct, which `omitempty` never omits.
-    pub(super) fn is_struct(self) -> bool {
+    pub(crate) fn is_struct(self) -> bool {
         !matches!(self, Type::Bool | Type::Int32 | Type::Int64 | Type::String | Type::Bytes | Type::Strings)
     }
 }

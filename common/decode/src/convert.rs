@@ -1,11 +1,11 @@
 //! Converts CRDs and Events to the API version in which the catalog stores them.
 
-use super::node::{DecodeError, MAX_OBJECT_BYTES, Node};
-use super::write::to_json;
 use crate::kind::{GroupResource, Kind, sort_versions};
+use crate::node::{DecodeError, MAX_OBJECT_BYTES, Node};
+use crate::write::to_json;
 
 /// The fields of an Event of `events.k8s.io` that have another name in the core group.
-pub(crate) const EVENT_FIELDS: [(&str, &str); 7] = [
+pub const EVENT_FIELDS: [(&str, &str); 7] = [
     ("regarding", "involvedObject"),
     ("note", "message"),
     ("reportingController", "reportingComponent"),
@@ -18,7 +18,7 @@ pub(crate) const EVENT_FIELDS: [(&str, &str); 7] = [
 /// Converts a CRD from `v1beta1`, in which API servers store it, to `v1`, the only version that they serve.
 ///
 /// Source: `conversion.go` of both versions in k8s.io/apiextensions-apiserver/pkg/apis/apiextensions.
-pub(super) fn definition_to_v1(crd: &mut Node<'_>) -> Result<(), DecodeError> {
+pub fn definition_to_v1(crd: &mut Node<'_>) -> Result<(), DecodeError> {
     crd.set("apiVersion", Node::text("apiextensions.k8s.io/v1"));
     let Some(spec) = crd.get_mut("spec") else { return Ok(()) };
     if let Some(name) = spec.take("version").filter(|_| spec.get("versions").items().is_empty()) {
@@ -56,7 +56,7 @@ pub(super) fn definition_to_v1(crd: &mut Node<'_>) -> Result<(), DecodeError> {
 }
 
 /// The resource that a `v1` CRD defines.
-pub(super) fn defined_kind(crd: &Node<'_>) -> Option<Kind> {
+pub fn defined_kind(crd: &Node<'_>) -> Option<Kind> {
     let spec = crd.get("spec");
     let names = spec.get("names");
     let list = |key| names.get(key).items().iter().filter_map(Node::as_str).map(str::to_owned).collect();
@@ -81,7 +81,7 @@ pub(super) fn defined_kind(crd: &Node<'_>) -> Option<Kind> {
 /// Converts an Event of `events.k8s.io` to the core group, in which API servers store it.
 ///
 /// Source: `pkg/apis/events/v1/conversion.go` in Kubernetes.
-pub(super) fn event_to_core(event: &mut Node<'_>) {
+pub fn event_to_core(event: &mut Node<'_>) {
     event.set("apiVersion", Node::text("v1"));
     for (from, to) in EVENT_FIELDS {
         rename(event, from, to);

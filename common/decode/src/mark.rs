@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use super::node::Node;
 use crate::kind::GroupResource;
+use crate::node::Node;
 
 /// The annotation of an object whose values are emptied or missing.
 pub const REDACTED_ANNOTATION: &str = "catalog.etcd-sync.io/redacted";
@@ -31,7 +31,7 @@ pub fn remove_marks(object: &mut Value) -> bool {
 }
 
 /// Adds the redaction annotations if they are missing.
-pub(super) fn add_marks(object: &mut Node<'_>, resource: &GroupResource) {
+pub fn add_marks(object: &mut Node<'_>, resource: &GroupResource) {
     let Some(metadata) = object.get_mut("metadata") else { return };
     if !matches!(metadata.get("annotations"), Node::Object(_)) {
         metadata.set("annotations", Node::Object(Vec::new()));

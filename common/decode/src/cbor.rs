@@ -2,10 +2,10 @@
 
 use common_object::cbor::{Item, Reader};
 
-use super::node::{DecodeError, MAX_OBJECT_DEPTH, Node};
+use crate::node::{DecodeError, MAX_OBJECT_DEPTH, Node};
 
 /// Parses a complete CBOR item. `level` is its nesting depth in the enclosing object.
-pub(super) fn parse(bytes: &[u8], level: usize) -> Result<Node<'_>, DecodeError> {
+pub(crate) fn parse(bytes: &[u8], level: usize) -> Result<Node<'_>, DecodeError> {
     let mut reader = Reader::new(bytes);
     let node = value(&mut reader, level)?;
     if reader.is_at_end() { Ok(node) } else { Err(MALFORMED) }

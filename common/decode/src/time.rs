@@ -4,10 +4,10 @@ use jiff::civil::{DateTime, date};
 use jiff::{SignedDuration, Timestamp};
 
 /// Go's zero time in Unix seconds. The API writes it as null.
-pub(super) const ZERO_TIME: i64 = -62_135_596_800;
+pub const ZERO_TIME: i64 = -62_135_596_800;
 
 /// Formats Unix seconds as RFC 3339, with six more digits if there are microseconds. `None`: the year is out of range.
-pub(super) fn format_time(seconds: i64, microseconds: Option<i64>) -> Option<String> {
+pub fn format_time(seconds: i64, microseconds: Option<i64>) -> Option<String> {
     // `Timestamp` ends before the last day of the year 9999, which objects use for "never".
     const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
     let time = EPOCH.checked_add(SignedDuration::from_secs(seconds)).ok()?;
@@ -18,12 +18,12 @@ pub(super) fn format_time(seconds: i64, microseconds: Option<i64>) -> Option<Str
 }
 
 /// Reads RFC 3339 as Unix milliseconds.
-pub(crate) fn parse_time(text: &str) -> Option<i64> {
+pub fn parse_time(text: &str) -> Option<i64> {
     text.parse::<Timestamp>().ok().map(Timestamp::as_millisecond)
 }
 
 /// Formats nanoseconds as Go's `Duration.String` does: `1h0m2.5s`, `1.5ms`.
-pub(super) fn format_duration(nanoseconds: i64) -> String {
+pub fn format_duration(nanoseconds: i64) -> String {
     const SECOND: u64 = 1_000_000_000;
     let (sign, size) = (if nanoseconds < 0 { "-" } else { "" }, nanoseconds.unsigned_abs());
     let (minutes, seconds) = (size / (60 * SECOND), decimal(size % (60 * SECOND), 9));

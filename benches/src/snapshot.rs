@@ -1,0 +1,109 @@
+//! Compares `rewind show` with reading the same namespace from a temporary etcd.
+
+use std::fs::File;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use etcd_sync_benches::data::{message, object};
+use etcd_sync_benches::measure::{median, usage};
+use etcd_sync_benches::table::thousands;
+use etcd_sync_harness::data::Random;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::tools;
+use futures_util::stream;
+
+use crate::report::Section;
+use crate::report::Target::{AtLeast, AtMost};
+use crate::{Args, peers, production_options};
+
+/// Three of these values fill a page of 4 KiB, so the snapshot has just over 1 GiB.
+const KEYS: usize = 800_000;
+const DATA_BYTES: usize = 1_000;
+const NAMESPACES: usize = 200;
+const PUTS: usize = 128;
+
+pub async fn measure(args: &Args) -> Result<Section> {
+    let keys = args.keys_or(KEYS);
+    let folder = tempfile::tempdir()?;
+    let small = folder.path().join("small.db");
+    let large = folder.path().join("large.db");
+    write_snapshots([(&small, keys / 10), (&large, keys)]).await?;
+
+    let mut seconds = [Vec::new(), Vec::new(), Vec::new()];
+    let mut rss_bytes = 0;
+    for _ in 0..args.rounds {
+        seconds[0].push(show(&small, keys / 10)?.0);
+        let (time, memory) = show(&large, keys)?;
+        seconds[1].push(time);
+        rss_bytes = rss_bytes.max(memory);
+        seconds[2].push(restore_and_get(&large, keys).await?);
+    }
+    let note = format!("rounds: {:.2?}; baseline: {:.2?}", seconds[1], seconds[2]);
+    let [tenth, ours, peer] = seconds.map(|times| median(times.into_iter()).unwrap_or_default());
+    let mebibytes = (large.metadata()?.len() >> 20) as f64;
+    let mut section =
+        Section::new(format!("A snapshot of {} MiB, with {} keys", thousands(mebibytes), thousands(keys as f64)));
+    section
+        .add("`rewind show` of one namespace, with the checksum", mebibytes / ours, "MiB/s", note)
+        .with_baseline("`etcdutl snapshot restore`, etcd and `etcdctl get`", mebibytes / peer)
+        .target(AtLeast(3.0));
+    section
+        .add("Time of `rewind show`", ours, "s", "")
+        .with_baseline("A tenth of the keys", tenth)
+        .target(AtMost(12.0));
+    section.add("Peak memory of `rewind show`", (rss_bytes >> 20) as f64, "MiB", "").value_target(AtMost(128.0));
+    Ok(section)
+}
+
+/// Fills one etcd, and saves it whenever it has reached a number of keys.
+async fn write_snapshots(files: [(&Path, usize); 2]) -> Result<()> {
+    let etcd = Cluster::start(ClusterOptions { no_fsync: true, ..production_options() }).await?;
+    let mut random = Random::new(1);
+    let mut written = 0;
+    for (file, keys) in files {
+        let items = (written..keys).map(|number| Ok(config_map(&mut random, number)));
+        peers::write(&etcd.client(), stream::iter(items), PUTS, peers::IN_FLIGHT).await?;
+        etcd.snapshot_save(file).await?;
+        written = keys;
+    }
+    Ok(())
+}
+
+fn config_map(random: &mut Random, number: usize) -> (Bytes, Bytes) {
+    let namespace = format!("team-{}", number % NAMESPACES);
+    let name = format!("settings-{number}");
+    let metadata = message(&[(1, name.as_bytes()), (3, namespace.as_bytes()), (5, random.uid().as_bytes())]);
+    let entry = message(&[(1, b"text"), (2, random.text(DATA_BYTES).as_bytes())]);
+    (format!("/registry/configmaps/{namespace}/{name}").into(), object("ConfigMap", &[(1, &metadata), (2, &entry)]))
+}
+
+/// Returns the seconds and the peak memory.
+fn show(file: &Path, keys: usize) -> Result<(f64, u64)> {
+    let output = file.with_extension("yaml");
+    let mut command = Command::new(tools::etcd_sync()?);
+    command.args(["rewind", "show", "--namespace=team-0", "--from"]).arg(file).stdout(File::create(&output)?);
+    let started_at = Instant::now();
+    let mut process = command.spawn()?;
+    let mut rss_bytes = 0;
+    while process.try_wait()?.is_none() {
+        // The process may end between these two calls.
+        rss_bytes = usage(process.id()).map_or(rss_bytes, |usage| usage.rss_bytes);
+        std::thread::sleep(Duration::from_millis(2));
+    }
+    let seconds = started_at.elapsed().as_secs_f64();
+    let shown = std::fs::read_to_string(output)?.matches("\ndata:\n").count();
+    ensure!(process.wait()?.success() && shown == keys.div_ceil(NAMESPACES), "{shown} objects were shown");
+    Ok((seconds, rss_bytes))
+}
+
+async fn restore_and_get(file: &Path, keys: usize) -> Result<f64> {
+    let started_at = Instant::now();
+    let etcd = Cluster::restore(file, production_options()).await?;
+    let found = etcd.etcdctl(&["get", "--prefix", "/registry/configmaps/team-0/", "--write-out=json"]).await?;
+    let seconds = started_at.elapsed().as_secs_f64();
+    ensure!(found.matches("\"key\"").count() == keys.div_ceil(NAMESPACES), "etcdctl has not found the namespace");
+    Ok(seconds)
+}

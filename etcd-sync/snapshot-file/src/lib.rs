@@ -1,0 +1,12 @@
+//! Opens an etcd snapshot as people keep it: bare, compressed, or in an archive beside other files.
+//!
+//! The file is only read. [`Snapshot::open`] verifies its checksum and its structure before any key is returned.
+
+mod error;
+mod snapshot;
+mod source;
+mod unpack;
+
+pub use error::Error;
+pub use etcd_sync_snapshot::{Index, Location, Survey};
+pub use snapshot::Snapshot;

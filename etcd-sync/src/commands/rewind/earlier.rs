@@ -1,0 +1,159 @@
+//! The selected values of any source, for `rewind show` and `rewind diff`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use common_kms::Encryption;
+use common_text::{count, wrap};
+use etcd_sync_config::Config;
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_planner::rewind::view::{Credentials, Viewer};
+use etcd_sync_planner::write_back::{Selection, key_value};
+use etcd_sync_snapshot_file::Index;
+
+use super::flags::{SourceArgs, ViewArgs, ViewOutput};
+use super::snapshot::OpenSnapshot;
+use super::source::{Offer, SnapshotFacts, resolve_kinds};
+use super::target::Target;
+use super::{from_log, from_saved};
+use crate::output::{refuse, remark};
+
+/// The limit on the stored size of the values in a JSON document, which is built in memory.
+const JSON_BYTES_MAX: usize = 128 << 20;
+
+#[derive(Debug, thiserror::Error)]
+enum Refusal {
+    #[error("no selected key has an earlier value in this source. Check the selection with `etcd-sync rewind list`")]
+    NoMatch,
+    #[error("the selected values exceed the limit of {} MiB for JSON. Select fewer, or omit -o json", JSON_BYTES_MAX >> 20)]
+    TooLarge,
+}
+
+pub(super) struct EarlierValues {
+    pub scope: Arc<Scope>,
+    pub selection: Selection,
+    pub encryption: Encryption,
+    pub notes: Vec<String>,
+    /// The source lacks the values of some selected keys.
+    pub is_incomplete: bool,
+    values: Values,
+}
+
+enum Values {
+    /// A snapshot can be larger than the memory, so its values are read one by one.
+    Snapshot(Box<OpenSnapshot>, Index),
+    Loaded(BTreeMap<Bytes, Bytes>),
+}
+
+impl EarlierValues {
+    /// Reads the source, and prints its notes on stderr. Only a file can be read without a `target`.
+    pub(super) async fn read(config: &Config, target: Option<&Target>, options: &ViewArgs) -> Result<EarlierValues> {
+        let values = Box::pin(EarlierValues::read_source(config, target, &options.source)).await?;
+        values.notes.iter().for_each(|note| remark(&wrap(note, "NOTE: ", "      ")));
+        let bytes: usize = match &values.values {
+            Values::Snapshot(_, index) => index.values().map(|location| location.bytes).sum(),
+            Values::Loaded(loaded) => loaded.values().map(Bytes::len).sum(),
+        };
+        if values.keys().is_empty() {
+            return refuse(Refusal::NoMatch);
+        }
+        if options.output == ViewOutput::Json && bytes > JSON_BYTES_MAX {
+            return refuse(Refusal::TooLarge);
+        }
+        Ok(values)
+    }
+
+    /// The selected keys, sorted.
+    pub(super) fn keys(&self) -> Vec<&Bytes> {
+        match &self.values {
+            Values::Snapshot(_, index) => index.keys().collect(),
+            Values::Loaded(loaded) => loaded.keys().collect(),
+        }
+    }
+
+    /// The value of one of the [`Self::keys`], with its data key unwrapped.
+    pub(super) async fn get(&self, key: &Bytes) -> Result<KeyValue> {
+        match &self.values {
+            Values::Snapshot(snapshot, index) => snapshot.read(index[key]).await,
+            Values::Loaded(loaded) => {
+                let kv = key_value(key, &loaded[key]);
+                self.encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
+                Ok(kv)
+            }
+        }
+    }
+
+    pub(super) fn snapshot(&self) -> Option<&SnapshotFacts> {
+        if let Values::Snapshot(snapshot, _) = &self.values { Some(&snapshot.facts) } else { None }
+    }
+
+    pub(super) fn viewer(&self, options: &ViewArgs) -> Viewer<'_> {
+        let credentials = if options.show_values { Credentials::Shown } else { Credentials::Hidden };
+        Viewer { scope: &self.scope, keyring: &self.encryption.keyring, credentials }
+    }
+
+    async fn read_source(config: &Config, target: Option<&Target>, source: &SourceArgs) -> Result<EarlierValues> {
+        let encryption = config.encryption()?;
+        let mut selection = Selection::from(&source.selection);
+        if let Some(path) = source.file()
+            && let Some(mut snapshot) = OpenSnapshot::open(config, &encryption, path, selection.clone()).await?
+        {
+            if let Some(target) = target {
+                snapshot.identify(target).await?;
+            }
+            let index = snapshot.selected()?;
+            return Ok(EarlierValues {
+                scope: Arc::clone(&snapshot.scope),
+                selection: snapshot.selection.clone(),
+                encryption,
+                notes: snapshot.facts.notes(),
+                is_incomplete: false,
+                values: Values::Snapshot(Box::new(snapshot), index),
+            });
+        }
+        let scope = Arc::clone(&config.scope);
+        let Offer { mut candidates, mut notes, is_incomplete, paused, .. } =
+            read_offer(config, target, source, false).await?;
+        if let Some(target) = target {
+            let earlier = candidates.iter().filter_map(|one| Some(key_value(&one.key, one.earlier.as_ref()?)));
+            let resolved = resolve_kinds(&mut selection, &target.pair.primary, &scope, &encryption, earlier).await;
+            resolved.context("the primary cannot be read")?;
+        }
+        candidates.retain(|one| selection.matches(&scope, &one.key));
+        let unknown = candidates.iter().filter(|one| one.earlier.is_none()).count() as u64;
+        notes.extend((unknown > 0).then(|| format!("The earlier value is not known for {}.", count(unknown, "key"))));
+        notes.extend(
+            paused
+                .resources()
+                .iter()
+                .map(|kind| format!("Changes of {kind} are missing, because that kind is paused.")),
+        );
+        let is_incomplete = is_incomplete || unknown > 0 || paused.lacks_objects();
+        let values = Values::Loaded(candidates.into_iter().filter_map(|one| Some((one.key, one.earlier?))).collect());
+        Ok(EarlierValues { scope, selection, encryption, notes, is_incomplete, values })
+    }
+}
+
+/// Reads the undo log or saved values. `is_unattended` means that they will be written without a prompt.
+pub(super) async fn read_offer(
+    config: &Config,
+    target: Option<&Target>,
+    source: &SourceArgs,
+    is_unattended: bool,
+) -> Result<Offer> {
+    let selection = Selection::from(&source.selection);
+    let live = || target.context("this source needs the clusters");
+    let mut offer = match (source.file(), &source.from) {
+        (Some(path), _) => from_saved::read_file(path, target, &selection).await?,
+        (None, Some(_)) => from_saved::read_etcd(live()?).await?,
+        (None, None) => from_log::read(config, live()?, source, is_unattended).await?,
+    };
+    // Without the clusters, the flags need not describe the link.
+    if target.is_some() {
+        offer.notes.extend(selection.outside_scope(&config.scope));
+    }
+    Ok(offer)
+}

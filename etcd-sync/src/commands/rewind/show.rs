@@ -1,0 +1,67 @@
+//! `etcd-sync rewind show`. Stdout has only the objects, so that kubectl can read it.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use common_text::{count, escape, wrap};
+use etcd_sync_config::Config;
+use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_planner::rewind::view::Omission;
+use serde_json::{Value, json};
+
+use super::earlier::EarlierValues;
+use super::flags::{ViewArgs, ViewOutput};
+use super::target::Target;
+use crate::output::{Ending, Outcome, Report, remark, show};
+
+/// The JSON document. YAML is printed object by object instead.
+struct ShowReport {
+    items: Vec<Value>,
+    notes: Vec<String>,
+}
+
+pub(super) async fn run(config: &Config, options: &ViewArgs) -> Result<Ending> {
+    let target = match options.source.file() {
+        Some(_) => None,
+        None => Some(Target::find(config).await?),
+    };
+    let values = EarlierValues::read(config, target.as_ref(), options).await?;
+    let viewer = values.viewer(options);
+    let mut keys = values.keys();
+    keys.sort_by_key(|key| !viewer.comes_first(key));
+
+    let mut report = ShowReport { items: Vec::new(), notes: values.notes.clone() };
+    let mut is_complete = !values.is_incomplete;
+    // The first key and the number of keys, for each reason.
+    let mut omissions: BTreeMap<String, (String, u64)> = BTreeMap::new();
+    for key in keys {
+        let document = viewer.show(&values.get(key).await?);
+        let mut comment = String::new();
+        if let Some(omission) = &document.omission {
+            is_complete &= !matches!(omission, Omission::Undecryptable(_));
+            let reason = escape(&omission.to_string());
+            comment = format!("# {reason}\n");
+            omissions.entry(reason).or_insert_with(|| (printable(key), 0)).1 += 1;
+        }
+        match options.output {
+            ViewOutput::Yaml => show(&format!("---\n{comment}{}", document.yaml())),
+            ViewOutput::Json => report.items.push(document.content),
+        }
+    }
+    for (reason, (first, keys)) in omissions {
+        let note = format!("For {}, such as {first}, {reason}.", count(keys, "object"));
+        remark(&wrap(&note, "NOTE: ", "      "));
+        report.notes.push(note);
+    }
+    Ok(Ending::new(report, Ok(Outcome::success_if(is_complete))))
+}
+
+impl Report for ShowReport {
+    fn text(&self) -> String {
+        String::new()
+    }
+
+    fn json(&self) -> Value {
+        json!({"apiVersion": "v1", "kind": "List", "items": self.items, "notes": self.notes})
+    }
+}

@@ -1,0 +1,150 @@
+//! The guards of a restore from a snapshot.
+
+use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::link::Link;
+
+use super::*;
+
+const SHOP: &str = "/registry/namespaces/shop";
+const SETTINGS: &str = "/registry/configmaps/shop/settings";
+
+async fn start_shop() -> Result<Site> {
+    let site = Site::start().await?;
+    for key in [SYSTEM, SHOP] {
+        site.put(key, "v1/Namespace", json!({})).await?;
+    }
+    site.put(SETTINGS, "v1/ConfigMap", json!({})).await?;
+    Ok(site)
+}
+
+#[tokio::test]
+async fn only_selected_keys_return_and_never_local_leased_or_reserved_ones() -> Result<()> {
+    const NEVER: [&str; 5] = [
+        "/registry/pods/shop/web",
+        "/bootstrap/1",
+        "/etcd-sync/other/key",
+        "/app/leader",
+        "/registry/configmaps/shop/garbage",
+    ];
+    let site = start_shop().await?;
+    site.put(NEVER[0], "v1/Pod", json!({})).await?;
+    for key in NEVER[1..].iter().chain(&["/app/setting"]) {
+        site.etcd.put(key, "value").await?;
+    }
+    let granted = site.etcd.etcdctl(&["lease", "grant", "600"]).await?;
+    site.etcd.etcdctl(&["put", NEVER[3], "me", "--lease", granted.split(' ').nth(1).unwrap()]).await?;
+    site.save().await?;
+    for key in NEVER.iter().chain(&[SHOP, SETTINGS, "/app/setting"]) {
+        site.etcd.delete(key).await?;
+    }
+
+    expect(site.live("restore --yes").await?, 1, "needs a selection")?;
+    expect(site.live("restore --namespace shpo --yes").await?, 1, "no selected key is in the snapshot")?;
+    expect(site.live("restore --kind pods --yes").await?, 1, "never restored")?;
+    expect(site.live("restore --kind cm --name settings --yes").await?, 0, "newest object was created at 2020-01-02")?;
+    ensure!(site.has(SHOP).await? && site.has(SETTINGS).await? && !site.has("/app/setting").await?);
+    let output = expect(site.live("restore --below / --yes").await?, 1, "no valid object")?;
+    ensure!(site.has("/app/setting").await?);
+    for key in NEVER {
+        ensure!(!site.has(key).await? && output.stdout.contains(key), "{key}: {output:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn other_cluster_its_volumes_and_unproved_versions_each_need_a_confirmation() -> Result<()> {
+    const VOLUME: &str = "/registry/persistentvolumes/disk";
+    const BALANCER: &str = "/registry/services/specs/shop/web";
+    const OLD_JOB: &str = "/registry/cronjobs/shop/old";
+    let site = start_shop().await?;
+    site.put(VOLUME, "v1/PersistentVolume", json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})).await?;
+    site.put(BALANCER, "v1/Service", json!({"spec": {"type": "LoadBalancer"}})).await?;
+    site.put(OLD_JOB, "batch/v1beta1/CronJob", json!({})).await?;
+    site.save().await?;
+    for key in [SETTINGS, VOLUME, BALANCER, OLD_JOB] {
+        site.etcd.delete(key).await?;
+    }
+    site.put(SYSTEM, "v1/Namespace", json!({"metadata": {"uid": "another"}})).await?;
+
+    let mut words = "restore --below /registry/ --yes".to_owned();
+    for flag in ["--unproved-versions=skip", "--accept-other-cluster", "--other-cluster-gone"] {
+        ensure!(!site.has(SETTINGS).await?);
+        expect(site.live(&words).await?, 1, flag)?;
+        ensure!(!site.has(VOLUME).await? && !site.has(BALANCER).await?);
+        words += &format!(" {flag}");
+    }
+    ensure!(site.has(SETTINGS).await?);
+    expect(site.live(&words).await?, 0, "another cluster")?;
+    ensure!(site.has(VOLUME).await? && !site.has(OLD_JOB).await?);
+
+    site.put("/registry/cronjobs/other/live", "batch/v1beta1/CronJob", json!({})).await?;
+    expect(
+        site.live("restore --kind cj --jobs=restore --accept-other-cluster --other-cluster-gone --yes").await?,
+        0,
+        "restored",
+    )?;
+    ensure!(site.has(OLD_JOB).await?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn former_primary_counts_as_the_same_cluster_once_it_is_the_standby() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    for (etcd, uid) in [(&link.primary, "new"), (&link.standby, "former")] {
+        let system = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system", "uid": uid}});
+        etcd.put(SYSTEM, system.to_string()).await?;
+    }
+    link.standby.put("/app/setting", "value").await?;
+    let folder = tempfile::tempdir()?;
+    let file = folder.path().join("snapshot");
+    link.standby.snapshot_save(&file).await?;
+    let restore =
+        async |flags: Vec<String>| offline(&file, &format!("restore --below /app/ --yes {}", flags.join(" "))).await;
+    expect(restore(link.flags(&[])).await?, 1, "--accept-other-cluster")?;
+
+    let daemon = link.daemon(&[])?;
+    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+    expect(restore(link.standby.flags(Side::Primary)).await?, 1, "is a standby")?;
+    expect(restore(link.flags(&[])).await?, 0, "restored")?;
+    ensure!(link.primary.get("/app/setting").await?.is_some());
+    Ok(())
+}
+
+#[tokio::test]
+async fn old_code_and_old_schedules_do_not_run_again_unasked() -> Result<()> {
+    const DEPLOYMENT: &str = "/registry/deployments/shop/web";
+    const OLD_REVISION: &str = "/registry/replicasets/shop/web-1";
+    const SCHEDULE: &str = "/registry/cronjobs/shop/invoices";
+    let site = start_shop().await?;
+    let owner = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": DEPLOYMENT});
+    site.put(DEPLOYMENT, "apps/v1/Deployment", json!({})).await?;
+    site.put(OLD_REVISION, "apps/v1/ReplicaSet", json!({"metadata": {"ownerReferences": [owner]}})).await?;
+    site.put(SCHEDULE, "batch/v1/CronJob", json!({})).await?;
+    site.save().await?;
+    for key in [OLD_REVISION, SCHEDULE] {
+        site.etcd.delete(key).await?;
+    }
+    expect(site.live("restore --namespace shop --yes").await?, 1, "--jobs=restore")?;
+    expect(site.live("restore --namespace shop --jobs=restore --yes").await?, 0, "old revisions")?;
+    ensure!(site.has(SCHEDULE).await? && !site.has(OLD_REVISION).await?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn objects_return_only_below_a_prefix_that_an_api_server_reads() -> Result<()> {
+    const NAMESPACE: &str = "/registry/production/namespaces/kube-system";
+    const OBJECT: &str = "/registry/production/configmaps/kube-system/own";
+    let site = Site::start().await?;
+    site.put(OBJECT, "v1/ConfigMap", json!({})).await?;
+    site.put(NAMESPACE, "v1/Namespace", json!({})).await?;
+    site.save().await?;
+    for key in [NAMESPACE, OBJECT] {
+        site.etcd.delete(key).await?;
+    }
+    expect(site.live("restore --namespace kube-system --accept-other-cluster --yes").await?, 1, "no API server")?;
+    ensure!(!site.has(OBJECT).await?);
+    site.put(NAMESPACE, "v1/Namespace", json!({})).await?;
+    expect(site.live("restore --namespace kube-system --yes").await?, 0, "restored")?;
+    ensure!(site.has(OBJECT).await?);
+    Ok(())
+}
