@@ -8,7 +8,7 @@ use clap::builder::{FalseyValueParser, RangedU64ValueParser};
 use clap::{Parser, ValueEnum, value_parser};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::Cluster;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde::{Deserialize, Serialize};
 
 /// The number of clusters for which the fleet's targets are set.

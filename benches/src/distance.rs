@@ -9,7 +9,7 @@ use etcd_sync_benches::measure::percentile;
 use etcd_sync_benches::table::thousands;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 use crate::check::{check, start_monitor};
 use crate::fixtures::Pair;

@@ -11,8 +11,8 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_harness::client::Client;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::link::registry;
+use etcd_sync_pair::Side;
 use etcd_sync_session::init_role;
-use etcd_sync_store::Side;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use crate::peers::{IN_FLIGHT, PAGES_AT_ONCE, SLOW_LINK_PAGES_AT_ONCE, TXN_PUTS, gzip_client};
@@ -62,7 +62,7 @@ pub async fn mirror(primary: Client, standby_url: String) -> Result<()> {
     let fenced = Standby::new(&standby).await?;
     let checkpoint = put(fenced.fence.keys.checkpoint.clone(), CHECKPOINT);
     // Use the product's client, because the harness's client cannot request previous values.
-    let watched = Etcd::new(etcd_sync_store::options(Side::Standby, vec![standby_url]))?;
+    let watched = Etcd::new(etcd_sync_pair::options(Side::Standby, vec![standby_url]))?;
     let mut others = watched.watch_ranges_with_previous(&[KeyRange::prefix(b"/")], 0).await?;
     let answers =
         stream::unfold(primary.watch(registry(), 1).await?, async |mut watch| Some((watch.next().await, watch)));

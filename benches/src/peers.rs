@@ -12,7 +12,7 @@ use etcd_sync_harness::client::Client;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools::EtcdVersion;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 
 /// Puts per transaction and concurrent transactions, as in etcd-sync.
@@ -79,7 +79,7 @@ pub async fn gzip_pipe(primary: &str, standby: &Cluster, pages: &[ReadRange]) ->
 
 /// A client of the primary that asks for compressed responses.
 pub fn gzip_client(primary: &str) -> Result<Etcd> {
-    let options = etcd_sync_store::options(Side::Primary, vec![primary.to_owned()]);
+    let options = etcd_sync_pair::options(Side::Primary, vec![primary.to_owned()]);
     Ok(Etcd::new(Options { compression: Compression::Gzip, ..options })?)
 }
 

@@ -13,7 +13,7 @@ use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::link::{Link, registry};
 use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};

@@ -1,6 +1,6 @@
 //! Finds the advised next step after a refusal or an error.
 
-use etcd_sync_facts::situation::Observer;
+use etcd_sync_inspect::situation::Observer;
 use etcd_sync_planner::situation::{Obstacle, Report, advise};
 
 /// Observes the pair after `command` has refused. Returns advice if the state of the pair is the reason.

@@ -9,9 +9,9 @@ use etcd_sync_compat::output::CheckFields;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::Phase;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::situation::{self, WithSituation};
 use etcd_sync_planner::verdict::CheckRecord;
-use etcd_sync_store::link::record::Record;
 use serde::Serialize;
 use tokio::sync::broadcast;
 

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use common_runtime::Shutdown;
-use etcd_sync_facts::roles;
+use etcd_sync_inspect::roles;
 use etcd_sync_planner::direction::Stage;
 
 use crate::flags::MonitorConfig;

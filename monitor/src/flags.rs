@@ -11,7 +11,7 @@ use common_runtime::help::{Help, Page};
 use etcd_sync_config::args::GlobalArgs;
 use etcd_sync_config::environment::console;
 use etcd_sync_config::{Config, NeedsEtcd, SOURCES};
-use etcd_sync_facts::roles::Observation;
+use etcd_sync_inspect::roles::Observation;
 use tokio::sync::watch;
 
 /// The examples and exit codes of the help.

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use common_runtime::clock::now_ms;
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::kv::from_printable;
-use etcd_sync_store::link::compare::Baseline;
-use etcd_sync_store::link::follow::Follower;
-use etcd_sync_store::link::pair::Pair;
+use etcd_sync_pair::link::compare::Baseline;
+use etcd_sync_pair::link::follow::Follower;
+use etcd_sync_pair::link::pair::Pair;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::info;
 

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use clap::CommandFactory;
 use common_runtime::Shutdown;
-use etcd_sync_store::link::pair::Pair;
+use etcd_sync_pair::link::pair::Pair;
 
 use crate::board::StatusBoard;
 use crate::checks::Checks;

@@ -19,7 +19,7 @@ use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision, successor};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::load::load;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use tokio::task::JoinSet;
 
 const PREFIX: &[u8] = b"/registry/";
@@ -117,7 +117,7 @@ mod ours {
     use super::*;
 
     fn etcd(side: Side, url: &str) -> Result<Etcd> {
-        Ok(Etcd::new(etcd_sync_store::options(side, vec![url.to_owned()]))?)
+        Ok(Etcd::new(etcd_sync_pair::options(side, vec![url.to_owned()]))?)
     }
 
     pub async fn copy(args: &Args, write: bool) -> Result<(usize, usize)> {

@@ -4,7 +4,7 @@ use anyhow::Result;
 use etcd_sync_benches::measure::usage;
 use etcd_sync_harness::catalog::{Catalog, PRIMARY, STANDBY};
 use etcd_sync_harness::etcd::Cluster;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 use super::server::{Engine, Storage};
 use super::workload;

@@ -9,7 +9,7 @@ use etcd_sync_harness::certs::Authority;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::kube::Api;
 use etcd_sync_harness::postgres::Postgres;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tempfile::TempDir;

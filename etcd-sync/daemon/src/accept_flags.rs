@@ -7,7 +7,7 @@ use etcd_sync_compat::accept_flags::{AcceptFlag, ConsumedFlags};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::approval::ApprovalRequest;
 use etcd_sync_core::link::fence::Fence;
-use etcd_sync_store::link::record::Record;
+use etcd_sync_pair::link::record::Record;
 use tracing::warn;
 
 use super::Daemon;

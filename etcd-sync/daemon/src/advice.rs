@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_sync_facts::situation::Observer;
+use etcd_sync_inspect::situation::Observer;
 use tokio::time::timeout;
 use tracing::warn;
 

@@ -9,11 +9,11 @@ use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
-use etcd_sync_facts::losses::LossScan;
-use etcd_sync_facts::saved::{SaveOutcome, save_in_etcd};
+use etcd_sync_inspect::losses::LossScan;
+use etcd_sync_inspect::saved::{SaveOutcome, save_in_etcd};
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::accept::{Loss, Plan, Replaced, approval_txn, is_same_request};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
-use etcd_sync_store::link::record::Record;
 
 use super::Daemon;
 

@@ -6,7 +6,7 @@ use common_runtime::Shutdown;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
-use etcd_sync_facts::roles::{self, DirectedConfig, Observation};
+use etcd_sync_inspect::roles::{self, DirectedConfig, Observation};
 use etcd_sync_session::Start;
 use tokio::sync::watch;
 use tracing::{info, warn};

@@ -9,8 +9,8 @@ use etcd_sync_core::link::approval::ApprovalRequest;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::reversed::is_replicating_in_reverse;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::reversed::is_replicating_in_reverse;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 

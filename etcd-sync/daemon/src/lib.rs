@@ -58,14 +58,14 @@ use etcd_sync_core::link::format;
 use etcd_sync_core::link::paused::Served;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_facts::roles::DirectedConfig;
-use etcd_sync_facts::situation::Observer;
+use etcd_sync_inspect::roles::DirectedConfig;
+use etcd_sync_inspect::situation::Observer;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_preflight::Prober;
 use etcd_sync_session::batch::BatchLimits;
 use etcd_sync_session::{
     BUFFERED_BYTES_MAX, CarryOver, Ended, PART_KEYS_MAX, PIPELINE_FROM_MS, RESYNC_BACKLOG_MIN, Refusal, SessionConfig,
 };
-use etcd_sync_store::link::pair::Pair;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use common_etcd::Etcd;
 use common_kms::Encryption;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_facts::installers;
+use etcd_sync_inspect::installers;
 use etcd_sync_planner::preflight::{Check, Level, refusal};
 use etcd_sync_preflight::{Clients, CopyReport, apply_reviews, before_copy};
 use tracing::{info, warn};

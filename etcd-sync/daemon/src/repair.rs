@@ -19,10 +19,10 @@ use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_facts::damage::{History, ScannedHistory};
-use etcd_sync_facts::saved::SavedStore;
+use etcd_sync_inspect::damage::{History, ScannedHistory};
+use etcd_sync_inspect::saved::SavedStore;
+use etcd_sync_pair::link::record::{Record, damaged_keys};
 use etcd_sync_planner::damage::{ChangeTracker, Damaged};
-use etcd_sync_store::link::record::{Record, damaged_keys};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 

@@ -7,10 +7,10 @@ use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::overlap::ScopeRecord;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_facts::links::{Link, others, overlap, standby_links};
+use etcd_sync_inspect::links::{Link, others, overlap, standby_links};
+use etcd_sync_pair::link::identity;
 use etcd_sync_preflight::overlap_failure;
 use etcd_sync_session::{Ended, Refusal, init_role};
-use etcd_sync_store::link::identity;
 use tracing::info;
 
 use super::drive::Outcome;

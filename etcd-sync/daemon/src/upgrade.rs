@@ -6,7 +6,7 @@ use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_store::link::role::{RoleError, migrate};
+use etcd_sync_pair::link::role::{RoleError, migrate};
 
 use crate::drive::Outcome;
 

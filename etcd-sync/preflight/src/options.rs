@@ -10,8 +10,8 @@ use etcd_sync_config::ApiServers;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::dns::{Survey, Target};
-use etcd_sync_store::link::pair::Pair;
 use futures_util::future::LocalBoxFuture;
 
 /// The timeout for the reads of one check in a failover, and its minimum otherwise.

@@ -8,11 +8,11 @@ use anyhow::Result;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
-use etcd_sync_facts::roles::{self, Observation};
+use etcd_sync_inspect::roles::{self, Observation};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::saved::count_saved;
 use etcd_sync_planner::direction::{Purpose, Roles, Stage};
 use etcd_sync_planner::undo;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::saved::count_saved;
 use tokio::time::timeout;
 
 use super::invocation::{CommandConfig, Invocation};

@@ -4,7 +4,7 @@ use std::future::ready;
 use std::pin::Pin;
 
 use anyhow::Result;
-use etcd_sync_facts::situation::Observer;
+use etcd_sync_inspect::situation::Observer;
 use futures_util::TryFutureExt;
 
 use super::direction::apply_follow_roles;

@@ -4,9 +4,9 @@ use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::role::role;
 use tracing::warn;
 
 use crate::executor::activate::{Activated, Activation};

@@ -5,11 +5,11 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_facts::roles::directed;
+use etcd_sync_inspect::roles::directed;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::role::reclaim;
 use etcd_sync_planner::direction::Purpose;
 use etcd_sync_planner::rejoin::Refusal;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::role::reclaim;
 
 use super::discard::flags::DiscardConfig;
 use super::discard::state::Observed;

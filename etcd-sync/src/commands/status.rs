@@ -9,18 +9,18 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{BadRecord, cluster_id_text};
-use etcd_sync_facts::links::{Link, demoted_source, others};
-use etcd_sync_facts::situation::Observer;
+use etcd_sync_inspect::links::{Link, demoted_source, others};
+use etcd_sync_inspect::situation::Observer;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::{Record, damaged_keys, waiting_keys};
+use etcd_sync_pair::link::reverted::reverted_edits;
+use etcd_sync_pair::link::saved::count_saved;
+use etcd_sync_pair::link::undo_log;
 use etcd_sync_planner::hook_record::HookRecord;
 use etcd_sync_planner::situation::Report as Advice;
 use etcd_sync_planner::status::{Candidate, Head, Status};
 use etcd_sync_planner::verdict::CheckRecord;
 use etcd_sync_planner::volumes::VolumePods;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::{Record, damaged_keys, waiting_keys};
-use etcd_sync_store::link::reverted::reverted_edits;
-use etcd_sync_store::link::saved::count_saved;
-use etcd_sync_store::link::undo_log;
 use serde_json::{Value, json};
 
 use crate::executor::volumes::standby_pods;
@@ -140,6 +140,6 @@ impl Report for StatusReport {
     }
 }
 
-fn candidate(found: etcd_sync_store::link::record::Candidate) -> Candidate {
+fn candidate(found: etcd_sync_pair::link::record::Candidate) -> Candidate {
     Candidate { holder: found.holder, epoch: found.epoch }
 }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use etcd_sync_config::Config;
-use etcd_sync_facts::links::is_streaming;
+use etcd_sync_inspect::links::is_streaming;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::rejoin::Outcome;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 use tokio::time::{sleep, timeout};
 
 /// How long to wait for the synchronizer to read the roles, restart and win the election.

@@ -9,7 +9,7 @@ use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::cluster_id_text;
 use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_store::link::compare::CheckError;
+use etcd_sync_pair::link::compare::CheckError;
 
 /// The timeout for requests to the primary, which may be permanently lost.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -6,10 +6,10 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::removable::{UninstallAction, classify, copy_into_place};
 use etcd_sync_planner::write_back::families::{Item, order};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 
 /// Values in the first page.
 const PAGE: i64 = 250;

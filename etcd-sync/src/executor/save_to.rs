@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_facts::saved::save_for_run;
+use etcd_sync_inspect::saved::save_for_run;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::saved::{Location, run_name};
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
-use etcd_sync_store::link::pair::Pair;
 
 use super::saved_file::SavedFile;
 use crate::output::refuse;

@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result, bail};
 use common_etcd::WriteError;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::saved::SavedValue;
 use etcd_sync_planner::restore::delete_saved_txn;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::saved::SavedValue;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
 const DELETIONS_AT_ONCE: usize = 128;

@@ -5,10 +5,10 @@ use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_pair::link::compare::CheckError;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::undo_log::{self, LoadedLog, LogError, LogPart};
 use etcd_sync_planner::rewind::time::When;
-use etcd_sync_store::link::compare::CheckError;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::undo_log::{self, LoadedLog, LogError, LogPart};
 use etcd_sync_undo_log::{Moment, Target, UndoLog};
 use jiff::tz::TimeZone;
 

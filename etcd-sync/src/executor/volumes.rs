@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::Result;
 use common_etcd::Etcd;
 use etcd_sync_config::Config;
-use etcd_sync_facts::volumes::VolumeReader;
+use etcd_sync_inspect::volumes::VolumeReader;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::procedure::ManualTask;
 use etcd_sync_planner::volumes::{Cordons, VolumePods};
-use etcd_sync_store::link::pair::Pair;
 use tracing::debug;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(5);

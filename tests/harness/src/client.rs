@@ -1,4 +1,4 @@
-//! An independent etcd client, built on `etcd-client`. It shares only the core's data types with `etcd-sync-store`, so
+//! An independent etcd client, built on `etcd-client`. It shares only the core's data types with `etcd-sync-pair`, so
 //! it can expose bugs in the store.
 //!
 //! It uses plaintext, for which TLS members open an extra loopback port. Enabling tonic's TLS feature here would also

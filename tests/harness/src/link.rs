@@ -9,7 +9,7 @@ use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 use crate::client::Client;
 use crate::compare::{Difference, await_until, dump, dump_standby};

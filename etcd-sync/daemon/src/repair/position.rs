@@ -6,7 +6,7 @@ use anyhow::Result;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
-use etcd_sync_facts::damage::{History, is_record_outdated};
+use etcd_sync_inspect::damage::{History, is_record_outdated};
 use tokio::time::Instant;
 
 /// How often to write a record that is not outdated. It must stay ahead of kube-apiserver's compaction even if this

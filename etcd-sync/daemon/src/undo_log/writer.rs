@@ -13,7 +13,7 @@ use etcd_sync_core::etcd::request::{Compare, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::state::{Checkpoint, ROLE_STANDBY};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_store::link::undo_log::{self, NewSegment, StoredHead};
+use etcd_sync_pair::link::undo_log::{self, NewSegment, StoredHead};
 use etcd_sync_undo_log::{Assembler, Ending, GapReason, LogKeys, Moment, Reach, Retention, SegmentInfo};
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{debug, info, warn};

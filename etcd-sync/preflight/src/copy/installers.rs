@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use etcd_sync_facts::installers;
+use etcd_sync_inspect::installers;
 use etcd_sync_planner::installers::Installer;
 use etcd_sync_planner::preflight::{Check, Finding};
 use futures_util::future::try_join;

@@ -1,7 +1,7 @@
 //! Checks that no other link of the standby writes the same keys.
 
 use etcd_sync_core::link::overlap::Overlap;
-use etcd_sync_facts::links::{Link, others, overlap};
+use etcd_sync_inspect::links::{Link, others, overlap};
 use etcd_sync_planner::preflight::{Check, Finding};
 
 use super::context::CopyContext;

@@ -22,8 +22,8 @@ use std::time::Duration;
 use common_etcd::Error;
 use etcd_sync_compare::conflicts::ServedVersions;
 use etcd_sync_core::link::side::Sides;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
-use etcd_sync_store::link::pair::Pair;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
 

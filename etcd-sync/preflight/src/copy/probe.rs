@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_sync_cluster::secrets;
 use etcd_sync_config::ApiServers;
+use etcd_sync_kube_api::secrets;
 use etcd_sync_planner::preflight::Check;
 use tokio::time::{Instant, timeout};
 

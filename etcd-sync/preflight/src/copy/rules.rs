@@ -5,8 +5,8 @@ use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
+use etcd_sync_pair::link;
 use etcd_sync_planner::preflight::{Check, Finding, WarningId};
-use etcd_sync_store::link;
 use futures_util::future::try_join_all;
 
 use super::context::CopyContext;

@@ -6,7 +6,7 @@ use anyhow::Result;
 use common_kube::{Access, Cluster, Error as ClusterError};
 use common_text::causes;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_facts::apiserver::TIMEOUT;
+use etcd_sync_inspect::apiserver::TIMEOUT;
 use kube::Client;
 
 /// The remedy if no client can be built from the flags and files.

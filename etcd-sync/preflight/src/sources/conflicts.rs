@@ -11,11 +11,11 @@ use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::waiting::VOLUMES;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::Chunk;
-use etcd_sync_facts::plan::Planning;
-use etcd_sync_store::SampleTarget;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::sample;
+use etcd_sync_inspect::plan::Planning;
+use etcd_sync_pair::SampleTarget;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::sample;
 
 use crate::options::SwitchOptions;
 use crate::reads::ReadFailure;

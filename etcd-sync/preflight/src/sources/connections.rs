@@ -11,7 +11,7 @@ use common_runtime::pem;
 use etcd_sync_config::Config;
 use etcd_sync_config::certificates::{Certificate, parse};
 use etcd_sync_core::link::side::Side;
-use etcd_sync_store::link::pair::Pair;
+use etcd_sync_pair::link::pair::Pair;
 use futures_util::future::join_all;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};

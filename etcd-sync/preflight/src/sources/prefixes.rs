@@ -2,7 +2,7 @@
 
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_store::link::{holds_kubernetes, other_prefixes};
+use etcd_sync_pair::link::{holds_kubernetes, other_prefixes};
 
 use crate::options::Clients;
 

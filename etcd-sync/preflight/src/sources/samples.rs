@@ -9,7 +9,7 @@ use etcd_sync_core::object::encryption::{EncryptedBy, EncryptionConfig, KeyUse, 
 use etcd_sync_core::object::header;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::readable::check_entry;
-use etcd_sync_store::{ENCRYPTED, SampleTarget, link, resource};
+use etcd_sync_pair::{ENCRYPTED, SampleTarget, link, resource};
 
 use crate::options::Clients;
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_facts::reconnect::retry_broken;
-use etcd_sync_facts::volumes::VolumeReader;
+use etcd_sync_inspect::reconnect::retry_broken;
+use etcd_sync_inspect::volumes::VolumeReader;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::volumes::{Cordons, VolumePods};
-use etcd_sync_store::link::pair::Pair;
 
 use super::etcds::Etcds;
 use crate::options::SwitchOptions;

@@ -1,9 +1,9 @@
 //! Advises auto-compaction for a plain etcd. An API server compacts its etcd itself.
 
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::undo_log::{is_compacted, reach};
 use etcd_sync_planner::preflight::{Check, Finding, WarningId};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::undo_log::{is_compacted, reach};
 
 use super::context::SwitchContext;
 use super::facts::Facts;

@@ -1,8 +1,8 @@
 //! The clients and shared reads of the checks before a switch.
 
 use anyhow::Result;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::volumes::VolumePods;
-use etcd_sync_store::link::pair::Pair;
 use tokio::sync::OnceCell;
 
 use crate::copy::{Compatibility, compatibility};

@@ -1,7 +1,7 @@
 //! Warns about conditions that would stop a later failover, and that no other check reports.
 
 use common_text::count;
-use etcd_sync_facts::damage::History;
+use etcd_sync_inspect::damage::History;
 use etcd_sync_planner::preflight::switch::{Compared, LastComparison};
 use etcd_sync_planner::preflight::{Check, Finding, WarningId};
 use etcd_sync_planner::verdict::is_old;

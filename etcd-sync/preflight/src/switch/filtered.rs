@@ -9,11 +9,11 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::scope::{Decision, Reason, STATE_ROOT, Scope};
-use etcd_sync_facts::links::{from_same_primary, is_streaming, other_ranges};
+use etcd_sync_inspect::links::{from_same_primary, is_streaming, other_ranges};
+use etcd_sync_pair::link::COMPACTOR;
+use etcd_sync_pair::link::directories::{directory_end, first_keys};
 use etcd_sync_planner::preflight::switch::{Cause, FilteredFact};
 use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
-use etcd_sync_store::link::COMPACTOR;
-use etcd_sync_store::link::directories::{directory_end, first_keys};
 use futures_util::TryStreamExt;
 
 use self::by_content::Candidates;

@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use common_text::{age, count};
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_pair::link::headroom;
+use etcd_sync_pair::link::lag::Lag;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
-use etcd_sync_store::link::headroom;
-use etcd_sync_store::link::lag::Lag;
-use etcd_sync_store::link::pair::Pair;
 
 use super::context::SwitchContext;
 use super::facts::Facts;

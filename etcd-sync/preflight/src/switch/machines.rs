@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use common_etcd::{Error, Etcd};
 use common_text::{count, first};
-use etcd_sync_cluster::machines::machines as list;
 use etcd_sync_config::ApiServers;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_kube_api::machines::machines as list;
 use etcd_sync_planner::preflight::{Check, Finding, WarningId};
 
 use super::context::SwitchContext;

@@ -31,7 +31,7 @@ mod volumes;
 
 use anyhow::Result;
 use common_runtime::clock::now_ms;
-use etcd_sync_facts::situation::Observer;
+use etcd_sync_inspect::situation::Observer;
 use etcd_sync_planner::preflight::Finding;
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, join_all};

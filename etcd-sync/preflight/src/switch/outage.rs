@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_facts::damage::{History, Scanner};
+use etcd_sync_inspect::damage::{History, Scanner};
 use etcd_sync_planner::preflight::Check;
 use etcd_sync_planner::procedure::{HistoryCheck, Outage};
 

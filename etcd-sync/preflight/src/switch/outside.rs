@@ -13,9 +13,9 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::live_kinds::live_kinds;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
-use etcd_sync_store::link::live_kinds::live_kinds;
-use etcd_sync_store::link::pair::Pair;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::context::SwitchContext;

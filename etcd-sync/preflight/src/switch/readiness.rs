@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use etcd_sync_compare::check::Report;
+use etcd_sync_pair::link::compare::Baseline;
+use etcd_sync_pair::link::follow::FollowError;
 use etcd_sync_planner::preflight::switch::{Compared, Comparison, FilteredFact, LastComparison};
 use etcd_sync_planner::preflight::{Check, Finding, Level, worst};
 use etcd_sync_planner::procedure::{HistoryCheck, Outage, Run, add_failover_findings};
 use etcd_sync_planner::volumes::VolumePods;
-use etcd_sync_store::link::compare::Baseline;
-use etcd_sync_store::link::follow::FollowError;
 use serde_json::{Value, json};
 
 use super::context::SwitchContext;

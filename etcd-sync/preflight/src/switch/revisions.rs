@@ -1,6 +1,6 @@
 //! Checks that clients can resume their watches after a switch.
 
-use etcd_sync_facts::reconnect::retry_broken;
+use etcd_sync_inspect::reconnect::retry_broken;
 use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
 
 use super::context::SwitchContext;

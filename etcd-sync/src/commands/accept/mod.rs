@@ -15,13 +15,13 @@ use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Topic};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::state::{Phase, cluster_id_text};
-use etcd_sync_facts::losses::LossScan;
+use etcd_sync_inspect::losses::LossScan;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::accept::{
     AcceptResult, AfterApproval, Plan, Refusal, TxnOutcome, approval_txn, check_role, is_same_request, txn_outcome,
 };
 use etcd_sync_planner::saved::{FORMAT, FileHeader, Location, SavedBy, file_name};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

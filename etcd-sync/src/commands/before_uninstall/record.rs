@@ -6,9 +6,9 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::before_uninstall::Refusal;
 use etcd_sync_planner::hook_record::{HookRecord, HookResult};
-use etcd_sync_store::link::record::Record;
 
 use crate::output::Refused;
 

@@ -12,13 +12,13 @@ use common_text::style::Tone;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
-use etcd_sync_facts::links;
+use etcd_sync_inspect::links;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::bootstrap::{self, Link, PreflightDecision, Refusal};
 use etcd_sync_planner::preflight::{refusal, text};
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use etcd_sync_preflight::{Clients, before_copy};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 
 use self::flags::BootstrapArgs;
 use crate::executor::procedure::liveness::{probe_addresses, read_addresses};

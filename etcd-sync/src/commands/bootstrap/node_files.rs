@@ -8,10 +8,10 @@ use anyhow::{Context, Result, bail, ensure};
 use aws_lc_rs::digest::{SHA256, digest};
 use common_runtime::Shutdown;
 use common_runtime::input::{CONFIG_BYTES_MAX, read_bytes};
-use etcd_sync_cluster::secrets::{Content, WriteOutcome, write};
 use etcd_sync_config::{Config, certificates};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_store::link::record::Record;
+use etcd_sync_kube_api::secrets::{Content, WriteOutcome, write};
+use etcd_sync_pair::link::record::Record;
 use zeroize::Zeroizing;
 
 use super::flags::BootstrapArgs;

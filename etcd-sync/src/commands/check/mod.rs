@@ -10,11 +10,11 @@ use etcd_sync_compat::output::CheckFields;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_facts::comparison::compare;
-use etcd_sync_facts::situation::Observer;
+use etcd_sync_inspect::comparison::compare;
+use etcd_sync_inspect::situation::Observer;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::role::{former_primary, role};
 use etcd_sync_planner::situation::{Report as Advice, WithSituation};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::role::{former_primary, role};
 use serde_json::Value;
 
 use self::flags::CheckArgs;

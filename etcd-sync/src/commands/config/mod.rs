@@ -15,8 +15,8 @@ use common_kube::{Access, Cluster};
 use common_runtime::clock::now_ms;
 use common_runtime::config::parse_settings;
 use common_text::moment;
-use etcd_sync_cluster::installed;
 use etcd_sync_config::{Config, certificates};
+use etcd_sync_kube_api::installed;
 use etcd_sync_planner::config::{
     FileStatus, Files, Object, Omitted, Refusal, Report, Settings, environment, sources, yaml,
 };

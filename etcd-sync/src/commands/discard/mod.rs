@@ -17,11 +17,11 @@ use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::discard::{Plan, Refusal, check_kept, dns_reminder, planned_after_role_change, select};
 use etcd_sync_planner::procedure::{Command, ManualTask, Run, Step};
 use etcd_sync_planner::redact::redacted_command;
 use etcd_sync_planner::rejoin::{Divergence, StartingPoint};
-use etcd_sync_store::link::pair::Pair;
 
 use self::flags::DiscardConfig;
 use self::report::{Attempt, DiscardReport};

@@ -5,11 +5,11 @@ use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_facts::links::others;
+use etcd_sync_inspect::links::others;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::role::link_names;
 use etcd_sync_planner::discard::SavedLink;
 use etcd_sync_planner::procedure::{Command, Run, Step};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::role::link_names;
 use serde::Deserialize;
 
 use crate::commands::rejoin::context::Rejoin;

@@ -7,10 +7,10 @@ use etcd_sync_core::link::history::{self, HistoryComparison, unchanged_keys};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
+use etcd_sync_pair::link::record::{Record, local_keys, read_recorded_keys, verify_witness};
 use etcd_sync_planner::discard::{Cluster, Facts, History, LocalKeys, classify_history, decide};
 use etcd_sync_planner::procedure::{Run, State as RunState};
 use etcd_sync_planner::rejoin::StartingPoint;
-use etcd_sync_store::link::record::{Record, local_keys, read_recorded_keys, verify_witness};
 
 use super::runs;
 use crate::commands::rejoin::context::Rejoin;

@@ -9,11 +9,11 @@ use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::WAITING_KEYS_MAX;
+use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::discard::{Plan, SavedLink, check_kept, take_role};
 use etcd_sync_planner::procedure::{Command, Outcome, Run, State as RunState, Step};
 use etcd_sync_planner::rejoin::Outcome as Done;
 use etcd_sync_planner::switch_steps;
-use etcd_sync_store::link::role::role;
 
 use super::flags::DiscardConfig;
 use super::state::State;

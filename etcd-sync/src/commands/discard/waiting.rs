@@ -6,8 +6,8 @@
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::discard::return_to_waiting;
-use etcd_sync_store::link::pair::Pair;
 use futures_util::future::try_join_all;
 
 /// Objects read at once.

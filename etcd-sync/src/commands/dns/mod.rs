@@ -10,8 +10,8 @@ use common_text::style::Tone;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::dns::{Answer as DnsAnswer, Propagation, Records, ServerKind, Target, list};
-use etcd_sync_store::link::role::role;
 use serde_json::{Value, json};
 use tracing::{info, warn};
 

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use common_text::count;
-use etcd_sync_facts::damage::{DamageScan, damaged};
+use etcd_sync_inspect::damage::{DamageScan, damaged};
 use etcd_sync_planner::drill::{Part, PartName, Trial};
 use etcd_sync_planner::preflight::Level;
 use etcd_sync_preflight::{Readiness, fetch_last_comparison};

@@ -5,10 +5,10 @@ use std::time::Instant;
 
 use common_kube::Cluster;
 use common_kube::discovery::{Resource, discover};
-use etcd_sync_cluster::kinds::{KindRead, read_kind};
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::directory::directory;
+use etcd_sync_kube_api::kinds::{KindRead, read_kind};
 use etcd_sync_planner::drill::{KindCount, KindFinding, Part, PartName, is_resource, resource_name};
 use etcd_sync_planner::preflight::Level;
 use futures_util::StreamExt;

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use common_text::count;
-use etcd_sync_cluster::restart::Search;
+use etcd_sync_kube_api::restart::Search;
 use etcd_sync_planner::drill::{Part, PartName, Trial};
 use etcd_sync_planner::preflight::Level;
 use etcd_sync_planner::restart::ClusterPlan;

@@ -12,7 +12,7 @@ use common_text::style::Tone;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
-use etcd_sync_facts::damage::{DamageScan, History, Scanner};
+use etcd_sync_inspect::damage::{DamageScan, History, Scanner};
 use etcd_sync_planner::damage::{Damaged, text};
 use etcd_sync_planner::preflight::Check;
 use etcd_sync_planner::procedure::account::{Account, Cause};

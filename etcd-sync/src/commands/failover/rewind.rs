@@ -2,11 +2,11 @@
 
 use anyhow::Result;
 use etcd_sync_core::link::state::cluster_id_text;
-use etcd_sync_facts::damage::{History, Scanner};
+use etcd_sync_inspect::damage::{History, Scanner};
+use etcd_sync_pair::link::undo_log::LoadedLog;
 use etcd_sync_planner::preflight::Finding;
 use etcd_sync_planner::procedure::{Command, Refusal, RewindTarget, Run, Step};
 use etcd_sync_planner::rewind::standby::Plan;
-use etcd_sync_store::link::undo_log::LoadedLog;
 use tokio::time::timeout;
 
 use super::flags::RewindFlags;

@@ -9,9 +9,9 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::procedure::{Command, ManualTask, Outcome as StepOutcome, Run, State, Step, table};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 

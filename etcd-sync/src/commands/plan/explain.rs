@@ -6,8 +6,8 @@ use common_kms::Encryption;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::plan::explain::Explanation;
-use etcd_sync_store::link::pair::Pair;
 
 use crate::output::{Ending, Outcome, Report};
 

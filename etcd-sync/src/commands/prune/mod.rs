@@ -16,14 +16,14 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision, from_printable, printable};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
 use etcd_sync_core::scope::{Decision, Scope, content};
-use etcd_sync_facts::comparison::compare;
+use etcd_sync_inspect::comparison::compare;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::role::keys_for_writes;
 use etcd_sync_planner::prune::{
     Candidate, Outcome as Done, Plan, PlannedAt, PruneResult, Refusal, deletion_txn, may_delete, may_prune,
 };
 use etcd_sync_planner::saved::{FORMAT, FileHeader, Location, SavedBy, file_name};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::keys_for_writes;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::{Value, json};
 

@@ -20,7 +20,7 @@ use common_runtime::Shutdown;
 use common_text::wrap;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::rejoining::Rejoining;
-use etcd_sync_facts::roles::directed;
+use etcd_sync_inspect::roles::directed;
 use etcd_sync_planner::direction::Purpose;
 use etcd_sync_planner::procedure::{Command as RunCommand, Run, Step};
 use etcd_sync_planner::rejoin::{Divergence, Refusal, StartingPoint, remaining_steps};

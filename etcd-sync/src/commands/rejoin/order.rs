@@ -5,11 +5,11 @@ use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::role::reclaim;
 use etcd_sync_planner::direction::ClusterRecord;
 use etcd_sync_planner::rejoin::{Divergence, PromotionOrder, Refusal, WritesOfBoth};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::reclaim;
 
 use super::context::Rejoin;
 use super::state::RejoinState;

@@ -10,10 +10,10 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::{Rejoining, become_standby, ledger_changes};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_facts::links::others;
+use etcd_sync_inspect::links::others;
+use etcd_sync_pair::link::record::local_keys;
+use etcd_sync_pair::link::role::{migrate, stored_roles};
 use etcd_sync_planner::rejoin::Refusal;
-use etcd_sync_store::link::record::local_keys;
-use etcd_sync_store::link::role::{migrate, stored_roles};
 
 use super::context::Rejoin;
 use super::differences::SaveResult;

@@ -9,11 +9,11 @@ use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::Decision;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_pair::link::record::{Record, read_recorded_keys, verify_witness};
 use etcd_sync_planner::discard::LocalKeys;
 use etcd_sync_planner::preflight::refusal;
 use etcd_sync_planner::rejoin::{Facts, Refusal, StartingPoint, decide_start};
 use etcd_sync_preflight::{Clients, before_copy};
-use etcd_sync_store::link::record::{Record, read_recorded_keys, verify_witness};
 
 use super::context::Rejoin;
 use crate::output::refuse;

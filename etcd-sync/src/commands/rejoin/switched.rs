@@ -3,10 +3,10 @@
 use anyhow::{Context, Result, bail};
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::procedure::Outcome;
 use etcd_sync_planner::rejoin::{ManualSwitch, Refusal};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 
 use super::context::Rejoin;
 use crate::executor::activate::Activation;

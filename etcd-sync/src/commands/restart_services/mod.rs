@@ -3,8 +3,8 @@
 pub mod flags;
 
 use anyhow::{Context, Result, bail};
-use etcd_sync_cluster::restart::{self, Search};
 use etcd_sync_config::Config;
+use etcd_sync_kube_api::restart::{self, Search};
 use etcd_sync_planner::restart::{RestartPlan, RestartReport};
 use serde_json::{Value, json};
 

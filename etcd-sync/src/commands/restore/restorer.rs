@@ -12,10 +12,10 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::reverted::Marker;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::restore::{Item, Report, State, check_role, fenced};
 use etcd_sync_planner::write_back::plan::{Candidate, Options, Plan, PrimaryFacts};
 use etcd_sync_planner::write_back::{Selection, families};
-use etcd_sync_store::link::pair::Pair;
 use etcd_sync_write_back::{Collected, Fence, Outcome, Primary, Sent, Write, Writer, put_if_unchanged};
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 

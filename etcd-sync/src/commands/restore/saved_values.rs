@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 
 use anyhow::{Context, Result};
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::reverted::saved_data_keys;
+use etcd_sync_pair::link::saved::{SavedValue, all_saved, count_saved, count_saved_by_runs};
 use etcd_sync_planner::restore::origins::Origins;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::reverted::saved_data_keys;
-use etcd_sync_store::link::saved::{SavedValue, all_saved, count_saved, count_saved_by_runs};
 
 use super::reverted::markers;
 use crate::executor::saved_entries::delete_entries;

@@ -11,15 +11,15 @@ use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_facts::links::links;
-use etcd_sync_facts::roles::directed;
+use etcd_sync_inspect::links::links;
+use etcd_sync_inspect::roles::directed;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::direction::Purpose;
 use etcd_sync_planner::revisions::{
     Layout, Member, Refusal, Revisions, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn, steps,
 };
 use etcd_sync_preflight::is_plain_pair;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 
 use self::flags::{EtcdLayout, RevisionsArgs};
 use crate::executor::private_file;

@@ -9,12 +9,12 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::saved::{Origin, Reason};
 use etcd_sync_core::link::state::cluster_id_text;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::saved::{SavedValue, all_saved};
 use etcd_sync_planner::restore::delete_saved_txn;
 use etcd_sync_planner::rewind::saved::SavedChoice;
 use etcd_sync_planner::write_back::Selection;
 use etcd_sync_planner::write_back::plan::{Plan, State};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::saved::{SavedValue, all_saved};
 
 use super::source::Offer;
 use super::target::{Peer, Target};

@@ -6,11 +6,11 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::rewind::bursts::Source;
 use etcd_sync_planner::rewind::list::Listing;
 use etcd_sync_planner::write_back::{Selection, is_crd, is_release_record, key_value};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 use etcd_sync_undo_log::{EntryKind, Reach};
 use serde_json::{Value, json};
 

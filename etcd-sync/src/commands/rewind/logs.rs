@@ -9,10 +9,10 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::{ApprovalRequest, Topic};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_pair::link::compare::CheckError;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::undo_log::{AllSpans, LogError, load_all};
 use etcd_sync_planner::rewind::time::{When, revision_text};
-use etcd_sync_store::link::compare::CheckError;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::undo_log::{AllSpans, LogError, load_all};
 use etcd_sync_undo_log::{History, Moment, Reach, Target, Unreachable};
 use tokio::time::timeout;
 

@@ -9,11 +9,11 @@ use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_facts::roles::{FIRST_TIMEOUT, observe};
+use etcd_sync_inspect::roles::{FIRST_TIMEOUT, observe};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::role::reclaim;
 use etcd_sync_planner::direction::{NotServing, may_serve, serving_side};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::reclaim;
 
 use crate::output::refuse;
 

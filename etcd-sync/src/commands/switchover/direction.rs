@@ -6,11 +6,11 @@ use std::net::IpAddr;
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Direction;
-use etcd_sync_facts::roles::{DirectionError, command_direction};
+use etcd_sync_inspect::roles::{DirectionError, command_direction};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::role::reclaim;
 use etcd_sync_planner::direction::Purpose;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::reclaim;
 use tokio::time::timeout;
 use tracing::warn;
 

@@ -11,9 +11,9 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_facts::saved::{SaveOutcome, exceeds_limits, save_for_run};
+use etcd_sync_inspect::saved::{SaveOutcome, exceeds_limits, save_for_run};
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::undo::{ChangeKind, ChangedKey, Refusal, classify_key};
-use etcd_sync_store::link::pair::Pair;
 use futures_util::TryStreamExt;
 
 use crate::executor::procedure::steps::changes_since;

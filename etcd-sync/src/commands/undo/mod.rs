@@ -15,13 +15,13 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::other_role;
 use etcd_sync_core::link::role::{Promotion, Role, revert_promotion};
-use etcd_sync_facts::links::others;
-use etcd_sync_facts::roles::{FIRST_TIMEOUT, observe};
+use etcd_sync_inspect::links::others;
+use etcd_sync_inspect::roles::{FIRST_TIMEOUT, observe};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::role::{migrate, role, stored_roles};
 use etcd_sync_planner::procedure::{ManualTask, State};
 use etcd_sync_planner::undo::{ChangedKey, Refusal, text};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::{migrate, role, stored_roles};
 
 use self::dns::{DnsRestore, restore_dns};
 use self::flags::UndoConfig;

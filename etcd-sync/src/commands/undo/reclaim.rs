@@ -9,12 +9,12 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::reclaim::Reclaim;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_facts::roles::{FIRST_TIMEOUT, Observation, observe};
+use etcd_sync_inspect::roles::{FIRST_TIMEOUT, Observation, observe};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::role::{migrate, reclaim, stored_roles};
 use etcd_sync_planner::procedure::liveness::{Alive, SERVES_NOTHING};
 use etcd_sync_planner::procedure::{Confirmation as Needed, decide};
 use etcd_sync_planner::reclaim::{Plan, Refusal};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::role::{migrate, reclaim, stored_roles};
 
 use super::flags::ReclaimArgs;
 use super::report::ReclaimReport;

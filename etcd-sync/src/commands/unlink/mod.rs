@@ -11,11 +11,11 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_facts::links::links;
+use etcd_sync_inspect::links::links;
+use etcd_sync_pair::link::record::{Record, waiting_keys};
+use etcd_sync_pair::link::role::migrate;
+use etcd_sync_pair::link::saved::count_saved;
 use etcd_sync_planner::unlink::{Plan, Refusal, remove};
-use etcd_sync_store::link::record::{Record, waiting_keys};
-use etcd_sync_store::link::role::migrate;
-use etcd_sync_store::link::saved::count_saved;
 
 use self::flags::UnlinkArgs;
 use crate::output::{Ending, Outcome, Report, refuse, show};

@@ -5,8 +5,8 @@ use std::path::Path;
 use anyhow::{Error, Result, bail};
 use common_runtime::traces::SPANS;
 use common_text::causes;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::procedure::{Command, Outcome, PlannedStep, Refusal, Run, State, Step};
-use etcd_sync_store::link::pair::Pair;
 use tracing::{Instrument, info_span, warn};
 
 use super::Context;

@@ -14,10 +14,10 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::content::{self, Decoded, NAMESPACES, decode};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::role::migrate;
 use etcd_sync_planner::procedure::{Loss, Orphans, Refusal, decide};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::migrate;
 use serde_json::Value;
 use tokio::time::timeout;
 

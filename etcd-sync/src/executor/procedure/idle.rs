@@ -8,7 +8,7 @@ use common_kube::ApiServer;
 use common_runtime::retry;
 use common_text::span;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision, printable};
-use etcd_sync_facts::apiserver;
+use etcd_sync_inspect::apiserver;
 use tokio::time::{Instant, timeout_at};
 
 /// The required idle time if the writers are known to be stopped. Otherwise [`IDLE_TIME`] applies, because a running

@@ -22,10 +22,10 @@ use common_kube::Cluster;
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::nslookup::PodRef;
 use etcd_sync_planner::procedure::{Command, SkipReason};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 use tracing::warn;
 
 use crate::executor::dns::Dns;

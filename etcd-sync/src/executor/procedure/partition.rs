@@ -17,7 +17,7 @@ use super::PRIMARY_TIMEOUT;
 pub async fn probe_workloads(kubeconfigs: &[PathBuf]) -> WorkloadReachability {
     let mut reachability = WorkloadReachability::default();
     let mut clusters = Vec::new();
-    for (name, cluster) in etcd_sync_cluster::workloads(kubeconfigs).await {
+    for (name, cluster) in etcd_sync_kube_api::workloads(kubeconfigs).await {
         match cluster {
             Ok(cluster) => clusters.push(cluster),
             Err(error) => {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use common_etcd::{Auth, Etcd, Options, TlsFiles};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use tokio::process::Command;
 
 use super::{Cluster, PASSWORD, USER};
@@ -60,7 +60,7 @@ impl Cluster {
             tls,
             auth,
             request_timeout: Duration::from_secs(30),
-            ..etcd_sync_store::options(side, self.endpoints())
+            ..etcd_sync_pair::options(side, self.endpoints())
         }
     }
 

@@ -12,8 +12,8 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::http;
 use etcd_sync_harness::link::{Link, config_keys};
+use etcd_sync_pair::Side;
 use etcd_sync_session::RESYNC_BACKLOG_MIN;
-use etcd_sync_store::Side;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 /// A transaction size that etcd accepts.

@@ -13,7 +13,7 @@ use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
 use etcd_sync_harness::soak::rounds;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::{Value, json};
 
 /// The number of consecutive checks that must pass.

@@ -9,7 +9,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::terminal::Terminal;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 /// Unreachable endpoints, because validation must precede any request.
 const UNREACHABLE_ENDPOINTS: [&str; 2] = ["--primary-endpoints=127.0.0.1:1", "--standby-endpoints=127.0.0.1:2"];

@@ -20,7 +20,7 @@ use etcd_sync_harness::ports;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools::EtcdVersion;
 use etcd_sync_harness::virtual_ip::VirtualIp;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
@@ -66,7 +66,7 @@ async fn watch_moves_off_member_that_stopped_applying() -> Result<()> {
             to = later;
         }
     });
-    let mut options = etcd_sync_store::options(Side::Primary, vec![url]);
+    let mut options = etcd_sync_pair::options(Side::Primary, vec![url]);
     options.watch_silence = Duration::from_secs(2);
     let client = Etcd::new(options)?;
     let mut watch = client.watch(KeyRange::prefix(b"/registry/"), 0).await?;

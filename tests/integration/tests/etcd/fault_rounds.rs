@@ -21,7 +21,7 @@ use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, registry};
 use etcd_sync_harness::soak::{self, rounds};
 use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use tempfile::TempDir;
 
 const KEYS: usize = 300;

@@ -15,7 +15,7 @@ use etcd_sync_harness::exact::{Keys, WAIT_TIMEOUT, default_scope, is_synchronize
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
 use etcd_sync_harness::tools::EtcdVersion;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 const SYNCED: &str = "Start Sync update";
 

@@ -13,7 +13,7 @@ use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use etcd_sync_harness::load::load;
 use etcd_sync_harness::tools::EtcdVersion;
 use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::{Value, json};
 
 /// Keeps a suspended synchronizer elected, so that it counts as streaming but repairs nothing.

@@ -14,7 +14,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
 use etcd_sync_harness::tools::EtcdVersion;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 fn registry() -> KeyRange {
     KeyRange::prefix(b"/registry/")

@@ -12,7 +12,7 @@ use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
 use etcd_sync_harness::load::{Writer, WriterOptions};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 const ELECTED_MESSAGE: &str = "Acquired leader lease";
 /// For tests that wait for lease expiry. Twice the minimum TTL, to tolerate stalls.

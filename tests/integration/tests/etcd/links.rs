@@ -11,7 +11,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::terminal::Terminal;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 const SECOND: [&str; 2] = ["--link=second", "--prefix=/other/"];
 const KEY: &str = "/other/configmaps/apps/one";

@@ -11,7 +11,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::Value;
 
 /// A network without noticeable latency or bandwidth limit.
@@ -37,7 +37,7 @@ async fn diverge_last_member(cluster: &Cluster) -> Result<()> {
 }
 
 fn store(endpoints: Vec<String>) -> Result<Etcd> {
-    Etcd::new(etcd_sync_store::options(Side::Primary, endpoints)).context("a client")
+    Etcd::new(etcd_sync_pair::options(Side::Primary, endpoints)).context("a client")
 }
 
 fn agree(asked: usize) -> Agreement {
@@ -138,7 +138,7 @@ async fn member_comparison_is_skipped_without_root_role() -> Result<()> {
     let password = tempfile::NamedTempFile::new()?;
     std::fs::write(password.path(), "secret")?;
     let auth = Some(Auth { user: "reader".into(), password_file: password.path().to_owned() });
-    let etcd = Etcd::new(Options { auth, ..etcd_sync_store::options(Side::Primary, cluster.endpoints()) })?;
+    let etcd = Etcd::new(Options { auth, ..etcd_sync_pair::options(Side::Primary, cluster.endpoints()) })?;
     let Agreement::NotCompared(reason) = etcd.members_agree().await? else { anyhow::bail!("they were asked") };
     ensure!(reason.contains("role root"), "{reason}");
     Ok(())

@@ -17,8 +17,8 @@ use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
 use etcd_sync_harness::soak::rounds;
-use etcd_sync_store::Side;
-use etcd_sync_store::link::record::Record;
+use etcd_sync_pair::Side;
+use etcd_sync_pair::link::record::Record;
 use serde_json::{Value, json};
 
 /// Longest wait for a comparison while members die.
@@ -234,7 +234,7 @@ async fn monitor_check_stays_correct_during_compactions_and_member_failures() ->
 async fn stored_link_state_is_readable_during_compactions() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::default()).await?;
     let (etcd, keys) =
-        (Etcd::new(etcd_sync_store::options(Side::Standby, cluster.endpoints()))?, StateKeys::new("default"));
+        (Etcd::new(etcd_sync_pair::options(Side::Standby, cluster.endpoints()))?, StateKeys::new("default"));
     let compactions = async {
         for _ in 0..100 {
             compact(&cluster).await?;

@@ -10,7 +10,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::{Keys, WAIT_TIMEOUT};
 use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::load::load;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::{Value, json};
 
 const SHOP: [&str; 2] = ["--prefix=none", "--plain-prefix=/shop/"];

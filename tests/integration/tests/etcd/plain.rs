@@ -8,7 +8,7 @@ use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::load::{Writer, WriterOptions};
 use etcd_sync_harness::{docs, ports, tools};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 const SHOP: [&str; 2] = ["--prefix=none", "--plain-prefix=/shop/"];
 

@@ -10,7 +10,7 @@ use etcd_sync_harness::link::Link;
 use etcd_sync_harness::ports;
 use etcd_sync_harness::terminal::Terminal;
 use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::{Value, json};
 
 use crate::waiting::{put, volume};

@@ -9,7 +9,7 @@ use etcd_sync_harness::exact::{WAIT_TIMEOUT, single};
 use etcd_sync_harness::link::{Link, registry};
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
 use etcd_sync_harness::tools::EtcdVersion::{V3_6, V3_7};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 async fn fill(cluster: &Cluster, count: usize, value_bytes: impl Fn(usize) -> usize) -> Result<Vec<Bytes>> {
     let keys: Vec<Bytes> = (0..count).map(|number| format!("/registry/configmaps/apps/{number:05}").into()).collect();

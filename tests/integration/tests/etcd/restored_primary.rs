@@ -266,7 +266,7 @@ async fn second_restore_of_same_backup_loses_nothing() -> Result<()> {
         link.primary.etcdctl(&["lease", "grant", "600"]).await?;
         if link
             .primary
-            .store(etcd_sync_store::Side::Primary)?
+            .store(etcd_sync_pair::Side::Primary)?
             .raft_reading()
             .await?
             .is_some_and(|reading| reading.index_offset_min() > 0)

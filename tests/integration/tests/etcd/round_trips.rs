@@ -13,7 +13,7 @@ use etcd_sync_harness::link::Link;
 use etcd_sync_harness::load::load;
 use etcd_sync_harness::relay::{Relay, RelayOptions, RoundTrips};
 use etcd_sync_harness::soak;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::{Value, json};
 
 /// Only requests that contain one of these key fragments are counted. This excludes polling of the link's state,

@@ -13,7 +13,7 @@ use etcd_sync_harness::link::{Link, registry};
 use etcd_sync_harness::load::load;
 use etcd_sync_harness::soak::rounds;
 use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 const SYNCED: &str = "Start Sync update";
 

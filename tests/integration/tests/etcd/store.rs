@@ -9,7 +9,7 @@ use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::tools::EtcdVersion;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 /// With a token from before the restore, etcd waits for a Raft index that it may never reach.
 #[tokio::test]

@@ -5,7 +5,7 @@ use etcd_sync_harness::daemon::{Daemon, run_command};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::json;
 
 async fn link() -> Result<Link> {

@@ -11,7 +11,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_harness::ports;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::Value;
 
 use crate::first_sync::await_checkpoint_covers_copy;

@@ -13,7 +13,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready, config_keys, history};
 use etcd_sync_harness::saved_keys;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 use crate::first_sync::await_checkpoint_covers_copy;
 

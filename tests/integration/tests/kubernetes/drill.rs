@@ -18,7 +18,7 @@ use etcd_sync_harness::kube::{ControlPlane, PairOptions};
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::relay::{Relay, RelayOptions};
 use etcd_sync_harness::{tools, transcript};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 

@@ -14,7 +14,7 @@ use etcd_sync_harness::kube::objects::{APPS, namespace};
 use etcd_sync_harness::kube::{ControlPlane, KubePair, Kwok, PairOptions};
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use tempfile::TempDir;
 
 pub const ZONE: &str = "example.test";

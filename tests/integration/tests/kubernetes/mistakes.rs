@@ -43,7 +43,7 @@ async fn setup_mistakes_are_reported_with_their_cause() -> Result<()> {
     ] {
         for _ in 0..TRIES {
             let mut args = vec!["plan".to_owned()];
-            args.extend(sites.pair.link.standby.flags(etcd_sync_store::Side::Standby));
+            args.extend(sites.pair.link.standby.flags(etcd_sync_pair::Side::Standby));
             args.extend(flags.iter().cloned());
             let output = run_command(&args).await?;
             ensure!(output.code == Some(2) && output.stderr.contains(words), "{what}: {output:?}");

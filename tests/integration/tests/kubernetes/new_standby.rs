@@ -8,7 +8,7 @@ use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{APPS, config_map, namespace};
 use etcd_sync_harness::kube::{KubePair, PairOptions};
 use etcd_sync_harness::link::await_ready;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_sync_overwrites_only_the_newer_cluster_without_approval() -> Result<()> {

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use common_kube::Cluster;
-use etcd_sync_cluster::cert_manager;
-use etcd_sync_cluster::secrets::{self, TlsPair};
+use etcd_sync_kube_api::cert_manager;
+use etcd_sync_kube_api::secrets::{self, TlsPair};
 use etcd_sync_planner::credentials::{SecretNames, cert_manager_objects};
 use serde_json::Value;
 

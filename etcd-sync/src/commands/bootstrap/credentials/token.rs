@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use common_runtime::input::{CONFIG_BYTES_MAX, read_bytes};
-use etcd_sync_cluster::secrets;
 use etcd_sync_config::Config;
+use etcd_sync_kube_api::secrets;
 
 use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::output::print;

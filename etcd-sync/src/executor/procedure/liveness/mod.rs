@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::procedure::liveness::{Alive, Liveness};
 use etcd_sync_preflight::responding_server;
-use etcd_sync_store::link::pair::Pair;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 

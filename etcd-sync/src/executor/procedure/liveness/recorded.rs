@@ -8,8 +8,8 @@ use common_kube::ApiServer;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
-use etcd_sync_store::link::pair::Pair;
 use futures_util::future::join_all;
 
 use super::servers::{probe_api_server, probe_member};

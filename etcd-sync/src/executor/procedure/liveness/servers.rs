@@ -5,7 +5,7 @@ use common_etcd::{Error, Etcd};
 use common_kube::{ApiServer, Cluster};
 use common_runtime::retry;
 use etcd_sync_config::Connection;
-use etcd_sync_facts::reconnect::{BROKEN_PAUSE, BROKEN_TRIES};
+use etcd_sync_inspect::reconnect::{BROKEN_PAUSE, BROKEN_TRIES};
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use futures_util::future::join_all;
 

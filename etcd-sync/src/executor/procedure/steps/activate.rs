@@ -2,10 +2,10 @@
 
 use anyhow::{Context as _, Result};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_facts::links::others;
+use etcd_sync_inspect::links::others;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::waiting_keys;
 use etcd_sync_planner::procedure::Outcome;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::waiting_keys;
 
 use crate::executor::activate::Activation;
 use crate::executor::procedure::Context;

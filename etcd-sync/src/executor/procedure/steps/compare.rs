@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result};
 use common_text::count;
 use etcd_sync_compare::check::{Finding, Report};
 use etcd_sync_core::etcd::kv::Revision;
-use etcd_sync_facts::comparison::compare as compare_pair;
+use etcd_sync_inspect::comparison::compare as compare_pair;
 use etcd_sync_planner::procedure::{Outcome, Run, Step};
 use serde::{Deserialize, Serialize};
 

@@ -8,9 +8,9 @@ use common_runtime::retry::{self, Retryable};
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::etcd::request::Txn;
 use etcd_sync_core::link::role::{self, Role};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::role::stored_roles;
 use etcd_sync_planner::procedure::{Action, Outcome, SkipReason};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::role::stored_roles;
 
 use crate::executor::procedure::journal::Journal;
 use crate::flags::procedure::WriterFlags;

@@ -7,10 +7,10 @@ use anyhow::{Context as _, Result};
 use common_text::span;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_facts::links::{from_same_primary, is_streaming};
+use etcd_sync_inspect::links::{from_same_primary, is_streaming};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::procedure::Outcome;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 
 use crate::executor::procedure::Context;
 

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use anyhow::{Result, bail};
-use etcd_sync_facts::damage::Scanner;
+use etcd_sync_inspect::damage::Scanner;
 use etcd_sync_planner::preflight::Finding;
 use etcd_sync_planner::procedure::{Action, Command, Outcome, PlannedStep, Step, decide};
 use etcd_sync_planner::rejoin_steps;

@@ -14,13 +14,13 @@ use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::other_role;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role, promote};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
-use etcd_sync_facts::damage::Scanner;
-use etcd_sync_facts::links::{Link, leaders, links};
+use etcd_sync_inspect::damage::Scanner;
+use etcd_sync_inspect::links::{Link, leaders, links};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::role::migrate;
 use etcd_sync_planner::procedure::{AcceptedRisks, Liveness, Loss, Outcome, Refusal, Run, Step, decide};
 use etcd_sync_planner::rewind::standby::record as rewind_record;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::migrate;
 use etcd_sync_undo_log::Moment;
 use tracing::warn;
 

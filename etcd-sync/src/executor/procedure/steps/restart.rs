@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result};
 use common_text::count;
-use etcd_sync_cluster::restart::{self, Search};
+use etcd_sync_kube_api::restart::{self, Search};
 use etcd_sync_planner::procedure::{Action, Outcome, RestartNote, SkipReason, Step};
 use etcd_sync_planner::redact::redacted_command;
 use etcd_sync_planner::restart::{ELASTICSEARCH, OwnerReport};

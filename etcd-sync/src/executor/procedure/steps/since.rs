@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, Revision, printable};
-pub use etcd_sync_facts::changes::changes_since;
-use etcd_sync_facts::changes::watch_since;
-use etcd_sync_facts::damage::{DamageScan, Scanner};
+pub use etcd_sync_inspect::changes::changes_since;
+use etcd_sync_inspect::changes::watch_since;
+use etcd_sync_inspect::damage::{DamageScan, Scanner};
 use etcd_sync_planner::procedure::Refusal;
 use tracing::warn;
 

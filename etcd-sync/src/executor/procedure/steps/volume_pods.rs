@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result};
 use etcd_sync_core::link::waiting::VOLUMES;
-use etcd_sync_facts::volumes::VolumeReader;
+use etcd_sync_inspect::volumes::VolumeReader;
 use etcd_sync_planner::preflight::{Check, WarningId};
 use etcd_sync_planner::volumes::{Claims, VolumePods};
 use etcd_sync_preflight::is_reviewed;

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use common_text::wrap;
-use etcd_sync_facts::links::{Link, others, ranges_of_all_links};
+use etcd_sync_inspect::links::{Link, others, ranges_of_all_links};
 use etcd_sync_planner::procedure::{Action, Outcome, STOP_API_SERVER, command_text};
 use etcd_sync_planner::redact::redacted_command;
 use tracing::info;

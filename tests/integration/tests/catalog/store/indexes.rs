@@ -8,7 +8,7 @@ use etcd_sync_catalog_store::Store;
 use etcd_sync_harness::catalog::{self, Catalog};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::json;
 
 use super::support::{Database, Engine, apply, delete, feed, on_both_engines, put, row, summary};

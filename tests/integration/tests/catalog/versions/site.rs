@@ -6,7 +6,7 @@ use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::kube::objects::{self, GROUP};
 use etcd_sync_harness::kube::path;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::{Value, json};
 
 use super::manifests::{self, custom_path};

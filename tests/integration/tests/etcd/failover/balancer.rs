@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use etcd_sync_harness::haproxy::Haproxy;
 use etcd_sync_harness::terminal::Terminal;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 use super::*;
 

@@ -151,7 +151,7 @@ async fn key_repaired_during_outage_is_replicated_again_after_primary_recovers()
     kill_leader(&link, &daemon).await?;
     link.standby.delete(key).await?;
     let mut args = vec!["repair".to_owned(), "--yes".to_owned()];
-    args.extend(link.standby.flags(etcd_sync_store::Side::Standby));
+    args.extend(link.standby.flags(etcd_sync_pair::Side::Standby));
     let repaired = run_command_with(&args, &[], WAIT_TIMEOUT).await?;
     ensure!(repaired.is_complete() && link.standby.get(key).await?.is_some(), "{repaired:?}");
     let _daemon = link.daemon(&[])?;

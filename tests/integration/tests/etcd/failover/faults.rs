@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_pair::Side;
 use etcd_sync_planner::procedure::State;
-use etcd_sync_store::Side;
 
 use super::flags::DnsFixture;
 use super::*;

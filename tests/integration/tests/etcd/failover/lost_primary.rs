@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 use etcd_sync_harness::link::config_keys;
 use etcd_sync_harness::ports;
+use etcd_sync_pair::Side;
 use etcd_sync_planner::procedure::{Loss, State};
-use etcd_sync_store::Side;
 
 use super::*;
 

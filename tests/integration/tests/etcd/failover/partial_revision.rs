@@ -8,9 +8,9 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_harness::daemon::run_command;
+use etcd_sync_pair::Side;
 use etcd_sync_planner::procedure::{Loss, State};
 use etcd_sync_planner::saved::{DecodedLine, Decoder};
-use etcd_sync_store::Side;
 use serde_json::Value;
 
 use super::copying::{LimitedUser, await_write_denied};

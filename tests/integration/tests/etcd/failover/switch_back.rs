@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use etcd_sync_harness::terminal::Terminal;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 use super::*;
 

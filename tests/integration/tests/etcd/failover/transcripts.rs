@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::transcript;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 use super::*;
 

@@ -11,7 +11,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 use etcd_sync_harness::tools;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use tempfile::TempDir;
 
 use super::{SECRET, create_surplus_keys, link, run, standby_contents};

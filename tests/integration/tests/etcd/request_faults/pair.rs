@@ -9,7 +9,7 @@ use etcd_sync_harness::daemon::{Daemon, Output, run_command_with};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::process::Command;

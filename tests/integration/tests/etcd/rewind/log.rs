@@ -12,8 +12,8 @@ use etcd_sync_harness::data::Random;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::delete_all;
 use etcd_sync_harness::load::load;
-use etcd_sync_store::Side;
-use etcd_sync_store::link::undo_log::recorder_at;
+use etcd_sync_pair::Side;
+use etcd_sync_pair::link::undo_log::recorder_at;
 
 use super::*;
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use etcd_sync_harness::daemon::{Output, run_command};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

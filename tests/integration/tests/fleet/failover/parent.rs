@@ -11,7 +11,7 @@ use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::fleet::{BOOTSTRAP_TOKEN, HUB_USER, NAMESPACE, Program, Site, manifests};
 use etcd_sync_harness::kube::{AuditEvent, PlaneOptions, objects, path};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use rcgen::KeyPair;
 use serde_json::{Value, json};
 

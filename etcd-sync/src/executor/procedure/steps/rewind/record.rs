@@ -4,11 +4,11 @@ use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::role::migrate;
+use etcd_sync_pair::link::undo_log::{LoadedLog, LogPart, NewSegment, commit};
 use etcd_sync_planner::procedure::Outcome;
 use etcd_sync_planner::rewind::standby::record::{abandoned, resumed, stop_ops};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::role::migrate;
-use etcd_sync_store::link::undo_log::{LoadedLog, LogPart, NewSegment, commit};
 use etcd_sync_undo_log::{LogKeys, Moment, Target};
 
 use crate::executor::procedure::{Context, facts};

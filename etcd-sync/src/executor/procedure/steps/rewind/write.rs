@@ -7,10 +7,10 @@ use common_etcd::WriteError;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn, TxnReply};
 use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::fence::{is_standby, mark};
+use etcd_sync_pair::link::record::commit_log;
 use etcd_sync_planner::procedure::Refusal;
 use etcd_sync_planner::rewind::standby::Change;
 use etcd_sync_planner::write_back::families::Item;
-use etcd_sync_store::link::record::commit_log;
 use etcd_sync_write_back::{Fence, Outcome, Sent, Write, Writer};
 
 use crate::executor::procedure::{Context, facts};

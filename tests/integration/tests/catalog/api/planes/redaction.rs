@@ -13,7 +13,7 @@ use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{self, APPS};
 use etcd_sync_harness::kube::{ControlPlane, PlaneOptions};
 use etcd_sync_harness::tools::{self, HelmVersion, KubernetesVersion};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::{Value, json};
 
 use crate::api::client::{COLLECTIONS, RESOURCES, Server};

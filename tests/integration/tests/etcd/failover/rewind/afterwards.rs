@@ -1,6 +1,6 @@
 //! The ways back from a finished rewind: the saved values, `undo`, `rejoin` and `discard`.
 
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 use super::*;
 

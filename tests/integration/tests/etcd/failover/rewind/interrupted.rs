@@ -9,9 +9,9 @@ use etcd_sync_harness::load::load;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::relay::{Relay, RelayOptions};
 use etcd_sync_harness::tools;
+use etcd_sync_pair::Side;
 use etcd_sync_planner::procedure::Command::Failover;
 use etcd_sync_planner::procedure::{REWIND_STEPS, State};
-use etcd_sync_store::Side;
 
 use super::super::kill::kill_at;
 use super::*;

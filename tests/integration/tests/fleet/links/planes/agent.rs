@@ -6,7 +6,7 @@ use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::fleet::{NAMESPACE, Program};
 use etcd_sync_harness::link::Link;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use serde_json::{Value, json};
 
 use super::parent::{ID_LABEL, NO_HEARTBEATS, POLL_PAUSE, Parent, TOKEN};

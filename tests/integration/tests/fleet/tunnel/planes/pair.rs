@@ -14,7 +14,7 @@ use etcd_sync_harness::network::Network;
 use etcd_sync_harness::toxiproxy::{NetworkProfile, Toxiproxy};
 use etcd_sync_harness::virtual_ip::VirtualIp;
 use etcd_sync_harness::{soak, tools};
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 use tempfile::TempDir;
 
 /// The standby's `--request-timeout`.

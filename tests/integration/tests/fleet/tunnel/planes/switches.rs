@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::config_map;
-use etcd_sync_store::Side;
+use etcd_sync_pair::Side;
 
 use super::faults::write;
 use super::pair::Pair;

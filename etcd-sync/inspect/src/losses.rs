@@ -11,9 +11,9 @@ use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, Kinds, NAMESPACES};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::{Record, edited_keys, local_keys, waiting_values};
 use etcd_sync_planner::accept::{Loss, LossClassifier, Replaced, Terminating};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::{Record, edited_keys, local_keys, waiting_values};
 
 pub struct LossScan<'a> {
     pair: &'a Pair,

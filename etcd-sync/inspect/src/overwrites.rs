@@ -7,9 +7,9 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::saved_keys;
 use etcd_sync_session::{OverwriteCounter, Overwrites, Start};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::saved_keys;
 use futures_util::stream::{StreamExt, iter};
 
 /// Page size for keys-only reads.

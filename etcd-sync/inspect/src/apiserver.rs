@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use common_kube::{ApiServer, client};
-use etcd_sync_cluster::kinds;
 use etcd_sync_config::ApiServers;
 use etcd_sync_core::link::paused::Served;
+use etcd_sync_kube_api::kinds;
 
 /// Time limit of a query, so that an unresponsive API server does not block replication.
 pub const TIMEOUT: Duration = Duration::from_secs(3);

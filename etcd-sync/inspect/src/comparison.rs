@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 use common_kms::Encryption;
 use etcd_sync_compare::check::Report;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_store::link::compare::CompareOptions;
-use etcd_sync_store::link::pair::Pair;
+use etcd_sync_pair::link::compare::CompareOptions;
+use etcd_sync_pair::link::pair::Pair;
 
 /// Compares both clusters within `timeout`, without a rate limit. `error_context` is added to a failure.
 pub async fn compare(

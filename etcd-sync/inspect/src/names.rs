@@ -9,7 +9,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_store::link::pair::Pair;
+use etcd_sync_pair::link::pair::Pair;
 
 /// Keys in these directories end with a node's name or an API server's address.
 const DIRECTORIES: [&str; 2] = ["minions/", "masterleases/"];

@@ -11,11 +11,11 @@ use etcd_sync_config::{Config, environment, link_arguments};
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::situation::{
     Advice, ClusterRole, ClusterState, Installation, PairState, Pause, Report, Situation, advise,
 };
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
 
 use self::activity::WriteCountCache;
 use self::brake::BrakeMomentCache;

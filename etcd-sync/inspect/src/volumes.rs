@@ -7,8 +7,8 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::waiting::VOLUMES;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_planner::volumes::{Claims, Cordons, NODES, VolumePods};
-use etcd_sync_store::link::pair::Pair;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 /// The objects in one request. A pod has about 10 KB.

@@ -18,18 +18,18 @@ use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys, cluster_id_text}
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
+use etcd_sync_pair::SampleTarget;
+use etcd_sync_pair::link::live_kinds::live_kinds;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::{
+    Record, commit_log, damaged_keys, edited_keys, finished_keys, local_keys, verify_witness,
+};
+use etcd_sync_pair::link::role::stored_roles;
+use etcd_sync_pair::link::waiting::{has_live_volume_copies, has_removable_copies, waiting};
+use etcd_sync_pair::link::{history, identity, sample};
 use etcd_sync_session::{
     CarryOver, CatchUp, Diverged, Now, Overwrites, RESYNC_BACKLOG_MIN, Refusal, Start, decide_start,
 };
-use etcd_sync_store::SampleTarget;
-use etcd_sync_store::link::live_kinds::live_kinds;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::{
-    Record, commit_log, damaged_keys, edited_keys, finished_keys, local_keys, verify_witness,
-};
-use etcd_sync_store::link::role::stored_roles;
-use etcd_sync_store::link::waiting::{has_live_volume_copies, has_removable_copies, waiting};
-use etcd_sync_store::link::{history, identity, sample};
 use tokio::time::timeout;
 
 use super::links;

@@ -11,15 +11,15 @@ use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::role::{ReclaimError, former_primary, reclaim, role};
 use etcd_sync_planner::direction::{ClusterRecord, is_promoted_later};
 use etcd_sync_planner::procedure::{Command, Run, State};
 use etcd_sync_planner::situation::{
     ClusterRole, ClusterState, LastCheck, OpenRun, PairState, Pause, Promoted, RunCommand, Source, is_stalled,
 };
 use etcd_sync_planner::verdict::{CheckRecord, is_old};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::{ReclaimError, former_primary, reclaim, role};
 use tokio::time::timeout;
 
 use crate::links::others;

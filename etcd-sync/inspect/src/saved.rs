@@ -9,12 +9,12 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::saved::{Origin, Reason};
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::saved_values;
+use etcd_sync_pair::link::reverted::{saved_data_keys, saved_entries};
+use etcd_sync_pair::link::saved::saved_by_runs;
 use etcd_sync_planner::reverted::SavedValue;
 use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::saved_values;
-use etcd_sync_store::link::reverted::{saved_data_keys, saved_entries};
-use etcd_sync_store::link::saved::saved_by_runs;
 use futures_util::TryStreamExt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

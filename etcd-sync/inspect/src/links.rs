@@ -9,10 +9,10 @@ use etcd_sync_core::link::overlap::{self, OtherLink, Overlap, ScopeRecord};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::role::{former_primary, link_names, role};
 use etcd_sync_planner::bootstrap::is_receiving;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::Record;
-use etcd_sync_store::link::role::{former_primary, link_names, role};
 use futures_util::future::try_join_all;
 
 #[derive(Clone, Debug)]

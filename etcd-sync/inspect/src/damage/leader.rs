@@ -12,7 +12,7 @@ use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
-use etcd_sync_store::link::record::Record;
+use etcd_sync_pair::link::record::Record;
 use tokio::time::{Instant, sleep};
 
 use super::History;

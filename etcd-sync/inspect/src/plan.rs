@@ -15,10 +15,10 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
-use etcd_sync_store::link::live_kinds::live_kinds;
-use etcd_sync_store::link::pair::Pair;
-use etcd_sync_store::link::record::{Record, local_keys};
-use etcd_sync_store::link::skew::SkewReader;
+use etcd_sync_pair::link::live_kinds::live_kinds;
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::{Record, local_keys};
+use etcd_sync_pair::link::skew::SkewReader;
 use futures_util::future::try_join_all;
 use tokio::sync::Mutex;
 
