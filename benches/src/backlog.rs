@@ -27,8 +27,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
         thousands(changes as f64),
         thousands(keys as f64)
     ));
-    let (link, items) =
-        (Link::start(production_options(), production_options()).await?, data::items(keys, 300, Layout::DEFAULT));
+    let link = Link::start(production_options(), production_options()).await?;
+    let items = data::items(keys, 300, Layout::DEFAULT);
     peers::fill(&link.primary, &items).await?;
     let proxy = slow_link_to(&link.primary).await?;
     let catch_up = async || {
@@ -42,7 +42,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
     peers::write(&link.primary.client(), stream::iter((0..changes).map(change)), 1, WRITERS).await?;
 
     let primary = link.primary.process_id(0)?;
-    let (memory, began) = (anonymous_memory(primary)?, Instant::now());
+    let memory = anonymous_memory(primary)?;
+    let began = Instant::now();
     let (daemon, peak_bytes) = peak_memory(primary, catch_up()).await?;
     section
         .add("Time to catch up", began.elapsed().as_secs_f64(), "s", "copies only the differences")

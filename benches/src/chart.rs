@@ -24,8 +24,11 @@ const DOUBLINGS: (f64, f64) = (-1.5, 5.0);
 pub fn draw(bars: &[(&str, &Figure)]) -> String {
     let bar = |(index, (label, figure)): (usize, &(&str, &Figure))| {
         let length = figure.advantage().unwrap_or(1.0).log2().clamp(DOUBLINGS.0, DOUBLINGS.1) * PIXELS_PER_DOUBLING;
-        let (top, color) = ((index + 1) * ROW_HEIGHT, if length < 0.0 { "#bc4c00" } else { "#0969da" });
-        let (left, text_left, text_top) = (AXIS + length.min(0.0), AXIS + length.max(0.0) + 8.0, top + 15);
+        let top = (index + 1) * ROW_HEIGHT;
+        let color = if length < 0.0 { "#bc4c00" } else { "#0969da" };
+        let left = AXIS + length.min(0.0);
+        let text_left = AXIS + length.max(0.0) + 8.0;
+        let text_top = top + 15;
         format!(
             "<text x=\"12\" y=\"{text_top}\">{label}</text>\n\
              <rect x=\"{left:.0}\" y=\"{top}\" width=\"{:.0}\" height=\"20\" fill=\"{color}\"/>\n\

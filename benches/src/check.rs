@@ -68,7 +68,9 @@ async fn full_checks(section: &mut Section, args: &Args, pair: &Pair, monitor: &
     for (what, parameter, limit) in
         [("All keys (`?full=1`)", "&full=1", 1.1), ("All values (`?deep=1`)", "&deep=1", 1.3)]
     {
-        let (pages, mut ours, mut raw) = (peers::pages(&pair.items, parameter == "&full=1"), Vec::new(), Vec::new());
+        let pages = peers::pages(&pair.items, parameter == "&full=1");
+        let mut ours = Vec::new();
+        let mut raw = Vec::new();
         for _ in 0..args.rounds {
             let read = async { tokio::try_join!(peers::raw_read(primary, &pages), peers::raw_read(standby, &pages)) };
             raw.push(timed(primary, standby, std::process::id(), read).await?.0);
@@ -91,7 +93,8 @@ async fn incremental_checks(section: &mut Section, Pair { link, items }: &Pair, 
     let first = check(monitor, "", SURPLUS).await?;
     section.add("Time to report 1,000 new differences", first / 1e3, "s", "").target(AtMost(2.0)).omit_from_summary();
     let checks = async {
-        let (mut times, mut turn) = (Vec::new(), tokio::time::interval(Duration::from_millis(50)));
+        let mut times = Vec::new();
+        let mut turn = tokio::time::interval(Duration::from_millis(50));
         for _ in 0..CHECKS {
             turn.tick().await;
             times.push(check(monitor, "", SURPLUS).await?);

@@ -28,8 +28,8 @@ impl Layout {
 pub fn items(keys: usize, value_bytes: usize, layout: Layout) -> Items {
     let mut random = Random::new(20_240_229);
     let item = |number: usize| {
-        let (kind, namespace) =
-            (KINDS[number % layout.kinds], namespace_name(number / layout.kinds % layout.namespaces));
+        let kind = KINDS[number % layout.kinds];
+        let namespace = namespace_name(number / layout.kinds % layout.namespaces);
         let name = format!("{}-{number:07}", random.suffix(10));
         let metadata = message(&[(1, name.as_bytes()), (3, namespace.as_bytes()), (5, random.suffix(36).as_bytes())]);
         let data = Bytes::from(random.text(value_bytes.saturating_sub(metadata.len() + 29)));

@@ -51,7 +51,10 @@ async fn first_syncs(section: &mut Section, args: &Args, items: &[(Bytes, Bytes)
     let primary = Pair::start(production_options(), items.to_vec()).await?.link.primary;
     let small_primary = Pair::start(production_options(), items[..1_000].to_vec()).await?.link.primary;
     let (proxy, small_proxy) = tokio::try_join!(slow_link_to(&primary), slow_link_to(&small_primary))?;
-    let (pages, mut ours, mut raw, mut small) = (peers::pages(items, false), Vec::new(), Vec::new(), Vec::new());
+    let pages = peers::pages(items, false);
+    let mut ours = Vec::new();
+    let mut raw = Vec::new();
+    let mut small = Vec::new();
     for _ in 0..args.rounds {
         raw.push(copy(&primary, async |standby| peers::gzip_pipe(&url(&proxy), standby, &pages).await).await?);
         ours.push(etcd_sync(args, &primary, &url(&proxy), &[]).await?);
@@ -81,10 +84,8 @@ async fn first_syncs(section: &mut Section, args: &Args, items: &[(Bytes, Bytes)
 }
 
 async fn traffic(section: &mut Section, args: &Args, items: &[(Bytes, Bytes)]) -> Result<()> {
-    let (gzip, plain) = (
-        measure_traffic_costs(args, items, &[]).await?,
-        measure_traffic_costs(args, items, &[NO_COMPRESSION_FLAG]).await?,
-    );
+    let gzip = measure_traffic_costs(args, items, &[]).await?;
+    let plain = measure_traffic_costs(args, items, &[NO_COMPRESSION_FLAG]).await?;
     section
         .add("Lag at 1,000 changes/s, p50", gzip.lag_ms, "ms", "includes 50 ms of network delay")
         .with_baseline("without gzip", plain.lag_ms);
@@ -129,8 +130,9 @@ async fn measure_traffic_costs(args: &Args, items: &[(Bytes, Bytes)], flags: &[&
         check(&monitor, parameters, 0).await?;
         anyhow::Ok((proxy.bytes_forwarded()? - before) as f64)
     };
-    let (keys, values, check) =
-        (bytes_of_check("&full=1").await?, bytes_of_check("&deep=1").await?, bytes_of_check("").await?);
+    let keys = bytes_of_check("&full=1").await?;
+    let values = bytes_of_check("&deep=1").await?;
+    let check = bytes_of_check("").await?;
     let before = proxy.bytes_forwarded()?;
     let lag_ms = percentile(&mut steady::lags(&link, changes, 1_000).await?, 50.0);
     Ok(Costs { change: (proxy.bytes_forwarded()? - before) as f64 / changes.len() as f64, check, keys, values, lag_ms })

@@ -29,7 +29,8 @@ struct Standby<'a> {
 impl Standby<'_> {
     async fn new(client: &Client) -> Result<Standby<'_>> {
         let keys = StateKeys::new("peer");
-        let (leader_key, mut init) = (keys.leader_prefix.clone(), init_role(&keys));
+        let leader_key = keys.leader_prefix.clone();
+        let mut init = init_role(&keys);
         init.success.extend([put(leader_key.clone(), Bytes::new()), put(keys.checkpoint.clone(), CHECKPOINT)]);
         let epoch = client.txn(init).await?.revision;
         Ok(Standby { client, fence: Fence { keys, leader_key, epoch } })

@@ -28,9 +28,11 @@ const SHAPE_BYTES_MAX: usize = 2_000_000_000;
 /// Measures a first sync of each size against a raw copy, and keeps the synchronized clusters for reuse.
 pub async fn sizes(args: &Args, fixtures: &mut Fixtures) -> Result<Section> {
     let mut section = Section::new(format!("First sync by size, with values of {VALUE_BYTES} bytes"));
-    let (mut rss_bytes, mut times) = (0, Vec::new());
+    let mut rss_bytes = 0;
+    let mut times = Vec::new();
     for keys in args.sizes() {
-        let (mut pair, label) = (fixtures.take_pair(keys).await?, format!("{} keys", thousands(keys as f64)));
+        let mut pair = fixtures.take_pair(keys).await?;
+        let label = format!("{} keys", thousands(keys as f64));
         let run = compare_with_baseline_copies(&mut section, args, &mut pair, &label).await?;
         rss_bytes = rss_bytes.max(run.rss_bytes);
         times.push((label, run.wall * 1e6 / keys as f64));
@@ -75,7 +77,9 @@ pub async fn beside_make_mirror(args: &Args) -> Result<Section> {
     let Pair { link, mut items } =
         Pair::start(production_options(), data::with_namespaces(keys, 1_024, Layout::DEFAULT)).await?;
     items.sort();
-    let (mirrored, mut ours, mut mirror) = (MIRRORED_KEYS.min(keys), Vec::new(), Vec::new());
+    let mirrored = MIRRORED_KEYS.min(keys);
+    let mut ours = Vec::new();
+    let mut mirror = Vec::new();
     for _ in 0..args.rounds {
         mirror.push(mirrored as f64 / mirror_seconds(&link.primary, &items[mirrored - 1].0).await?);
         ours.push(etcd_sync(args, &link.primary, &link.primary.endpoint(0), &[]).await?);
@@ -98,7 +102,8 @@ pub async fn ingest(args: &Args) -> Result<Section> {
         Pair::start(production_options(), data::with_namespaces(keys, 1_024, Layout::DEFAULT)).await?;
     let mut sorted = unsorted.clone();
     sorted.sort();
-    let (puts, at_once) = (peers::TXN_PUTS, peers::IN_FLIGHT);
+    let puts = peers::TXN_PUTS;
+    let at_once = peers::IN_FLIGHT;
     let variants = [
         ("sorted", &sorted, puts, at_once),
         ("unsorted", &unsorted, puts, at_once),
@@ -126,8 +131,12 @@ pub async fn ingest(args: &Args) -> Result<Section> {
 
 /// Adds the rate and the primary's CPU time, and returns etcd-sync's median. The pair ends up synchronized.
 async fn compare_with_baseline_copies(section: &mut Section, args: &Args, pair: &mut Pair, label: &str) -> Result<Run> {
-    let (pages, sweep) = (peers::pages(&pair.items, false), peers::pages(&pair.items, true));
-    let (primary, mut ours, mut raw, mut safe) = (&pair.link.primary, Vec::new(), Vec::new(), Vec::new());
+    let pages = peers::pages(&pair.items, false);
+    let sweep = peers::pages(&pair.items, true);
+    let primary = &pair.link.primary;
+    let mut ours = Vec::new();
+    let mut raw = Vec::new();
+    let mut safe = Vec::new();
     for _ in 0..args.rounds {
         pair.link.standby = Cluster::start(production_options()).await?;
         raw.push(copy(primary, async |standby| peers::raw_pipe(primary, standby, &pages).await).await?);
@@ -159,7 +168,8 @@ async fn compare_with_baseline_copies(section: &mut Section, args: &Args, pair: 
 /// Time until make-mirror, which copies in key order, has reached `last`.
 async fn mirror_seconds(primary: &Cluster, last: &[u8]) -> Result<f64> {
     let standby = Cluster::start(production_options()).await?;
-    let (began, _mirror) = (Instant::now(), peers::make_mirror(&primary.endpoint(0), &standby)?);
+    let began = Instant::now();
+    let _mirror = peers::make_mirror(&primary.endpoint(0), &standby)?;
     await_true("make-mirror has copied the key", WAIT, || async { Ok(standby.get(last).await?.is_some()) }).await?;
     Ok(began.elapsed().as_secs_f64())
 }

@@ -27,7 +27,8 @@ const SHORT_REVISIONS: usize = 10;
 
 pub async fn measure(args: &Args) -> Result<Section> {
     let revisions = args.keys_or(REVISIONS);
-    let (mut long, mut short) = (Vec::new(), Vec::new());
+    let mut long = Vec::new();
+    let mut short = Vec::new();
     for _ in 0..args.rounds {
         long.push(failover(args, revisions).await?);
         short.push(failover(args, SHORT_REVISIONS).await?);
@@ -46,7 +47,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
 /// Writes the history on a new pair, kills the primary at once, and returns the seconds that the failover takes.
 async fn failover(args: &Args, revisions: usize) -> Result<f64> {
     let pair = Pair::start(production_options(), data::with_namespaces(KEYS, VALUE_BYTES, Layout::DEFAULT)).await?;
-    let (link, daemon) = (&pair.link, pair.synchronize(args).await?);
+    let link = &pair.link;
+    let daemon = pair.synchronize(args).await?;
     link.record_check_result(&[]).await?;
     // The standby's own writes do not move the checkpoint, unlike replicated ones.
     let event = (Bytes::from("/registry/events/busy/event"), Bytes::from(vec![b'x'; REVISION_BYTES]));

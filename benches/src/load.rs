@@ -24,8 +24,12 @@ pub async fn measure(args: &Args, items: &Items) -> Result<Section> {
         thousands(keys)
     ));
     let primary = Pair::start(production_options(), items.clone()).await?.link.primary;
-    let (proxy, pages, sweep) = (slow_link_to(&primary).await?, peers::pages(items, false), peers::pages(items, true));
-    let (url, mut ours, mut pipe) = (url(&proxy), Vec::new(), Vec::new());
+    let proxy = slow_link_to(&primary).await?;
+    let pages = peers::pages(items, false);
+    let sweep = peers::pages(items, true);
+    let url = url(&proxy);
+    let mut ours = Vec::new();
+    let mut pipe = Vec::new();
     for _ in 0..args.rounds {
         let piped = copy(&primary, async |standby| fenced::gzip_pipe(&url, standby, &pages, &sweep).await);
         pipe.push(under_load(&primary, items, piped).await?);

@@ -53,7 +53,9 @@ async fn main() -> Result<()> {
     } else if args.only.is_empty() {
         Results::update(&args.docs(), Results::remove_diagnostics)?;
     }
-    let (machine, mut fixtures, mut failed) = (measure::machine()?, Fixtures::default(), Vec::new());
+    let machine = measure::machine()?;
+    let mut fixtures = Fixtures::default();
+    let mut failed = Vec::new();
     for part in args.parts() {
         if let Err(error) = run_part(part, &args, &machine, &mut fixtures).await {
             eprintln!("{part} failed: {error:?}");

@@ -72,7 +72,8 @@ pub fn machine() -> Result<String> {
         file.sync_data()?;
         times.push(since.elapsed().as_secs_f64() * 1e3);
     }
-    let (p50, p99) = (percentile(&mut times, 50.0), percentile(&mut times, 99.0));
+    let p50 = percentile(&mut times, 50.0);
+    let p99 = percentile(&mut times, 99.0);
     Ok(format!("{cores} cores; fdatasync of 2 KiB takes {p50:.2} ms (p99 {p99:.2} ms)"))
 }
 

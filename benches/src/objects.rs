@@ -35,7 +35,8 @@ pub async fn from_api_server(keys: usize) -> Result<Items> {
         Ok(plane.api().need("/apis/apps/v1/replicasets").await?["items"][APPLICATIONS - 1].is_object())
     })
     .await?;
-    let (mut stored, scope) = (dump(&etcd.client(), &registry(), 0).await?, default_scope()?);
+    let mut stored = dump(&etcd.client(), &registry(), 0).await?;
+    let scope = default_scope()?;
     stored.retain(|key, _| scope.in_scope(key) && String::from_utf8_lossy(key).contains(NAMESPACE));
     let copies = (0..).flat_map(|copy: usize| stored.values().map(move |kv| (format!("{copy:04}"), kv)));
     let renamed = copies.take(keys).map(|(copy, kv)| {
@@ -63,10 +64,12 @@ fn application(random: &mut Random) -> [Value; 4] {
     let name = format!("app-{}", random.suffix(8));
     let labels = json!({"app.kubernetes.io/name": name, "app.kubernetes.io/instance": random.suffix(10)});
     let metadata = json!({"name": name, "namespace": NAMESPACE, "labels": labels});
-    let (mut settings, mut credentials) = (config_map(NAMESPACE, &name, &[]), secret(NAMESPACE, &name, &[]));
+    let mut settings = config_map(NAMESPACE, &name, &[]);
+    let mut credentials = secret(NAMESPACE, &name, &[]);
     let lines: String =
         (0..12).map(|_| format!("{}.url: https://{}.example.com\n", random.suffix(6), random.suffix(8))).collect();
-    (settings["data"], credentials["data"]) = (json!({"settings.yaml": lines}), json!({"key": random.suffix(800)}));
+    settings["data"] = json!({"settings.yaml": lines});
+    credentials["data"] = json!({"key": random.suffix(800)});
     let container = json!({
         "name": "app", "image": format!("{name}:{}", random.suffix(40)), "ports": [{"containerPort": 8080}],
         "envFrom": [{"configMapRef": {"name": name}}, {"secretRef": {"name": name}}],

@@ -67,7 +67,8 @@ pub async fn measure(args: &Args, real_objects: &Items) -> Result<Section> {
     for keys in args.sizes() {
         let Pair { link, items } =
             Pair::start(production_options(), data::with_namespaces(keys, VALUE_BYTES, Layout::DEFAULT)).await?;
-        let (primary, pages) = (&link.primary, peers::pages(&items, false));
+        let primary = &link.primary;
+        let pages = peers::pages(&items, false);
         let pipe = sample(primary, async |standby| {
             peers::raw_pipe(primary, standby, &pages).await.map(|()| std::process::id())
         })
@@ -78,8 +79,9 @@ pub async fn measure(args: &Args, real_objects: &Items) -> Result<Section> {
 
     let primary = Pair::start(production_options(), real_objects.clone()).await?.link.primary;
     let proxy = distance::slow_link_to(&primary).await?;
-    let (url, pages, sweep) =
-        (distance::url(&proxy), peers::pages(real_objects, false), peers::pages(real_objects, true));
+    let url = distance::url(&proxy);
+    let pages = peers::pages(real_objects, false);
+    let sweep = peers::pages(real_objects, true);
     let pipe = sample(&primary, async |standby| {
         under_load(&primary, real_objects, fenced::gzip_pipe(&url, standby, &pages, &sweep)).await?;
         Ok(std::process::id())
@@ -122,7 +124,8 @@ async fn first_sync(args: &Args, url: &str, standby: &Cluster) -> Result<u32> {
 /// Counts the samples of each of [`PROCESSES`] by group, with ungrouped samples last. `work` fills a new standby, and
 /// returns the client's process ID.
 async fn sample(primary: &Cluster, work: impl AsyncFnOnce(&Cluster) -> Result<u32>) -> Result<Samples> {
-    let (standby, file) = (Cluster::start(production_options()).await?, NamedTempFile::new()?);
+    let standby = Cluster::start(production_options()).await?;
+    let file = NamedTempFile::new()?;
     collect_garbage(primary).await?;
     let etcds = [primary.process_id(0)?, standby.process_id(0)?];
     let mut record = Command::new("perf");

@@ -49,7 +49,8 @@ pub async fn measure(args: &Args, real_objects: &Items) -> Result<Section> {
     let primary = Pair::start(etcd_3_7(), real_objects.clone()).await?.link.primary;
     let proxy = slow_link_to(&primary).await?;
     for (mode, args) in turns() {
-        let (standby, url) = (Cluster::start(etcd_3_7()).await?, url(&proxy));
+        let standby = Cluster::start(etcd_3_7()).await?;
+        let url = url(&proxy);
         let sync = etcd_sync_into(args, &primary, &standby, &url, &[]);
         far_copies[mode].push(under_load(&primary, real_objects, sync).await?);
     }
@@ -84,13 +85,15 @@ async fn deep_check(args: &Args, link: &Link) -> Result<Run> {
     command.env_clear().envs(args.env.iter().copied()).stdin(Stdio::null()).stdout(Stdio::null());
     command.args(["check", "--timeout=10m"]).args(link.flags(&["--deep"]));
     let (mut run, used) = timed(&link.primary, &link.standby, std::process::id(), last_usage(command)).await?;
-    (run.cpu[2], run.rss_bytes) = (used.cpu.as_secs_f64(), used.rss_bytes);
+    run.cpu[2] = used.cpu.as_secs_f64();
+    run.rss_bytes = used.rss_bytes;
     Ok(run)
 }
 
 /// Runs the check to its end, and returns the last sample of its usage.
 async fn last_usage(command: Command) -> Result<Usage> {
-    let (began, mut process) = (Instant::now(), Process::spawn("etcd-sync check", command)?);
+    let began = Instant::now();
+    let mut process = Process::spawn("etcd-sync check", command)?;
     let mut used = usage(process.id())?;
     loop {
         tokio::time::sleep(SAMPLE_INTERVAL).await;

@@ -57,7 +57,9 @@ impl Section {
     }
 
     pub fn add(&mut self, what: impl Into<String>, value: f64, unit: &str, note: impl Into<String>) -> &mut Figure {
-        let (what, unit, note) = (what.into(), unit.to_owned(), note.into());
+        let what = what.into();
+        let unit = unit.to_owned();
+        let note = note.into();
         self.figures.push_mut(Figure { what, value, unit, note, ..Figure::default() })
     }
 

@@ -31,7 +31,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let keys = args.keys_or(KEYS);
     let mut section = Section::new(format!("The undo log, with {} keys", thousands(keys as f64)));
     let mut pair = Pair::start(production_options(), data::with_namespaces(keys, VALUE_BYTES, Layout::DEFAULT)).await?;
-    let (mut syncs, mut lags) = ([Vec::new(), Vec::new()], Vec::new());
+    let mut syncs = [Vec::new(), Vec::new()];
+    let mut lags = Vec::new();
     for _ in 0..args.rounds {
         for (index, flags) in VARIANTS.into_iter().enumerate() {
             syncs[index].push(etcd_sync(args, &pair.link.primary, &pair.link.primary.endpoint(0), flags).await?);
@@ -106,8 +107,11 @@ async fn update_lags(args: &Args) -> Result<[Vec<f64>; 2]> {
 /// Changes every key, and fails over to the revision before. Returns the journal, the seconds of the whole
 /// command, and the synchronizer's peak memory.
 async fn rewind(args: &Args, pair: &Pair) -> Result<(Journal, f64, u64)> {
-    let (link, daemon, folder) = (&pair.link, pair.synchronize(args).await?, tempfile::tempdir()?);
-    let (expected, revision) = (dump(&link.primary.client(), &registry(), 0).await?, link.primary.revision().await?);
+    let link = &pair.link;
+    let daemon = pair.synchronize(args).await?;
+    let folder = tempfile::tempdir()?;
+    let expected = dump(&link.primary.client(), &registry(), 0).await?;
+    let revision = link.primary.revision().await?;
     // Smaller steps keep the backlog short. A long one would be caught up by a resync, which ends the log.
     for changes in data::updates(&pair.items, pair.items.len(), 0).chunks(5_000) {
         peers::fill(&link.primary, changes).await?;

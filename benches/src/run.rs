@@ -66,15 +66,19 @@ pub async fn etcd_sync_into(
     flags: &[&str],
 ) -> Result<Run> {
     let sync = async {
-        let (began, daemon) = (Instant::now(), args.start_daemon(url, standby, flags)?);
+        let began = Instant::now();
+        let daemon = args.start_daemon(url, standby, flags)?;
         let at = async |line| daemon.wait_line(line, WAIT).await.map(|_| began.elapsed().as_secs_f64());
-        let (start, copied) = (at("first sync begins").await?, at("all values are copied").await?);
+        let start = at("first sync begins").await?;
+        let copied = at("all values are copied").await?;
         let sweep = at("Start Sync update").await? - copied;
         Ok((daemon, (start, sweep)))
     };
     let (mut run, (daemon, start_and_sweep)) = timed(primary, standby, std::process::id(), sync).await?;
     let used = usage(daemon.id())?;
-    (run.cpu[2], run.rss_bytes, run.start_and_sweep) = (used.cpu.as_secs_f64(), used.rss_bytes, Some(start_and_sweep));
+    run.cpu[2] = used.cpu.as_secs_f64();
+    run.rss_bytes = used.rss_bytes;
+    run.start_and_sweep = Some(start_and_sweep);
     // Release the leadership, so that the next synchronizer of this standby need not wait.
     daemon.terminate(WAIT).await?;
     ensure_same_count(primary, standby).await?;
@@ -99,9 +103,11 @@ pub async fn timed<T>(
     tokio::try_join!(collect_garbage(primary), collect_garbage(standby))?;
     let ids = [primary.process_id(0)?, standby.process_id(0)?, client];
     let cpu = || ids.iter().map(|&id| Ok(usage(id)?.cpu.as_secs_f64())).collect::<Result<Vec<f64>>>();
-    let (before, began) = (cpu()?, Instant::now());
+    let before = cpu()?;
+    let began = Instant::now();
     let output = work.await?;
-    let (wall, after) = (began.elapsed().as_secs_f64(), cpu()?);
+    let wall = began.elapsed().as_secs_f64();
+    let after = cpu()?;
     Ok((Run { wall, cpu: std::array::from_fn(|index| after[index] - before[index]), ..Run::default() }, output))
 }
 
@@ -114,7 +120,8 @@ pub async fn collect_garbage(cluster: &Cluster) -> Result<()> {
 }
 
 async fn ensure_same_count(primary: &Cluster, standby: &Cluster) -> Result<()> {
-    let (there, here) = (primary.client().count(&registry()).await?, standby.client().count(&registry()).await?);
+    let there = primary.client().count(&registry()).await?;
+    let here = standby.client().count(&registry()).await?;
     ensure!(there == here, "a copy of {there} keys ended with {here}");
     Ok(())
 }

@@ -80,10 +80,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
             }
         }
     }
-    let (pipelined, single) = (
-        median_lag_with_slow_standby(&[]).await?,
-        median_lag_with_slow_standby(&["--transactions-in-flight=1"]).await?,
-    );
+    let pipelined = median_lag_with_slow_standby(&[]).await?;
+    let single = median_lag_with_slow_standby(&["--transactions-in-flight=1"]).await?;
     section
         .add("200 changes/s with a 10 ms round trip to the standby, p50", pipelined, "ms", "")
         .with_baseline("one commit at a time", single)
@@ -154,7 +152,8 @@ async fn idle_writes(args: &Args) -> Result<f64> {
     let link = start_link(production_options()).await?;
     let daemon = args.start_daemon(&link.primary.endpoint(0), &link.standby, &[])?;
     daemon.wait_line("Start Sync update", WAIT).await?;
-    let (before, began) = (link.standby.revision().await?, Instant::now());
+    let before = link.standby.revision().await?;
+    let began = Instant::now();
     for number in 1..=30 {
         link.primary.put("/registry/leases/kube-system/holder", "renewed").await?;
         sleep_until((began + Duration::from_millis(667) * number).into()).await;

@@ -27,7 +27,8 @@ pub async fn measure(args: &Args, fixtures: &mut Fixtures) -> Result<Section> {
     let [small, large] = args.size_limits();
     let mut section = Section::new(format!("Switchover and failover with {} keys", thousands(large as f64)));
     let pairs = [fixtures.take_pair(large).await?, fixtures.take_pair(small).await?];
-    let (mut switchovers, mut failovers) = ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()]);
+    let mut switchovers = [Vec::new(), Vec::new()];
+    let mut failovers = [Vec::new(), Vec::new()];
     for round in 0..args.rounds {
         for (pair, times) in pairs.iter().zip(&mut switchovers) {
             times.push(switchover(args, pair, round).await?);
@@ -105,8 +106,11 @@ fn add<'a>(
 }
 
 async fn switchover(args: &Args, pair: &Pair, round: u8) -> Result<Journal> {
-    let (link, daemon, folder) = (&pair.link, pair.synchronize(args).await?, tempfile::tempdir()?);
-    let (stopped, journal) = (folder.path().join("stopped"), folder.path().join("journal"));
+    let link = &pair.link;
+    let daemon = pair.synchronize(args).await?;
+    let folder = tempfile::tempdir()?;
+    let stopped = folder.path().join("stopped");
+    let journal = folder.path().join("journal");
     let changes = data::updates(&pair.items, CHANGES, round);
     tokio::try_join!(collect_garbage(&link.primary), collect_garbage(&link.standby))?;
     let write_last_changes = async {
@@ -135,8 +139,10 @@ async fn switchover(args: &Args, pair: &Pair, round: u8) -> Result<Journal> {
 
 /// Kills the primary, and returns the seconds that the whole command takes.
 async fn failover(args: &Args, pair: &Pair) -> Result<f64> {
-    let (link, daemon) = (&pair.link, pair.synchronize(args).await?);
-    let (before, _monitor) = (link.standby.revision().await?, start_monitor(&link.flags(&[])).await?);
+    let link = &pair.link;
+    let daemon = pair.synchronize(args).await?;
+    let before = link.standby.revision().await?;
+    let _monitor = start_monitor(&link.flags(&[])).await?;
     await_true("the monitor has stored its result", WAIT, || async {
         Ok(link.standby.get(&link.keys.verdict).await?.is_some_and(|verdict| verdict.mod_revision > before))
     })

@@ -55,7 +55,9 @@ pub fn object_of(stored: &StoredRow) -> Result<Value> {
 pub fn in_named_version(query: &Query, stored: StoredRow) -> Result<StoredRow> {
     let Some(view) = query.view_of(&stored.row) else { return Ok(stored) };
     convert(view, &stored).ok_or_else(|| {
-        let (name, version, wanted) = (&stored.row.name, &stored.row.version, view.api_version());
+        let name = &stored.row.name;
+        let version = &stored.row.version;
+        let wanted = view.api_version();
         anyhow!("cannot convert {name:?} from {version:?} to {wanted}; name the kind without a version")
     })
 }
@@ -176,7 +178,8 @@ impl Reader {
             return sides;
         }
         // Prefer v1: a v1 HorizontalPodAutoscaler loses the order of its metrics, so both sides must be compared in v1.
-        let (resource, mut versions) = (&left.row.resource, [&left.row.version, &right.row.version]);
+        let resource = &left.row.resource;
+        let mut versions = [&left.row.version, &right.row.version];
         versions.sort_by_key(|version| *version != "v1");
         let converted = versions.into_iter().find_map(|version| {
             let view = View::new(resource, &resource.group, version, &self.kinds);
@@ -209,7 +212,8 @@ impl Rows<'_> {
             }
             let Some(start) = self.next.take() else { return Ok(None) };
             let page = self.store.page(&self.query, &start, PAGE_ROWS).await?;
-            (self.page, self.next) = (page.rows.into_iter(), page.next.map(Start::After));
+            self.page = page.rows.into_iter();
+            self.next = page.next.map(Start::After);
         }
     }
 }

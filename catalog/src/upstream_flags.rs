@@ -85,7 +85,9 @@ const IGNORED: [Ignored; 14] = [
 
 /// Rewrites a command line to the catalog's own flags. Returns it with a warning for each flag that has no effect.
 pub fn translate(args: Vec<OsString>) -> (Vec<OsString>, Vec<String>) {
-    let (mut kept, mut warnings, mut wants_metrics_tls) = (Vec::new(), Vec::new(), false);
+    let mut kept = Vec::new();
+    let mut warnings = Vec::new();
+    let mut wants_metrics_tls = false;
     let mut args = args.into_iter();
     while let Some(arg) = args.next() {
         let Some(flag) = arg.to_str().and_then(|arg| arg.strip_prefix("--")) else {

@@ -230,7 +230,8 @@ impl Worker {
         while sequence.wait_for(|sequence| sequence.requested > sequence.begun).await.is_ok() {
             self.sequence.send_modify(|sequence| sequence.begun += 1);
             let number = self.sequence.borrow().begun;
-            let (started_ms, began) = (now_ms(), Instant::now());
+            let started_ms = now_ms();
+            let began = Instant::now();
             let deep = self.mode == CheckMode::Values;
             let report = match self.mode {
                 CheckMode::Incremental => self.incremental.report().await.map(Ok),
@@ -321,7 +322,8 @@ impl Worker {
                     )),
                 },
                 _ = ticks.tick() => {
-                    let (done, total) = (progress.0.load(Ordering::Relaxed), progress.1.load(Ordering::Relaxed));
+                    let done = progress.0.load(Ordering::Relaxed);
+                    let total = progress.1.load(Ordering::Relaxed);
                     self.board.set_progress(deep, Some(Running { deep, started_ms, done, total }));
                 }
             }
@@ -336,7 +338,9 @@ fn log(before: &mut Option<(Consistency, u64, u64, u64)>, result: &CheckResult, 
     if before.replace(now) == Some(now) {
         return;
     }
-    let (missed, surplus, deep) = (result.missed, result.surplus, result.deep);
+    let missed = result.missed;
+    let surplus = result.surplus;
+    let deep = result.deep;
     match (&result.error, result.verdict) {
         (Some(error), _) => warn!(deep, %error, "check: the clusters could not be compared"),
         (None, Consistency::Consistent) => info!(deep, keys = result.keys_compared, "check: consistent"),

@@ -168,7 +168,8 @@ mod tests {
         use common_runtime::help::{LINES, WIDTH};
 
         let help = |flag| HELP.parse::<MonitorCli>(&SOURCES, ["etcd-sync-monitor", flag], &env(&[])).unwrap_err();
-        let (short, long) = (help("-h").to_string(), help("--help").to_string());
+        let short = help("-h").to_string();
+        let long = help("--help").to_string();
         assert!(short.lines().count() <= LINES && short.lines().all(|line| line.len() <= WIDTH), "{short}");
         assert!(short.contains("--check-interval") && !short.contains("--primary-endpoints"), "{short}");
         assert!(["--primary-endpoints", "Exit codes:", "writes"].iter().all(|part| long.contains(part)), "{long}");

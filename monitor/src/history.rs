@@ -63,7 +63,8 @@ impl History {
             let newest = self.latest_began.is_none_or(|latest| latest <= began);
             if newest {
                 result.healed = self.first_seen.update_key_differences(&report, started_ms);
-                (self.latest_began, self.latest) = (Some(began), Some((id, Arc::clone(&report))));
+                self.latest_began = Some(began);
+                self.latest = Some((id, Arc::clone(&report)));
                 self.latest_ended_ms = started_ms + took_ms;
             }
             if deep {
@@ -90,7 +91,8 @@ impl History {
         if self.last(false).is_some() {
             return;
         }
-        let (report, started_ms) = (Arc::new(verdict.report()), verdict.ended_ms.saturating_sub(verdict.took_ms));
+        let report = Arc::new(verdict.report());
+        let started_ms = verdict.ended_ms.saturating_sub(verdict.took_ms);
         // ID 0 is free, because this process counts from 1.
         let result = CheckResult::new(0, started_ms, verdict.took_ms, false, &Ok(Arc::clone(&report)));
         if self.results.iter().all(|known| known.verdict == Consistency::Unknown) {
@@ -98,7 +100,8 @@ impl History {
         }
         self.first_seen.update_key_differences(&report, started_ms);
         self.last_success_ms = self.last_success_ms.max(Some(verdict.ended_ms));
-        (self.latest, self.latest_ended_ms) = (Some((0, report)), verdict.ended_ms);
+        self.latest = Some((0, report));
+        self.latest_ended_ms = verdict.ended_ms;
     }
 
     /// The retained results, oldest first.

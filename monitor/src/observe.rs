@@ -201,7 +201,8 @@ impl ObserverState {
             Ok(identity) => {
                 let cluster = Some(cluster_id_text(identity.cluster_id));
                 if self.primary.cluster != cluster {
-                    (self.lag, self.compacted) = (Lag::default(), None);
+                    self.lag = Lag::default();
+                    self.compacted = None;
                 }
                 self.lag.record_head(now, identity.revision);
                 if self.primary.revision.is_some_and(|before| before < identity.revision) {
@@ -219,7 +220,8 @@ impl ObserverState {
         let (record, identity) = match response {
             Ok(response) => response,
             Err(error) => {
-                (self.standby.reachable, self.standby.error) = (false, Some(error));
+                self.standby.reachable = false;
+                self.standby.error = Some(error);
                 return;
             }
         };
@@ -321,7 +323,8 @@ mod tests {
         let mut seen = ObserverState::default();
         let at = Duration::from_secs;
         seen.update_primary(at(0), identity(7, 98));
-        (seen.streaming_revision, seen.standby.reachable) = (Some(98), true);
+        seen.streaming_revision = Some(98);
+        seen.standby.reachable = true;
         seen.lag.record_applied(98);
         seen.update_primary(at(1), identity(7, 100));
         assert_eq!(seen.view(at(1)).lag.revisions, Some(2));
@@ -337,7 +340,8 @@ mod tests {
     fn writes_to_the_old_primary_are_reported_until_it_is_a_standby() {
         let at = Duration::from_secs;
         let mut seen = ObserverState { old_role: Some(Role::None), ..ObserverState::default() };
-        (seen.standby.role, seen.standby.reachable) = (Some("primary".into()), true);
+        seen.standby.role = Some("primary".into());
+        seen.standby.reachable = true;
         seen.update_primary(at(0), identity(7, 100));
         assert_eq!(seen.view(at(0)).old_primary_writes, Some(false), "it only answers");
         seen.update_primary(at(2), identity(7, 101));

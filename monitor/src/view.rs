@@ -186,7 +186,8 @@ pub struct CheckResult {
 impl CheckResult {
     /// Summarizes a comparison's report or error.
     pub fn new(id: u64, started_ms: u64, took_ms: u64, deep: bool, found: &Result<Arc<Report>, String>) -> Self {
-        let (report, error) = (found.as_ref().ok(), found.as_ref().err().cloned());
+        let report = found.as_ref().ok();
+        let error = found.as_ref().err().cloned();
         let count = |count: fn(&Report) -> u64| report.map_or(0, |report| count(report));
         let of_values = |count: fn(&Report) -> u64| report.filter(|_| deep).map(|report| count(report));
         CheckResult {

@@ -6,7 +6,8 @@ use clap_complete::{Generator, Shell};
 
 fn main() -> std::io::Result<()> {
     let folder = PathBuf::from(std::env::args_os().nth(1).unwrap_or_else(|| "target/packaging".into()));
-    let (completions, pages) = (folder.join("completions"), folder.join("man"));
+    let completions = folder.join("completions");
+    let pages = folder.join("man");
     std::fs::create_dir_all(&completions)?;
     std::fs::create_dir_all(&pages)?;
     let programs = [

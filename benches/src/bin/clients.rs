@@ -123,7 +123,8 @@ mod ours {
     pub async fn copy(args: &Args, write: bool) -> Result<(usize, usize)> {
         let from = etcd(Side::Primary, &args.from)?;
         let to = if write { Some(etcd(Side::Standby, &args.to)?) } else { None };
-        let (mut seen, mut bytes) = (0, 0);
+        let mut seen = 0;
+        let mut bytes = 0;
         let mut range = KeyRange::prefix(PREFIX);
         loop {
             let request =
@@ -159,7 +160,8 @@ mod ours {
     pub async fn watch(args: &Args) -> Result<(usize, usize)> {
         let from = etcd(Side::Primary, &args.from)?;
         let mut watch = from.watch(KeyRange::prefix(PREFIX), args.revision).await?;
-        let (mut seen, mut bytes) = (0, 0);
+        let mut seen = 0;
+        let mut bytes = 0;
         while seen < args.keys {
             let WatchMessage::Events { events, .. } = watch.next().await? else { continue };
             seen += events.len();
@@ -184,8 +186,10 @@ mod theirs {
     pub async fn copy(args: &Args, write: bool) -> Result<(usize, usize)> {
         let mut from = etcd(&args.from).await?.kv_client().max_decoding_message_size(usize::MAX);
         let to = if write { Some(etcd(&args.to).await?) } else { None };
-        let (mut seen, mut bytes) = (0, 0);
-        let (mut start, end) = (PREFIX.to_vec(), KeyRange::prefix(PREFIX).end.to_vec());
+        let mut seen = 0;
+        let mut bytes = 0;
+        let mut start = PREFIX.to_vec();
+        let end = KeyRange::prefix(PREFIX).end.to_vec();
         loop {
             let options = GetOptions::new().with_range(end.clone()).with_limit(PAGE_KEYS).with_revision(args.revision);
             let mut page = from.get(start, Some(options)).await?;
@@ -220,7 +224,8 @@ mod theirs {
         let mut client = etcd(&args.from).await?.watch_client().max_decoding_message_size(usize::MAX);
         let options = WatchOptions::new().with_prefix().with_start_revision(args.revision);
         let mut watch = client.watch(PREFIX, Some(options)).await?;
-        let (mut seen, mut bytes) = (0, 0);
+        let mut seen = 0;
+        let mut bytes = 0;
         while seen < args.keys {
             let answer = watch.message().await?.context("the watch ended")?;
             seen += answer.events().len();
@@ -271,7 +276,8 @@ async fn put_individually(cluster: &Cluster, items: Vec<(Bytes, Bytes)>) -> Resu
     let items = std::sync::Arc::new(std::sync::Mutex::new(items.into_iter()));
     let mut writers = JoinSet::new();
     for _ in 0..WRITERS {
-        let (client, items) = (cluster.client(), items.clone());
+        let client = cluster.client();
+        let items = items.clone();
         writers.spawn(async move {
             loop {
                 let next = items.lock().expect("no writer panics").next();
@@ -321,7 +327,8 @@ fn report(runs: &[Run]) {
                 let of = runs.iter().filter(|run| (run.which, run.work) == (which, work));
                 median(of.map(|run| run.figures[figure]))
             };
-            let (ours, theirs) = (of(ClientKind::Ours), of(ClientKind::EtcdClient));
+            let ours = of(ClientKind::Ours);
+            let theirs = of(ClientKind::EtcdClient);
             row.extend([ours, theirs].map(|value| value.map_or("-".into(), unit)));
             row.push(ratio(theirs, ours));
         }

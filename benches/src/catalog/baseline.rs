@@ -69,7 +69,8 @@ impl Baseline {
         );
         let insert = format!("INSERT INTO baseline ({TEXT_COLUMNS}, object, created_at, synced_at)");
         let select = format!("SELECT {TEXT_COLUMNS}, CAST(object AS {json}), created_at, synced_at FROM resources");
-        let (half, end) = (objects / 2, objects / 2 + SAMPLE);
+        let half = objects / 2;
+        let end = objects / 2 + SAMPLE;
         baseline.run(&format!("{table}; {insert} {select} WHERE id <= {half}; {INDEXES}")).await?;
 
         let sample = format!(

@@ -22,7 +22,8 @@ const ROUNDS_MIN: u8 = 3;
 pub async fn measure(section: &mut Section, args: &Args, engine: Engine) -> Result<()> {
     let primary = Cluster::start(production_options()).await?;
     peers::fill(&primary, &workload::config_maps(KEYS)).await?;
-    let (mut alone, mut beside) = (Vec::new(), Vec::new());
+    let mut alone = Vec::new();
+    let mut beside = Vec::new();
     for _ in 0..args.rounds.max(ROUNDS_MIN) {
         alone.push(first_sync(args, &primary, None).await?);
         beside.push(first_sync(args, &primary, Some(&Storage::new(engine).await?)).await?);

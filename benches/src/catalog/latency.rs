@@ -31,7 +31,8 @@ pub async fn measure(section: &mut Section, server: &Server, etcd: &Cluster, wor
     let (namespace, name) = str::from_utf8(&probe.0["/registry/pods/".len()..])?.split_once('/').context("no name")?;
     let path = PODS.replace("/pods", &format!("/namespaces/{namespace}/pods/{name}"));
     let changes = RATE * SECONDS;
-    let (last_revision, began) = (etcd.revision().await? + i64::from(changes), Instant::now());
+    let last_revision = etcd.revision().await? + i64::from(changes);
+    let began = Instant::now();
 
     let due = stream::iter(1..=changes).then(|number| async move {
         sleep_until((began + Duration::from_secs(number.into()) / RATE).into()).await;
@@ -39,8 +40,8 @@ pub async fn measure(section: &mut Section, server: &Server, etcd: &Cluster, wor
     });
     let writes = due.map(|number| async move {
         let is_probe = number % PROBE_EVERY == 0;
-        let ((key, value), sent) =
-            (if is_probe { probe } else { &items[number * STRIDE % items.len()] }, Instant::now());
+        let (key, value) = if is_probe { probe } else { &items[number * STRIDE % items.len()] };
+        let sent = Instant::now();
         anyhow::Ok((is_probe, etcd.put(key, value).await?, sent))
     });
     let write = async {
@@ -50,7 +51,8 @@ pub async fn measure(section: &mut Section, server: &Server, etcd: &Cluster, wor
         Ok(writes)
     };
     let poll = async {
-        let (mut seen, mut ticks) = (Vec::<(i64, Instant)>::new(), interval(POLL_INTERVAL));
+        let mut seen = Vec::<(i64, Instant)>::new();
+        let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while seen.last().is_none_or(|(revision, _)| *revision <= last_revision) {
             ensure!(began.elapsed() < WAIT, "the catalog did not return the last change");

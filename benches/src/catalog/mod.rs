@@ -36,7 +36,8 @@ pub async fn measure(args: &Args) -> Result<Vec<Section>> {
         let mut section = Section::new(title);
         let baseline_rate = measure_engine(&mut section, engine, objects).await?;
         if engine == Engine::Sqlite {
-            let (etcd, storage) = (loaded_etcd(&Workload::new(objects, false)).await?, Storage::new(engine).await?);
+            let etcd = loaded_etcd(&Workload::new(objects, false)).await?;
+            let storage = Storage::new(engine).await?;
             let (_, fill) =
                 Server::fill(&storage, &etcd, objects, &[&UNLIMITED[..], &["--history=0"]].concat()).await?;
             section
@@ -53,9 +54,11 @@ pub async fn measure(args: &Args) -> Result<Vec<Section>> {
 
 /// Benchmarks the feeds with default flags, on both engines.
 pub async fn measure_feeds(args: &Args) -> Result<Vec<Section>> {
-    let (workload, mut sections) = (Workload::with_large_pods(), Vec::new());
+    let workload = Workload::with_large_pods();
+    let mut sections = Vec::new();
     for (engine, title) in [(Engine::Sqlite, "Feeds on SQLite"), (Engine::Postgres, "Feeds on PostgreSQL")] {
-        let (mut section, etcd) = (Section::new(title), loaded_etcd(&workload).await?);
+        let mut section = Section::new(title);
+        let etcd = loaded_etcd(&workload).await?;
         read_limits::measure(&mut section, args, engine, &etcd, workload.items.len()).await?;
         pedia_clusters::measure(&mut section, args, engine, &etcd, workload.pods).await?;
         print!("{}", section.text());
@@ -67,7 +70,8 @@ pub async fn measure_feeds(args: &Args) -> Result<Vec<Section>> {
 /// Measures ingestion, searches, latency and memory of one catalog. Returns the baseline's objects per second.
 async fn measure_engine(section: &mut Section, engine: Engine, objects: usize) -> Result<f64> {
     let workload = Workload::new(objects, true);
-    let (etcd, storage) = (loaded_etcd(&workload).await?, Storage::new(engine).await?);
+    let etcd = loaded_etcd(&workload).await?;
+    let storage = Storage::new(engine).await?;
     let (server, fill) = Server::fill(&storage, &etcd, objects, &UNLIMITED).await?;
     let fill_mib = server.peak_mib()?;
     let index_started_at = Instant::now();

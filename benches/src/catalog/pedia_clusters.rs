@@ -43,7 +43,9 @@ pub async fn measure(section: &mut Section, args: &Args, engine: Engine, etcd: &
     }
 
     plane.api().create(&pedia_cluster(&plane, "large", "pods")?).await?;
-    let (mut fills, mut lists, mut peak_mib) = (Vec::new(), Vec::new(), 0.0_f64);
+    let mut fills = Vec::new();
+    let mut lists = Vec::new();
+    let mut peak_mib = 0.0_f64;
     for _ in 0..args.rounds {
         lists.push(time_list(plane.api()).await?);
         let storage = Storage::new(engine).await?;
@@ -67,7 +69,8 @@ async fn measure_many(section: &mut Section, plane: &ControlPlane, storage: &Sto
     section.add(format!("Fill of {CLUSTERS} PediaClusters with {ACCOUNTS} objects each"), seconds, "s", "");
     section.add("Peak memory with these clusters", server.peak_mib()?, "MiB", "");
 
-    let (mut clients, mut watches) = (Vec::new(), Vec::new());
+    let mut clients = Vec::new();
+    let mut watches = Vec::new();
     for number in 0..WATCHERS {
         let path = format!("/apis/clusterpedia.io/v1beta1/resources/clusters/c{number}/api/v1/serviceaccounts");
         let client = clients.push_mut(server.new_client()?);
@@ -104,7 +107,8 @@ fn pedia_cluster(plane: &ControlPlane, name: &str, resource: &str) -> Result<Val
 /// Starts a catalog, and returns it with the seconds until all feeds are complete.
 async fn fill(plane: &ControlPlane, storage: &Storage, clusters: usize, objects: usize) -> Result<(Server, f64)> {
     let flags = vec![format!("--kubeconfig={}", plane.kubeconfig_file().display()), "--leader-elect=false".to_owned()];
-    let (server, started_at) = (Server::start(storage, flags)?, Instant::now());
+    let server = Server::start(storage, flags)?;
+    let started_at = Instant::now();
     loop {
         ensure!(
             started_at.elapsed() < WAIT && server.catalog.process.exited()?.is_none(),
@@ -131,7 +135,8 @@ async fn time_list(api: &Api) -> Result<f64> {
     struct List {
         metadata: Value,
     }
-    let (started_at, mut token) = (Instant::now(), Some(String::new()));
+    let started_at = Instant::now();
+    let mut token = Some(String::new());
     while let Some(next) = token {
         let response = api.request("GET", &format!("/api/v1/pods?limit=500&continue={next}"), None).await?;
         ensure!(response.status == 200, "{}", response.text());
@@ -142,7 +147,8 @@ async fn time_list(api: &Api) -> Result<f64> {
 
 /// Changes one account after the other, and returns the times of the requests.
 async fn change_accounts(api: &Api) -> Result<Vec<Instant>> {
-    let (started_at, mut sent) = (Instant::now(), Vec::new());
+    let started_at = Instant::now();
+    let mut sent = Vec::new();
     for number in 0..ACCOUNTS {
         sleep_until((started_at + WRITE_INTERVAL * number as u32).into()).await;
         sent.push(Instant::now());
@@ -154,7 +160,8 @@ async fn change_accounts(api: &Api) -> Result<Vec<Instant>> {
 
 /// The times at which a watch delivers the changes of [`change_accounts`].
 async fn arrivals(events: impl Stream<Item = Result<Value>>) -> Result<Vec<Instant>> {
-    let (mut events, mut seen) = (pin!(events), Vec::new());
+    let mut events = pin!(events);
+    let mut seen = Vec::new();
     while seen.len() < ACCOUNTS {
         let event = events.try_next().await?.context("a watch has ended")?;
         ensure!(event["object"]["metadata"]["name"] == format!("a{}", seen.len()), "an unexpected event: {event}");

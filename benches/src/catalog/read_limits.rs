@@ -62,7 +62,8 @@ async fn measure_other_clients(section: &mut Section, args: &Args, etcd: &Cluste
 async fn fill_in_turns(etcd: &Cluster, flags: &[&str]) -> Result<Vec<[f64; 2]>> {
     let storage = Storage::in_memory()?;
     let server = Server::start_for(&storage, etcd, flags)?;
-    let (catalog, mut turns) = (&server.catalog.process, Vec::new());
+    let catalog = &server.catalog.process;
+    let mut turns = Vec::new();
     lower_priority(catalog.id())?;
     while turns.len() < TURNS_MAX {
         let filling = p99_under_load(etcd).await?;
@@ -84,7 +85,8 @@ async fn p99_under_load(etcd: &Cluster) -> Result<f64> {
         number
     });
     let requests = due.map(|number| async move {
-        let (key, sent_at) = (format!("/load/{}", number / 2 % 1_000), Instant::now());
+        let key = format!("/load/{}", number / 2 % 1_000);
+        let sent_at = Instant::now();
         match number.is_multiple_of(2) {
             true => drop(etcd.put(&key, [b'v'; 256]).await?),
             false => drop(etcd.get(&key).await?),

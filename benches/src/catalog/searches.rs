@@ -46,8 +46,10 @@ pub async fn measure(
     let store = storage.database.store().await?;
     for search in searches(storage.engine, baseline, workload) {
         let mut parameters: Vec<_> = search.parameters.into_iter().map(|(name, value)| (name.into(), value)).collect();
-        let (resources, clusters) = (vec![GroupResource::new("", "pods")], vec![PRIMARY.to_owned()]);
-        let (query, mut start) = (Query { resources, clusters, ..parse_list(&parameters)?.query }, Start::First);
+        let resources = vec![GroupResource::new("", "pods")];
+        let clusters = vec![PRIMARY.to_owned()];
+        let query = Query { resources, clusters, ..parse_list(&parameters)?.query };
+        let mut start = Start::First;
         if search.depth > 0 {
             let before = store.page(&query, &Start::Offset(search.depth as u64 - 1), 1).await?;
             let cursor = before.next.context("the list ends too early")?;
@@ -104,7 +106,8 @@ fn searches(engine: Engine, baseline: &Baseline, workload: &Workload) -> Vec<Sea
         ..search(&format!("Page of 500 after {} pods", thousands(depth as f64)), Vec::new(), "TRUE".to_owned(), 10.0)
     };
     let sample = &workload.sample;
-    let (node, part) = (&sample.node, &sample.name[sample.name.len() - 8..]);
+    let node = &sample.node;
+    let part = &sample.name[sample.name.len() - 8..];
     vec![
         Search { has_ratio_target: true, ..label("Label of one application", "app.kubernetes.io/name", &sample.name) },
         label("Label of 0.2% of the pods", "team", &sample.team),
@@ -131,7 +134,9 @@ fn searches(engine: Engine, baseline: &Baseline, workload: &Workload) -> Vec<Sea
 
 /// The median time in milliseconds, and the result. A first run warms the caches and does not count.
 pub async fn time_repeatedly<T>(mut work: impl AsyncFnMut() -> Result<T>) -> Result<(f64, T)> {
-    let (result, mut times, began) = (work().await?, Vec::new(), Instant::now());
+    let result = work().await?;
+    let mut times = Vec::new();
+    let began = Instant::now();
     while times.len() < REPEATS_MAX && began.elapsed() < REPEAT_TIME_MAX {
         let since = Instant::now();
         work().await?;

@@ -91,7 +91,8 @@ impl Server {
     pub async fn fill(storage: &Storage, etcd: &Cluster, objects: usize, more: &[&str]) -> Result<(Server, Fill)> {
         let etcd_before = usage(etcd.process_id(0)?)?.cpu;
         let server = Server::start_for(storage, etcd, more)?;
-        let (catalog, began) = (&server.catalog, Instant::now());
+        let catalog = &server.catalog;
+        let began = Instant::now();
         catalog.process.wait_line("read all objects", WAIT).await?;
         let seconds = began.elapsed().as_secs_f64();
         let [etcd_cpu, own_cpu] = [usage(etcd.process_id(0)?)?.cpu - etcd_before, usage(catalog.process.id())?.cpu];

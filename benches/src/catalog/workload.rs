@@ -65,7 +65,8 @@ impl Workload {
     }
 
     fn generate(objects: usize, has_labels: bool, variables: usize) -> Workload {
-        let (mut random, applications) = (Random::new(47), objects / APPLICATION_OBJECTS);
+        let mut random = Random::new(47);
+        let applications = objects / APPLICATION_OBJECTS;
         let pods = applications * APPLICATION_PODS;
         let mut workload = Workload { items: Vec::with_capacity(objects), pods, sample: Application::default() };
         let mut release_uid = String::new();
@@ -114,7 +115,8 @@ impl Application {
     }
 
     fn objects(&self, random: &mut Random, nodes: &[String]) -> Items {
-        let (uid, set_name) = (random.uid(), format!("{}-{}", self.name, random.suffix(10)));
+        let uid = random.uid();
+        let set_name = format!("{}-{}", self.name, random.suffix(10));
         let release = Identity { api_version: "example.com/v1", kind: "Release", name: "main", uid: &self.release_uid };
         let deployment = Identity { api_version: "apps/v1", kind: "Deployment", name: &self.name, uid: &uid };
         let set = Identity { kind: "ReplicaSet", name: &set_name, uid: &self.replica_set_uid, ..deployment };
@@ -137,7 +139,8 @@ impl Application {
             self.event(random, set),
         ];
         for node in nodes {
-            let (name, uid) = (format!("{set_name}-{}", random.suffix(5)), random.uid());
+            let name = format!("{set_name}-{}", random.suffix(5));
+            let uid = random.uid();
             let ready = Message::default().field(1, "Ready").field(2, "True").field(4, self.time());
             let address = format!("10.{}.{}.{}", random.range(0..256), random.range(0..256), random.range(1..255));
             let status = Message::default().field(1, "Running").field(2, ready).field(6, address).field(7, self.time());
@@ -161,7 +164,8 @@ impl Application {
         let involved =
             Message::default().field(1, about.kind).field(2, &self.namespace).field(3, about.name).field(4, about.uid);
         let body = Message::default().field(2, involved).field(3, "SuccessfulCreate").field(4, random.text(200));
-        let (name, uid) = (format!("{}.{:016x}", about.name, random.bits()), random.uid());
+        let name = format!("{}.{:016x}", about.name, random.bits());
+        let uid = random.uid();
         let identity = Identity { api_version: "v1", kind: "Event", name: &name, uid: &uid };
         self.encode_object(
             identity,

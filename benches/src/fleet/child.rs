@@ -32,7 +32,8 @@ pub struct Child {
 impl Child {
     /// Registers and connects. The parent's API server also serves as the child's.
     pub async fn start(parent: &Site, number: usize) -> Result<Child> {
-        let (id, name) = (format!("00000000-0000-4000-8000-{number:012}"), format!("edge-{number}"));
+        let id = format!("00000000-0000-4000-8000-{number:012}");
+        let name = format!("edge-{number}");
         let mut child = Child { id, name, tasks: JoinSet::new() };
         let token = child.register(parent.api()).await?;
         child.open_tunnel(parent, &token).await?;
@@ -81,7 +82,9 @@ impl Child {
     }
 
     async fn start_reports(&mut self, parent: &Site) -> Result<()> {
-        let (api, name, plane) = (parent.api(), &self.name, parent.plane.clone());
+        let api = parent.api();
+        let name = &self.name;
+        let plane = parent.plane.clone();
         let status = json!({"status": {
             "useSocket": true, "apiserverURL": parent.url(), "caCertificate": ByteString(std::fs::read(plane.authority_file())?),
             "conditions": [{"type": "Ready", "status": "True", "reason": "Simulated", "message": "", "lastTransitionTime": Timestamp::now()}],
@@ -98,7 +101,8 @@ impl Child {
             "apiVersion": "fleet.etcd-sync.io/v1alpha1", "kind": "Link", "metadata": metadata("etcd-sync"),
             "spec": {"link": "default", "primary": "primary", "standby": name},
         });
-        let (lease, link) = (path(&api.create(&lease).await?)?, path(&api.create(&link).await?)? + "/status");
+        let lease = path(&api.create(&lease).await?)?;
+        let link = path(&api.create(&link).await?)? + "/status";
         self.tasks.spawn(async move {
             loop {
                 let now = Timestamp::now();

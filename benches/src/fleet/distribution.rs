@@ -31,7 +31,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let agent = child.agent(NAMESPACE, &parent, &flags).await?;
     let dedicated = format!("/apis/{APPS}/namespaces/{}", parent.await_ready(&child, &agent).await?.namespace);
 
-    let (mut ours, mut kubectl) = (Vec::new(), Vec::new());
+    let mut ours = Vec::new();
+    let mut kubectl = Vec::new();
     for round in 0..=args.rounds.max(ROUNDS_MIN) {
         ours.push(distribute(&parent, &dedicated, &format!("fleet-{round}")).await.with_context(|| hub.tail())?);
         kubectl.push(apply(&child, &format!("kubectl-{round}")).await?);
@@ -61,7 +62,8 @@ async fn distribute(parent: &Site, dedicated: &str, name: &str) -> Result<f64> {
     let manifests =
         objects.iter().map(|object| json!(Manifest::new("clusternet-reserved", "configmaps", object.clone())));
     parent.api().create_all(&Vec::from_iter(manifests)).await?;
-    let (path, began) = (format!("{dedicated}/descriptions/{name}-generic"), Instant::now());
+    let path = format!("{dedicated}/descriptions/{name}-generic");
+    let began = Instant::now();
     parent.api().create(&subscription(name, &objects)).await?;
     let is_deployed = || async { Ok(parent.api().need(&path).await?["status"]["phase"] == "Success") };
     await_true("the objects are deployed", WAIT, is_deployed).await?;

@@ -18,7 +18,8 @@ const CONCURRENCY: usize = 16;
 pub async fn measure(section: &mut Section, clusters: usize) -> Result<()> {
     let parent = Site::parent().await?;
     let hub = parent.hub(&[TUNNEL_GATE]).await?;
-    let (process, mut children) = (hub.process.id(), Vec::new());
+    let process = hub.process.id();
+    let mut children = Vec::new();
     for size in [clusters, clusters * 10] {
         let starts = stream::iter(children.len()..size).map(|number| Child::start(&parent, number));
         children

@@ -37,7 +37,8 @@ pub async fn measure(args: &Args) -> Result<Section> {
         .add("The planner, for 1,000 clusters", large, "s", "each Subscription is in every cluster")
         .with_baseline("100 clusters", small)
         .target(AtMost(12.0));
-    let (small, large) = (run_hub(FLEET_SIZES[0]).await?, run_hub(FLEET_SIZES[1]).await?);
+    let small = run_hub(FLEET_SIZES[0]).await?;
+    let large = run_hub(FLEET_SIZES[1]).await?;
     section
         .add("The hub, for 1,000 clusters", large.0, "s", "each Subscription is in 1% of the clusters")
         .with_baseline("100 clusters", small.0)
@@ -63,7 +64,9 @@ fn plan_all(clusters: usize) -> Result<Duration> {
         Input { clusters, history: Some(History::default()), peers: Some(peers.clone()), ..Input::default() };
     let mut elapsed = Duration::ZERO;
     for (index, subscription) in peers.subscriptions.into_iter().enumerate() {
-        (input.subscription, input.installed, input.record) = (Some(subscription), Default::default(), None);
+        input.subscription = Some(subscription);
+        input.installed = Default::default();
+        input.record = None;
         for (image, rollout) in [("web:1", None), ("web:2", index.is_multiple_of(3).then(Default::default))] {
             input.sources = vec![Source { feed: Feed::of(&deployment(image)), objects: vec![deployment(image)] }];
             input.subscription.as_mut().and_then(|it| it.spec.as_mut()).context("the spec is malformed")?.rollout =

@@ -29,16 +29,19 @@ pub async fn measure(section: &mut Section, clusters: usize) -> Result<()> {
     let parent = plane_options(options.clone());
     let pair = KubePair::start(PairOptions { primary: parent.clone(), standby: parent, ..PairOptions::default() });
     let (pair, child) = tokio::try_join!(pair, Site::start("child", options))?;
-    let (old, new) = (Site::over(&pair.primary)?, Site::over(&pair.standby)?);
+    let old = Site::over(&pair.primary)?;
+    let new = Site::over(&pair.standby)?;
     tokio::try_join!(old.install_hub(), new.install_hub())?;
-    let (synchronizer, old_hub) = (pair.sync(&[]).await?, old.hub(&[TUNNEL_GATE]).await?);
+    let synchronizer = pair.sync(&[]).await?;
+    let old_hub = old.hub(&[TUNNEL_GATE]).await?;
     address.open(port, old.plane.address().parse()?).await?;
 
     let bundle = NamedTempFile::new()?;
     fs::write(&bundle, [fs::read(old.plane.authority_file())?, fs::read(new.plane.authority_file())?].concat())?;
     let url = format!("https://{}:{port}", address.address());
     let pin = format!("--cluster-reg-ca-file={}", bundle.path().display());
-    let (mut programs, mut agents) = (Vec::new(), Vec::new());
+    let mut programs = Vec::new();
+    let mut agents = Vec::new();
     for number in 0..clusters {
         let namespace = format!("clusternet-system-{number}");
         child.install_agent(&namespace, &url, BOOTSTRAP_TOKEN).await?;

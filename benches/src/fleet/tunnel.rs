@@ -24,9 +24,11 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let keys = objects::KEYS * usize::from(args.clusters.min(CLUSTERS)) / usize::from(CLUSTERS);
     let primary = Cluster::start(production_options()).await?;
     peers::fill(&primary, &objects::from_api_server(keys).await?).await?;
-    let (direct_path, endpoint) = (slow_link_to(&primary).await?, primary.endpoint(0));
+    let direct_path = slow_link_to(&primary).await?;
+    let endpoint = primary.endpoint(0);
 
-    let (site, listener) = (Site::parent().await?, ConnectListener::new(Ipv4Addr::LOCALHOST.into())?);
+    let site = Site::parent().await?;
+    let listener = ConnectListener::new(Ipv4Addr::LOCALHOST.into())?;
     let hub = site.hub(&as_strs(&listener.hub_flags())).await?;
     let network = NetworkProfile { round_trip: ROUND_TRIP, bytes_per_second: BYTES_PER_SECOND };
     let path = Toxiproxy::start(site.plane.address().parse::<SocketAddr>()?.port(), network).await?;
@@ -40,12 +42,15 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let tunnel_cpu = || anyhow::Ok(usage(hub.process.id())?.cpu + usage(agent.process.id())?.cpu);
 
     for (flags, how) in [(&[][..], ""), (&[NO_COMPRESSION_FLAG], ", without gzip")] {
-        let (mut direct, mut tunneled, cpu_before) = (Vec::new(), Vec::new(), tunnel_cpu()?);
+        let mut direct = Vec::new();
+        let mut tunneled = Vec::new();
+        let cpu_before = tunnel_cpu()?;
         for _ in 0..args.rounds {
             direct.push(etcd_sync(args, &primary, &url(&direct_path), flags).await?);
             tunneled.push(etcd_sync(args, &primary, &endpoint, &[flags, &as_strs(&proxy)].concat()).await?);
         }
-        let (direct, tunneled) = (Run::median(direct), Run::median(tunneled));
+        let direct = Run::median(direct);
+        let tunneled = Run::median(tunneled);
         let cpu = (tunnel_cpu()? - cpu_before).as_secs_f64() / f64::from(args.rounds);
         let note = format!("{}; hub and agent {cpu:.1} s of CPU", tunneled.profile());
         section

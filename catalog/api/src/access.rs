@@ -85,7 +85,8 @@ pub async fn authorize_request(
     }
     let mut granted = Granted { clusters: Vec::new(), resources: wanted.resources.to_vec() };
     let present = present_resources(context, reader, selected, wanted).await?;
-    let (mut refusal, mut omits_resources) = (None, false);
+    let mut refusal = None;
+    let mut omits_resources = false;
     // Check the primary and standby first, so that the error names the forbidden kind and not a PediaCluster.
     let (pedia_clusters, pair): (Vec<&Feed>, Vec<&Feed>) =
         selected.iter().partition(|feed| feed.source == Source::Kubernetes);

@@ -56,7 +56,8 @@ impl ServerArgs {
             if [&certificate, &key].iter().all(|file| file.try_exists().is_ok_and(|exists| !exists)) {
                 warn!(?directory, "--cert-dir has no apiserver.crt, so each start generates a self-signed certificate");
             } else {
-                (serving.tls_cert_file, serving.tls_private_key_file) = (Some(certificate), Some(key));
+                serving.tls_cert_file = Some(certificate);
+                serving.tls_private_key_file = Some(key);
             }
         }
         serving

@@ -49,7 +49,8 @@ pub fn selected<'a>(
         options.check_owner(usize::from(cluster.is_some())).map_err(invalid_query)?;
         return in_path(feeds, cluster);
     }
-    let (mut found, mut unknown) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut unknown = Vec::new();
     for name in names {
         match feed::find(feeds, name) {
             Some(feed) => found.push(feed),

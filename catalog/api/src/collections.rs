@@ -67,7 +67,8 @@ pub async fn get(context: &Context<'_>, name: &str) -> Result<Response> {
     let Some(name) = NAMES.into_iter().find(|known| *known == name) else {
         return Err(Status::not_found(GROUP, "collectionresources", name, ""));
     };
-    let (mut options, format) = (context.options()?, context.format()?);
+    let mut options = context.options()?;
+    let format = context.format()?;
     options.check_list().map_err(invalid_query)?;
     let patterns = match name {
         "any" => parse_patterns(context.parameter("groups"), context.parameter("resources"))?,
@@ -93,7 +94,8 @@ pub async fn get(context: &Context<'_>, name: &str) -> Result<Response> {
         events: options.inject_events,
     };
     let granted = access::authorize_request(context, &reader, &feeds, &selected, wanted).await?;
-    (options.query.clusters, options.query.resources) = (granted.clusters, granted.resources);
+    options.query.clusters = granted.clusters;
+    options.query.resources = granted.resources;
     versions::apply_version_views(&mut options, format, views, true)?;
     versions::check_convertible(context, &reader, &options).await?;
     if format == Format::Objects && !options.only_metadata {

@@ -60,7 +60,9 @@ pub async fn compress(request: Request, next: Next) -> Response {
 
 /// Whether gzip is acceptable, and not ranked below the plain form. See RFC 9110, section 12.5.3.
 fn prefers_gzip<'a>(headers: impl Iterator<Item = &'a str>) -> bool {
-    let (mut gzip, mut identity, mut any) = (None, None, None);
+    let mut gzip = None;
+    let mut identity = None;
+    let mut any = None;
     for offer in headers.flat_map(|header| header.split(',')).map(str::to_ascii_lowercase) {
         let (coding, weight) = offer.split_once(';').unwrap_or((&offer, "q=1"));
         let weight = weight.trim().strip_prefix("q=").and_then(|number| number.parse::<f32>().ok()).unwrap_or(0.0);
@@ -128,7 +130,8 @@ mod tests {
             let body = Body::from_stream(stream::iter([Ok(text.clone()), end]));
             let pieces: Vec<_> = encode(body, ENCODERS.try_acquire().unwrap()).into_data_stream().collect().await;
             assert_eq!(pieces.last().unwrap().is_ok(), is_complete);
-            let (received, mut decoded) = (Vec::from_iter(pieces.into_iter().flatten()).concat(), String::new());
+            let received = Vec::from_iter(pieces.into_iter().flatten()).concat();
+            let mut decoded = String::new();
             assert_eq!(GzDecoder::new(&received[..]).read_to_string(&mut decoded).is_ok(), is_complete);
             assert_eq!(decoded == text, is_complete);
         }

@@ -46,7 +46,8 @@ impl Database {
     /// Wraps the store with query limits. `timeout` applies per statement and includes queueing time.
     pub fn new(store: Store, timeout: Duration) -> Arc<Database> {
         let admitted = Arc::new(Semaphore::new(RUNNING_MAX + QUEUED_MAX));
-        let (running, buffers) = (Semaphore::new(RUNNING_MAX), Buffers::default());
+        let running = Semaphore::new(RUNNING_MAX);
+        let buffers = Buffers::default();
         let request_store = store.for_requests();
         Arc::new(Database { store, request_store, timeout, admitted, running, buffers, kinds: Mutex::default() })
     }
@@ -97,7 +98,8 @@ impl Reader {
 
     /// Reads the discovery data.
     pub async fn kinds(&self) -> Result<Kinds> {
-        let (time, kinds) = (Instant::now(), Arc::new(self.run(Store::kinds).await?));
+        let time = Instant::now();
+        let kinds = Arc::new(self.run(Store::kinds).await?);
         *self.database.kinds.lock().unwrap_or_else(PoisonError::into_inner) = Some((time, Arc::clone(&kinds)));
         Ok(kinds)
     }

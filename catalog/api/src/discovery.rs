@@ -87,7 +87,8 @@ pub fn kinds_of<'a>(
 async fn api_services(reader: &Reader, cluster: &str) -> Result<BTreeSet<String>> {
     let resources = vec![GroupResource::new("apiregistration.k8s.io", "apiservices")];
     let query = Query { resources, clusters: vec![cluster.to_owned()], ..Query::default() };
-    let (mut names, mut start) = (BTreeSet::new(), Start::First);
+    let mut names = BTreeSet::new();
+    let mut start = Start::First;
     loop {
         let page = reader.run(|store| store.page(&query, &start, SERVICES_PER_PAGE)).await?;
         names.extend(page.rows.into_iter().map(|stored| stored.row.name));
@@ -98,7 +99,8 @@ async fn api_services(reader: &Reader, cluster: &str) -> Result<BTreeSet<String>
 
 /// The groups and versions in which a cluster serves a resource. `services` are the APIServices of a cluster of the pair.
 fn served<'a>(kind: &'a Kind, services: Option<&BTreeSet<String>>) -> Vec<Served<'a>> {
-    let (group, built_in_versions) = (kind.resource.group.as_str(), served_versions(&kind.resource));
+    let group = kind.resource.group.as_str();
+    let built_in_versions = served_versions(&kind.resource);
     let mut versions = Vec::from_iter(kind.versions.iter().map(String::as_str));
     // Use the APIServices only if they include `v1.`, the one of the core group. A feed that reads the standby's copies
     // lacks such auto-registered APIServices.

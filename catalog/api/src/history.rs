@@ -27,7 +27,8 @@ pub async fn version_at(reader: &Reader, feed: &Feed, versions: &Source, at: At)
     let horizon = reader.run(|store| store.horizon(&feed.cluster)).await?;
     if horizon.excludes(at, timeline) {
         // The time is rounded up, so that a request for it succeeds.
-        let (time, revision) = (format_time(horizon.time_ms + 999), horizon.position.revision);
+        let time = format_time(horizon.time_ms + 999);
+        let revision = horizon.position.revision;
         let message = format!("the history does not reach that far back; the oldest available time is {time}");
         let revision =
             if horizon.position.timeline == timeline { format!(" (revision {revision})") } else { String::new() };

@@ -45,8 +45,10 @@ pub async fn serve(context: &Context<'_>, cluster: Option<&str>) -> Result<Respo
             (release, format!("{}+assumed", release.text()))
         }
     };
-    let (Release([major, minor, _]), mut info) = (release, discovery::version());
-    (info["major"], info["minor"]) = (major.to_string().into(), minor.to_string().into());
+    let Release([major, minor, _]) = release;
+    let mut info = discovery::version();
+    info["major"] = major.to_string().into();
+    info["minor"] = minor.to_string().into();
     info["gitVersion"] = text.into();
     Ok(document(&info))
 }

@@ -67,7 +67,8 @@ pub async fn resolve(
     path: &Objects<'_>,
     verb: &'static str,
 ) -> Result<Resolved> {
-    let (mut options, format) = (context.options()?, context.format()?);
+    let mut options = context.options()?;
+    let format = context.format()?;
     match (path.name, cluster) {
         (None, _) => options.check_list().map_err(invalid_query)?,
         (Some(_), Some(_)) => {}

@@ -100,7 +100,8 @@ fn parse_resource_path<'a>(cluster: Option<&'a str>, segments: &[&'a str]) -> Ro
         _ => (None, rest),
     };
     let Some(&resource) = rest.first() else { return Route::Discovery(cluster, Discovery::Resources(group, version)) };
-    let (name, subresource) = (rest.get(1).copied(), rest.get(2).copied());
+    let name = rest.get(1).copied();
+    let subresource = rest.get(2).copied();
     Route::Objects(cluster, Objects { group, version, namespace, resource, name, subresource })
 }
 

@@ -62,7 +62,8 @@ async fn ready(State(api): State<Arc<Api>>) -> Response {
 }
 
 async fn authenticated(State(api): State<Arc<Api>>, request: Request) -> Response {
-    let ((head, body), warnings) = (request.into_parts(), Warnings::default());
+    let (head, body) = request.into_parts();
+    let warnings = Warnings::default();
     let mut response = handle(&api, &head, body, &warnings).await.into_response();
     warnings.write(response.headers_mut());
     // The parameters are not logged, because selectors can contain stored values.

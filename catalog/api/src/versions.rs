@@ -78,7 +78,8 @@ pub fn apply_version_views(
 
 /// Looks for objects that cannot be converted before a response begins. It warns about them, or refuses the request.
 pub async fn check_convertible(context: &Context<'_>, reader: &Reader, options: &ListOptions) -> Result<()> {
-    let (format, query) = (context.format()?, &options.query);
+    let format = context.format()?;
+    let query = &options.query;
     let needs_content = needs_content(options, format);
     let views = Vec::from_iter(query.views.iter().filter(|view| !view.is_complete(&query.clusters)));
     let is_affected = needs_content || matches!(format, Format::Table(..));
@@ -123,7 +124,8 @@ async fn check_history(
     let Some(other) = reader.run(|store| store.versions_of(others, &Start::First, 1)).await?.rows.pop() else {
         return Ok(());
     };
-    let (view, stored) = (&query.views[0], &other.row.version);
+    let view = &query.views[0];
+    let stored = &other.row.version;
     if reader.run(|store| store.versions_of(query, &Start::First, 1)).await?.rows.is_empty() {
         return Err(inconvertible(view, "the object", stored));
     }

@@ -111,7 +111,8 @@ mod tests {
 
     #[test]
     fn warnings_over_limit_are_replaced_by_a_count() {
-        let (warnings, mut headers) = (Warnings::default(), HeaderMap::new());
+        let warnings = Warnings::default();
+        let mut headers = HeaderMap::new();
         (0..25).for_each(|number| warnings.add(number.to_string()));
         warnings.write(&mut headers);
         assert_eq!(headers.len(), 21);

@@ -76,7 +76,8 @@ impl Remover {
             return;
         }
         let patch = json!({"metadata": {"resourceVersion": metadata.resource_version, "finalizers": others}});
-        let (params, patch) = (PatchParams::default(), Patch::Merge(patch));
+        let params = PatchParams::default();
+        let patch = Patch::Merge(patch);
         let ApiResource { kind, plural, .. } = &self.resource;
         let what = format!("remove the finalizer {} from the {kind} {name}", self.finalizer);
         match common_kube::request("local cluster", &what, self.api.patch(&name, &params, &patch)).await {

@@ -32,7 +32,8 @@ type Objects = BTreeMap<String, Arc<DynamicObject>>;
 pub async fn run(shared: &Arc<Shared>, mut stop: Shutdown) {
     let mut cluster_updates = pin!(objects(&shared.local, cluster::pedia_clusters()));
     let mut list_updates = pin!(objects(&shared.local, cluster::cluster_sync_resources()));
-    let (mut clusters, mut lists) = (None, None);
+    let mut clusters = None;
+    let mut lists = None;
     let mut tasks =
         Tasks { shared: shared.clone(), stop: stop.clone(), running: JoinSet::new(), inputs: BTreeMap::new() };
     let mut orphans = interval(ORPHAN_INTERVAL);
@@ -81,7 +82,9 @@ impl Tasks {
         }
         let (input, desired) = watch::channel(desired());
         self.inputs.insert(name.to_owned(), input);
-        let (shared, name, stop) = (self.shared.clone(), name.to_owned(), self.stop.clone());
+        let shared = self.shared.clone();
+        let name = name.to_owned();
+        let stop = self.stop.clone();
         self.running.spawn(async move {
             cluster::run(&shared, &name, desired, stop).await;
             name
@@ -96,7 +99,9 @@ fn desired(clusters: Option<&Objects>, lists: Option<&Objects>, name: &str) -> O
 /// Yields all objects of a resource after each complete list and each change. Objects that are being deleted are omitted.
 fn objects(local: &kube::Client, resource: ApiResource) -> impl Stream<Item = Objects> + use<> {
     let events = watcher::watcher(Api::<DynamicObject>::all_with(local.clone(), &resource), watcher::Config::default());
-    let (mut current, mut listed, mut logged) = (Objects::new(), Objects::new(), None);
+    let mut current = Objects::new();
+    let mut listed = Objects::new();
+    let mut logged = None;
     events.filter_map(move |event| {
         let is_failure = event.is_err();
         let is_update = match event {
@@ -122,7 +127,8 @@ fn objects(local: &kube::Client, resource: ApiResource) -> impl Stream<Item = Ob
 /// Applies a watch event. Returns whether `current` was updated; a relist accumulates in `listed` until it completes.
 fn apply(event: Event<DynamicObject>, current: &mut Objects, listed: &mut Objects) -> bool {
     let put = |objects: &mut Objects, mut object: DynamicObject| {
-        (object.metadata.managed_fields, object.metadata.annotations) = (None, None);
+        object.metadata.managed_fields = None;
+        object.metadata.annotations = None;
         match object.metadata.deletion_timestamp {
             Some(_) => objects.remove(&object.name_any()),
             None => objects.insert(object.name_any(), Arc::new(object)),

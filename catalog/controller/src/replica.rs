@@ -57,7 +57,8 @@ pub async fn run<E: std::error::Error + Send + Sync + 'static>(
         return as_leader(shutdown).await;
     };
     let decoder = Decoder::new(&decoder).map_err(|error| Error(error.to_string()))?;
-    let (namespace, election) = (args.namespace(), settings.map(|settings| Election::new(local.clone(), settings)));
+    let namespace = args.namespace();
+    let election = settings.map(|settings| Election::new(local.clone(), settings));
     let (permission, follow_role) = role::follow(source, local.clone(), namespace.clone());
     let feeds = feed::Shared { local: local.clone(), store, decoder, limits: *limits };
     let shared = Arc::new(cluster::Shared { local, namespace, pair_names, gates, feeds });
@@ -153,7 +154,8 @@ async fn run_while_role_allows<F: Future<Output = ()>>(
     stop: &Shutdown,
     run: impl Fn(Shutdown) -> F,
 ) {
-    let (mut permission, mut stop) = (permission.clone(), stop.clone());
+    let mut permission = permission.clone();
+    let mut stop = stop.clone();
     loop {
         tokio::select! {
             biased;
@@ -190,7 +192,8 @@ mod tests {
     fn shutdown_is_never_mistaken_for_a_lost_lease() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let _entered = runtime.enter();
-        let (process, mut context) = (Shutdown::on_signals().unwrap(), Context::from_waker(Waker::noop()));
+        let process = Shutdown::on_signals().unwrap();
+        let mut context = Context::from_waker(Waker::noop());
         for _ in 0..200 {
             let (guard, shutdown) = process.child();
             let mut loss = pin!(wait_for_leadership_loss(shutdown.clone(), shutdown));

@@ -121,7 +121,8 @@ async fn from_etcd(etcd: &Etcd) -> Result<Observation, String> {
 
 /// Reads the role from the ConfigMap. The role is `unknown` if the ConfigMap is missing or outdated.
 async fn from_config_map(local: &kube::Client, namespace: &str) -> Result<Observation, String> {
-    let (found, now) = (role::read(local.clone(), namespace).await.map_err(|error| causes(&error))?, Timestamp::now());
+    let found = role::read(local.clone(), namespace).await.map_err(|error| causes(&error))?;
+    let now = Timestamp::now();
     let recent = found.filter(|seen| seen.is_recent(now));
     Ok(recent.unwrap_or_else(|| Observation { role: "unknown".to_owned(), observed_at: now }))
 }
@@ -130,7 +131,8 @@ async fn read<F: Future<Output = Result<Observation, String>>>(
     observe: impl Fn() -> F,
     latest: &watch::Sender<Option<Observation>>,
 ) -> Infallible {
-    let (mut is_failing, mut last_error) = (false, None);
+    let mut is_failing = false;
+    let mut last_error = None;
     role::follow(observe, READ_INTERVAL, UNKNOWN_AFTER, |result| {
         let Ok(seen) = result.transpose().map_err(|error| last_error = Some(error)) else { return };
         let problem = last_error.take().unwrap_or_else(|| "no answer".to_owned());
@@ -153,7 +155,8 @@ async fn read<F: Future<Output = Result<Observation, String>>>(
 /// Only new observations are written, so a replica that cannot reach etcd never refreshes a stale role.
 async fn publish(local: kube::Client, namespace: &str, mut latest: watch::Receiver<Option<Observation>>) -> Infallible {
     let what = format!("write the ConfigMap {namespace}/{}", role::NAME);
-    let (mut published, mut warned): (Option<(Observation, Instant)>, _) = (None, None);
+    let mut published: Option<(Observation, Instant)> = None;
+    let mut warned = None;
     loop {
         let is_due = |seen: &Observation| match &published {
             Some((last, at)) => seen.role != last.role || seen != last && at.elapsed() >= PUBLISH_INTERVAL,
@@ -164,7 +167,10 @@ async fn publish(local: kube::Client, namespace: &str, mut latest: watch::Receiv
         }
         let write = role::publish(local.clone(), namespace, || latest.borrow().clone());
         match common_kube::request("local cluster", &what, write).await {
-            Ok(seen) => (published, warned) = (seen.map(|seen| (seen, Instant::now())), None),
+            Ok(seen) => {
+                published = seen.map(|seen| (seen, Instant::now()));
+                warned = None;
+            }
             Err(error) if error.status() == Some(409) => sleep(retry::jitter(READ_INTERVAL)).await,
             Err(error) => {
                 let text = error.to_string();

@@ -103,7 +103,8 @@ impl WriteRate {
         let window_ms = (now_ms - start_ms).max(WRITE_WINDOW_MS);
         let is_busy = revision.saturating_sub(first) * WRITE_WINDOW_MS >= BUSY_REVISIONS * window_ms;
         if now_ms - start_ms >= WRITE_WINDOW_MS {
-            (self.start, self.was_busy) = (Some((revision, now_ms)), is_busy);
+            self.start = Some((revision, now_ms));
+            self.was_busy = is_busy;
         }
         is_busy || self.was_busy
     }

@@ -75,7 +75,8 @@ pub(crate) async fn compare(
     let (identity, _) = identify(site, &site.etcd, rows).await?;
     check_identity(site, &resume, &identity).map_err(|error| Error::NoVerdict(error.to_string()))?;
 
-    let (timeline, revision) = (feed.position.timeline, feed.position.revision);
+    let timeline = feed.position.timeline;
+    let revision = feed.position.revision;
     let report = CheckReport { cluster: site.name.clone(), timeline, revision, ..CheckReport::default() };
     let mut comparison = Comparison { report, ..Comparison::default() };
     let mut scan = Scan::new(site, &site.etcd, &site.layout.object_ranges(), revision);

@@ -75,7 +75,9 @@ pub(crate) async fn connect(
     let band = band.or_else(|| resume.band.clone());
     let (raft, contradiction) = read_raft(&etcd, resume.evidence.as_ref()).await?;
 
-    let (mut history, mut has_gap, mut observed_keys) = (None, false, ObservedKeys::new());
+    let mut history = None;
+    let mut has_gap = false;
+    let mut observed_keys = ObservedKeys::new();
     if let Some(evidence) = &resume.evidence {
         let witness_found = match &evidence.witness {
             Some(witness) => verify_witness(&etcd, witness).await?,
@@ -91,7 +93,9 @@ pub(crate) async fn connect(
         {
             result = HistoryMatch::Different(format!("{} has another past than the stored one", key.escape_debug()));
         }
-        (history, has_gap, observed_keys) = (Some(result), is_compacted(site, &etcd, feed).await?, found.observed_keys);
+        history = Some(result);
+        has_gap = is_compacted(site, &etcd, feed).await?;
+        observed_keys = found.observed_keys;
     }
     Ok(Connection { etcd, identity, head, history, has_gap, observed_keys, raft, link, band })
 }

@@ -54,7 +54,8 @@ impl Follower {
         decryption: Decryption,
         promoted: watch::Sender<bool>,
     ) -> Follower {
-        let (rows, backoff) = (RowBuilder::new(decryption), Backoff::exponential(RETRY_FIRST, RETRY_MAX));
+        let rows = RowBuilder::new(decryption);
+        let backoff = Backoff::exponential(RETRY_FIRST, RETRY_MAX);
         Follower {
             site,
             store,
@@ -161,7 +162,8 @@ impl Follower {
         if self.store.space() == Space::Full {
             return Err(Interruption::NoSpace);
         }
-        let (feed, resume) = (writer.feed.clone(), writer.resume.clone());
+        let feed = writer.feed.clone();
+        let resume = writer.resume.clone();
         let connecting = connect(&self.site, &self.store, &feed, &resume, &mut self.rows);
         let connection = while_disconnected(&self.site, writer, &self.promoted, connecting).await??;
         let plan = self.plan(writer, connection);
@@ -182,7 +184,8 @@ impl Follower {
         let Connection { etcd, identity, head, history, has_gap, observed_keys, raft, link, band } = connection;
         let Writer { feed, resume, tracker, .. } = writer;
         let cluster = &self.site.name;
-        let (mut fill, mut watch_after) = (true, head);
+        let mut fill = true;
+        let mut watch_after = head;
         let timeline_reason = match (self.divergence.take().map(HistoryMatch::Different).or(history), &resume.evidence)
         {
             (Some(HistoryMatch::Same | HistoryMatch::SameUpTo(_)), Some(evidence)) if has_gap => {
@@ -191,7 +194,8 @@ impl Follower {
                 None
             }
             (Some(HistoryMatch::Same), Some(evidence)) if feed.fill.is_none() && !resume.rewrite => {
-                (fill, watch_after) = (false, evidence.watch_after());
+                fill = false;
+                watch_after = evidence.watch_after();
                 None
             }
             (Some(HistoryMatch::Same | HistoryMatch::SameUpTo(_)), _) => {
@@ -216,7 +220,8 @@ impl Follower {
             (None, _) => None,
         };
         if let Some(reason) = timeline_reason {
-            (feed.timeline_reason, *tracker) = (reason, EvidenceTracker::default());
+            feed.timeline_reason = reason;
+            *tracker = EvidenceTracker::default();
             feed.position.timeline += 1;
             feed.timeline_start = Some(TimelineStart { revision: head, time_ms: now() });
         }
@@ -224,14 +229,19 @@ impl Follower {
             feed.position.revision = watch_after;
         }
         tracker.raft = tracker.raft.or(raft);
-        (feed.source, feed.local, feed.last_contact_ms) = (Source::Etcd, self.site.is_local(), now());
-        (feed.etcd_cluster_id, feed.link) = (identity.cluster_id.clone(), Some(link));
-        (resume.identity, resume.band) = (Some(identity), band);
+        feed.source = Source::Etcd;
+        feed.local = self.site.is_local();
+        feed.last_contact_ms = now();
+        feed.etcd_cluster_id = identity.cluster_id.clone();
+        feed.link = Some(link);
+        resume.identity = Some(identity);
+        resume.band = band;
         Plan { etcd, head, watch_after, fill }
     }
 
     fn log(&mut self, interruption: &Interruption) {
-        let (cluster, text) = (&self.site.name, interruption.to_string());
+        let cluster = &self.site.name;
+        let text = interruption.to_string();
         if self.last_logged_error.as_ref() == Some(&text) {
             return;
         }
@@ -253,7 +263,9 @@ async fn while_disconnected<T>(
     promoted: &watch::Sender<bool>,
     work: impl Future<Output = T>,
 ) -> Result<T, StoreError> {
-    let (mut work, mut role_changes, started) = (pin!(work), promoted.subscribe(), Instant::now());
+    let mut work = pin!(work);
+    let mut role_changes = promoted.subscribe();
+    let started = Instant::now();
     loop {
         let before = (writer.feed.alias, writer.feed.problem.is_some());
         writer.set_alias(site, *promoted.borrow());

@@ -43,7 +43,8 @@ mod tests {
 
     #[test]
     fn lag_is_measured_from_oldest_unapplied_revision() {
-        let (mut lag, start) = (Lag::default(), Instant::now());
+        let mut lag = Lag::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         [(10, 0), (20, 1), (30, 2)].into_iter().for_each(|(revision, seconds)| lag.observe(revision, at(seconds)));
         assert_eq!(lag.behind(10, at(5)), (20, Duration::from_secs(4)));

@@ -53,7 +53,8 @@ impl RateLimit {
 impl ReadLimits {
     pub fn new(keys: RateLimit, bytes: RateLimit) -> ReadLimits {
         let is_adaptive = [keys, bytes].contains(&RateLimit::Auto);
-        let (keys, bytes) = (keys.rates(BASE_KEYS_PER_SECOND), bytes.rates(BASE_BYTES_PER_SECOND));
+        let keys = keys.rates(BASE_KEYS_PER_SECOND);
+        let bytes = bytes.rates(BASE_BYTES_PER_SECOND);
         ReadLimits {
             fixed: ReadLimiter::new(keys.0, bytes.0),
             adaptive: is_adaptive.then(|| ReadLimiter::new(keys.1, bytes.1)),

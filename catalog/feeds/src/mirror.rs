@@ -71,7 +71,8 @@ impl Mirror {
         let local_keys = local_keys(site, &standby, revision).await?;
         let feed = &mut writer.feed;
         feed.position.timeline += i64::from(revision < feed.position.revision);
-        (feed.source, feed.position.revision) = (Source::Mirror, revision);
+        feed.source = Source::Mirror;
+        feed.position.revision = revision;
         feed.last_contact_ms = checkpoint.at_ms.cast_signed();
         let start_position = feed.position;
         writer.begin_fill(site, true).await?;
@@ -81,7 +82,8 @@ impl Mirror {
         let out_of_scope_ranges = site.scope.bulk_out_of_scope();
         let ranges: Vec<KeyRange> =
             crds.iter().cloned().chain(non_crd_ranges.flat_map(|range| range.without(&out_of_scope_ranges))).collect();
-        let (mut scan, mut done) = (Scan::new(site, &standby, &ranges, revision), 0);
+        let mut scan = Scan::new(site, &standby, &ranges, revision);
+        let mut done = 0;
         while let Some(page) = scan.next().await? {
             rows.decryption.prepare(page.kvs.iter()).await;
             for kv in &page.kvs {

@@ -45,7 +45,8 @@ pub(crate) struct TimedPage {
 impl<'a> PageReader<'a> {
     pub fn new(limits: &'a ReadLimits, etcd: &'a Etcd) -> PageReader<'a> {
         let idle = IdleLatency::new(LATENCY_TOLERANCE);
-        let (writes, started_at) = (WriteRate::default(), Instant::now());
+        let writes = WriteRate::default();
+        let started_at = Instant::now();
         PageReader {
             limits,
             etcd,
@@ -74,17 +75,20 @@ impl<'a> PageReader<'a> {
 
     /// Reads a page of bounded size. Pass the result to [`PageReader::record`].
     pub fn read(&self, request: ReadRange) -> impl Future<Output = Result<TimedPage, Error>> + use<'a> {
-        let (etcd, has_probe) = (self.etcd, self.limits.is_adaptive() && self.has_read && !request.keys_only);
+        let etcd = self.etcd;
+        let has_probe = self.limits.is_adaptive() && self.has_read && !request.keys_only;
         let bytes_max = if request.limit > 1 { PAGE_BYTES_MAX } else { common_etcd::MAX_RESPONSE_BYTES };
         async move {
-            let (started_at, mut probe) = (Instant::now(), JoinSet::new());
+            let started_at = Instant::now();
+            let mut probe = JoinSet::new();
             if has_probe {
                 // Use a task, so that the time does not include the session's waits for the database.
                 let etcd = etcd.clone();
                 probe.spawn(async move { etcd.identity().await.ok().map(|_| started_at.elapsed()) });
             }
             let page = etcd.read_within(request, bytes_max).await?;
-            let (took, latency) = (started_at.elapsed(), probe.try_join_next().and_then(|ended| ended.ok().flatten()));
+            let took = started_at.elapsed();
+            let latency = probe.try_join_next().and_then(|ended| ended.ok().flatten());
             Ok(TimedPage { page, took, probe: has_probe.then(|| latency.unwrap_or(took)) })
         }
     }
@@ -102,7 +106,8 @@ impl<'a> PageReader<'a> {
             self.pace.record_response(is_slow);
             tracing::debug!(?latency, speed = self.pace.speed(), keys = page.kvs.len(), "read a page");
         }
-        (self.last_read, self.has_read) = (ReadCost::remote(&page.kvs), true);
+        self.last_read = ReadCost::remote(&page.kvs);
+        self.has_read = true;
         Ok((page, u64::try_from(took.as_millis()).unwrap_or(u64::MAX)))
     }
 }

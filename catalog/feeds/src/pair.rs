@@ -119,7 +119,8 @@ impl Pair {
     /// Clears the aliases of clusters that are no longer in the pair. Returns whether the stored state shows the local
     /// cluster as promoted.
     async fn prepare(&self, store: &Store) -> Result<bool, Error> {
-        let (names, feeds) = (self.names(), store.feeds().await?);
+        let names = self.names();
+        let feeds = store.feeds().await?;
         let has_left = |feed: &&Feed| feed.alias.is_some() && names.len() == 2 && !names.contains(&feed.cluster);
         for feed in feeds.iter().filter(has_left) {
             let problem = Some("the cluster is no longer named by --primary-name or --standby-name".to_owned());

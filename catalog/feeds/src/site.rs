@@ -53,7 +53,8 @@ impl ClusterFeedConfig {
         let client =
             |connection: &Connection| Etcd::new(Options { watch_silence: SILENCE_MAX, ..connection.options() });
         let has_standby = side == Side::Primary && args.name(Side::Standby).is_some();
-        let (keys, decoder) = (StateKeys::new(&config.link), Decoder::new(options)?);
+        let keys = StateKeys::new(&config.link);
+        let decoder = Decoder::new(options)?;
         Ok(Some(ClusterFeedConfig {
             name: name.to_owned(),
             side,

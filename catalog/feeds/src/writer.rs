@@ -45,7 +45,8 @@ impl Writer {
         let resume = Resume::of(&feed);
         let tracker =
             resume.evidence.as_ref().map(|known| EvidenceTracker::resume(known, now_ms())).unwrap_or_default();
-        let (changes, kinds) = (Vec::new(), Vec::new());
+        let changes = Vec::new();
+        let kinds = Vec::new();
         Writer { store, feed, resume, tracker, changes, kinds, bytes: 0, due: Instant::now(), in_flight: None }
     }
 
@@ -111,9 +112,12 @@ impl Writer {
             self.resume.evidence = Some(evidence);
         }
         let resume = serde_json::to_value(&self.resume).expect("the state has only plain fields");
-        let (store, feed) = (self.store.clone(), Feed { resume, saved_ms: now(), ..self.feed.clone() });
-        let (changes, kinds) = (std::mem::take(&mut self.changes), std::mem::take(&mut self.kinds));
-        (self.bytes, self.due) = (0, Instant::now() + SAVE_INTERVAL);
+        let store = self.store.clone();
+        let feed = Feed { resume, saved_ms: now(), ..self.feed.clone() };
+        let changes = std::mem::take(&mut self.changes);
+        let kinds = std::mem::take(&mut self.kinds);
+        self.bytes = 0;
+        self.due = Instant::now() + SAVE_INTERVAL;
         self.in_flight = Some(tokio::spawn(async move {
             store.apply(Batch { feed: &feed, changes: &changes, kinds: &kinds, now_ms: now() }).await
         }));

@@ -76,7 +76,8 @@ impl Client {
         let fields = serde_json::from_str(json).map_err(|error| Problem::new("InvalidObject", message(error)))?;
         let mut content = Value::Object(fields);
         // Set the type, because the items of a list response have no `apiVersion` and no `kind`.
-        (content["apiVersion"], content["kind"]) = (json!(api_version), json!(kind));
+        content["apiVersion"] = json!(api_version);
+        content["kind"] = json!(kind);
         Ok(content)
     }
 

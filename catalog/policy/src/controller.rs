@@ -18,7 +18,8 @@ use crate::watches::{self, Cache, FailureLog, Watches};
 
 /// Runs the policy controllers in the local cluster. Dropping the future cancels all their tasks.
 pub async fn run(local: kube::Client) -> Infallible {
-    let (resource, watches) = (api::policies(), Watches::new(local.clone()));
+    let resource = api::policies();
+    let watches = Watches::new(local.clone());
     let controller =
         Controller::new_with(Api::all_with(local.clone(), &resource), watcher::Config::default(), resource.clone())
             .trigger_backoff(watches::backoff())

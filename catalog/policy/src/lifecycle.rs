@@ -41,7 +41,8 @@ pub struct Outcome {
 /// Creates or updates the PediaClusterLifecycle. Once the cached lifecycle is up to date, does the same for the
 /// PediaCluster.
 pub async fn reconcile(policy: &Policy<'_>, name: &str, wanted: &DesiredLifecycle) -> Outcome {
-    let (key, inputs) = (Key::named(name), Inputs::default());
+    let key = Key::named(name);
+    let inputs = Inputs::default();
     let mut step = Step { policy, key, wanted, inputs, references: Vec::new(), needs_retry: false };
     let problem = step.run().await.err();
     let needs_retry = step.needs_retry || problem.as_ref().is_some_and(|problem| problem.is_transient);
@@ -93,7 +94,8 @@ impl Step<'_> {
     /// Creates, adopts or updates the lifecycle. Returns it with its content only if it was already up to date.
     async fn ensure_lifecycle(&mut self, source: &Object) -> Result<Option<(Arc<Object>, Value)>, Problem> {
         let Policy { object: policy, policies, resources: Resources { sources, lifecycles, .. }, .. } = *self.policy;
-        let (spec, owners) = (self.lifecycle_spec(), [policy.controller_owner_ref(&policies.client.resource)]);
+        let spec = self.lifecycle_spec();
+        let owners = [policy.controller_owner_ref(&policies.client.resource)];
         let Some(lifecycle) = self.inputs.read(lifecycles, &self.key) else {
             let metadata = self.metadata(json!({"ownerReferences": owners}), &sources.client.load(source).await?);
             return lifecycles.client.create(metadata, spec).await.map(|()| None);
@@ -154,9 +156,11 @@ impl Step<'_> {
     async fn read_data(&mut self, source: &Object) -> Result<Arc<Value>, Problem> {
         let Policy { spec, templates, resources, .. } = *self.policy;
         let content = resources.sources.client.load(source).await?;
-        let (mut data, mut bytes) = (Arc::new(json!({"source": content, "references": {}})), source.bytes);
+        let mut data = Arc::new(json!({"source": content, "references": {}}));
+        let mut bytes = source.bytes;
         for (index, reference) in spec.references.iter().enumerate() {
-            let ((namespace, name), watch) = (&templates.references[index], &resources.references[index]);
+            let (namespace, name) = &templates.references[index];
+            let watch = &resources.references[index];
             let key = Key {
                 namespace: namespace.render(&data, output::reference).await?,
                 name: name.render(&data, output::reference).await?,

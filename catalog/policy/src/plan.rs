@@ -28,7 +28,8 @@ pub struct DesiredLifecycle {
 /// `existing` the source of each lifecycle.
 pub fn plan(selected: &BTreeMap<Key, Result<String, Problem>>, existing: &BTreeMap<String, Key>) -> Plan {
     let mut claims = BTreeMap::<&String, Vec<&Key>>::new();
-    let (mut refused, mut plan) = (BTreeMap::new(), Plan::default());
+    let mut refused = BTreeMap::new();
+    let mut plan = Plan::default();
     for (source, name) in selected {
         match name {
             Ok(name) => claims.entry(name).or_default().push(source),

@@ -67,7 +67,8 @@ impl Reconciler {
     }
 
     async fn select(&mut self, policy: &Policy<'_>) -> Result<BTreeMap<Key, Result<String, Problem>>, Problem> {
-        let (mut previous, mut selected) = (std::mem::take(&mut self.names), BTreeMap::new());
+        let mut previous = std::mem::take(&mut self.names);
+        let mut selected = BTreeMap::new();
         for source in policy.resources.sources.store.state() {
             policy.policies.current(policy.object)?;
             let key = source.key();
@@ -82,7 +83,8 @@ impl Reconciler {
     }
 
     async fn existing(&mut self, policy: &Policy<'_>) -> Result<BTreeMap<String, Key>, Problem> {
-        let (watch, mut current) = (&policy.resources.lifecycles, BTreeMap::new());
+        let watch = &policy.resources.lifecycles;
+        let mut current = BTreeMap::new();
         for lifecycle in watch.store.state() {
             let name = lifecycle.key().name;
             let source = match self.lifecycles.get(&name) {

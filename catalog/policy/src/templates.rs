@@ -64,7 +64,8 @@ impl Field {
         data: &Arc<Value>,
         read: fn(&str) -> Result<T, String>,
     ) -> Result<T, Problem> {
-        let (template, data) = (self.template.clone(), data.clone());
+        let template = self.template.clone();
+        let data = data.clone();
         let problem = |reason, message: String| Problem::new(reason, format!("{}: {message}", self.path));
         match blocking(move || template.render(&data).map(|output| read(&output))).await? {
             Ok(result) => result.map_err(|message| problem("InvalidOutput", message)),
@@ -87,7 +88,8 @@ impl Field {
     }
 
     async fn parse(path: &str, text: &str) -> Result<Field, Problem> {
-        let (path, text) = (format!("spec.{path}"), text.to_owned());
+        let path = format!("spec.{path}");
+        let text = text.to_owned();
         match blocking(move || Template::parse(&text)).await? {
             Ok(template) => Ok(Field { path, template: Arc::new(template) }),
             Err(error) => Err(invalid(format!("{path}: {error}"))),

@@ -88,7 +88,8 @@ impl Watches {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         running.retain(|_, watch| watch.strong_count() > 0);
         running.get(&resource).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let ((sender, state), writer) = (watch::channel(State::default()), Writer::new(resource.clone()));
+            let (sender, state) = watch::channel(State::default());
+            let writer = Writer::new(resource.clone());
             let client = Client { local: self.local.clone(), resource: resource.clone() };
             let cache = Cache { client, store: writer.as_reader() };
             let api = Api::all_with(self.local.clone(), &resource);

@@ -36,7 +36,8 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         "name a cluster with --primary-name and --primary-endpoints, or with the standby's flags"
     );
     let store = Store::open(&common.storage, Access::Read).await?;
-    let (mut printer, mut code) = (Printer::new(common.output, &[]), 0);
+    let mut printer = Printer::new(common.output, &[]);
+    let mut code = 0;
     for cluster in names {
         let outcome = match pair.check(&store, &cluster).await {
             Ok(report) => Outcome::Compared(report),
@@ -66,7 +67,8 @@ impl Outcome {
             Outcome::Compared(report) => report,
             Outcome::NoVerdict { cluster, error } => return vec![format!("{cluster}: not checked: {error}")],
         };
-        let (differences, objects) = (count(report.difference_count, "difference"), count(report.objects, "object"));
+        let differences = count(report.difference_count, "difference");
+        let objects = count(report.objects, "object");
         let mut lines = vec![format!("{}: {differences} in {objects} at revision {}", report.cluster, report.revision)];
         lines.extend(report.differences.iter().map(|found| {
             let description = match found.difference {

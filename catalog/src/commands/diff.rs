@@ -156,7 +156,9 @@ impl Report<'_> {
             _ => &[],
         };
         let filtered = is_filtered.then_some(row.scope_rule.as_str());
-        let (resource, namespace, name) = (row.resource.to_string(), &row.namespace, &row.name);
+        let resource = row.resource.to_string();
+        let namespace = &row.namespace;
+        let name = &row.name;
         let item = Item { resource, namespace, name, difference, fields, waiting, filtered };
         if self.as_patch {
             return self.print_patch(sides, &item, &text);

@@ -68,7 +68,8 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     check_text("the namespace", args.object_namespace.as_deref().unwrap_or_default())?;
     let at = args.at.as_deref().map(|at| At::parse(at, |time| parse_time_or_age(time, now_ms()))).transpose()?;
     let reader = Reader::open(&common.storage).await?;
-    let (feed, kind) = (reader.feed(&args.cluster)?, reader.kind(&args.kind)?);
+    let feed = reader.feed(&args.cluster)?;
+    let kind = reader.kind(&args.kind)?;
     let (namespace, name) = args.locate(kind.namespaced)?;
     let horizon = reader.store.horizon(&feed.cluster).await?;
     let assessed = reader.check_freshness([feed]);
@@ -76,7 +77,9 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         "The history is complete since {}, unless --history-exclude omits the changes.",
         format_time(horizon.time_ms)
     );
-    let (resource, page, next) = (&kind.resource, Vec::new().into_iter(), Some(Start::First));
+    let resource = &kind.resource;
+    let page = Vec::new().into_iter();
+    let next = Some(Start::First);
     let [clusters, namespaces, names] = [feed.cluster.as_str(), namespace, name].map(|text| vec![text.to_owned()]);
     let views = reader.views(std::slice::from_ref(&args.kind))?;
     let query = Query { resources: vec![resource.clone()], clusters, namespaces, names, views, ..Query::default() };
@@ -125,7 +128,8 @@ async fn print_one(printer: Printer, mut versions: Versions<'_>, at: At, horizon
             return Ok(true);
         }
     }
-    let (time, revision) = (format_time(horizon.time_ms), horizon.position.revision);
+    let time = format_time(horizon.time_ms);
+    let revision = horizon.position.revision;
     ensure!(
         !horizon.excludes(at, timeline),
         "that version is not retained; the history begins at {time}, revision {revision}"
@@ -142,7 +146,8 @@ async fn print_all(printer: &mut Printer, mut versions: Versions<'_>, as_patch: 
         let old = previous.map(|previous| comparable(&previous.row, Ignore::Nothing));
         let new = comparable(&version.row, Ignore::Nothing);
         for event in events(&version, old.as_ref(), &new)? {
-            let (timeline, revision) = (event.position.timeline.to_string(), event.position.revision.to_string());
+            let timeline = event.position.timeline.to_string();
+            let revision = event.position.revision.to_string();
             let name = format!("{}{}", event.event, if event.waiting { " (waiting)" } else { "" });
             if !as_patch {
                 printer.item(&event, &[&timeline, &revision, &event.time, &name, &summarize(&event.fields)])?;
@@ -190,7 +195,8 @@ impl Versions<'_> {
             && let Some(start) = self.next.take()
         {
             let page = self.reader.store.versions_of(&self.query, &start, PAGE_ROWS).await?;
-            (self.page, self.next) = (page.rows.into_iter(), page.next.map(Start::After));
+            self.page = page.rows.into_iter();
+            self.next = page.next.map(Start::After);
         }
         self.page.next().map(|stored| in_named_version(&self.query, stored)).transpose()
     }

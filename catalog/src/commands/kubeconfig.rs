@@ -82,7 +82,8 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     }
     let mut entries = Vec::new();
     for (name, server) in servers {
-        let (name, mut cluster) = (format!("{}{name}", args.name_prefix), connection.clone());
+        let name = format!("{}{name}", args.name_prefix);
+        let mut cluster = connection.clone();
         if existing.server_of(&name).is_some_and(|other| before_catalog_path(other).is_none()) {
             eprintln!(
                 "Warning: your kubeconfig already has a cluster {name:?}, and kubectl uses the first entry of that \

@@ -58,7 +58,9 @@ pub async fn run(_args: Args, common: Common) -> Result<ExitCode> {
             &usage.flagged.to_string(),
             &reasons.join("; "),
         ];
-        let (rows, flagged_rows, bytes) = (usage.rows, usage.flagged, usage.bytes);
+        let rows = usage.rows;
+        let flagged_rows = usage.flagged;
+        let bytes = usage.bytes;
         let item = Item { freshness: &freshness, timeline_reason: &feed.timeline_reason, rows, flagged_rows, bytes };
         printer.item(&item, &cells)?;
     }

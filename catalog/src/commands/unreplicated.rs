@@ -132,7 +132,10 @@ async fn print_changes(
             }
             let (revision, time_ms) =
                 stored.ended.map_or((row.revision, stored.synced_ms), |ended| (ended.position.revision, ended.time_ms));
-            let (resource, namespace, name, key) = (row.resource.to_string(), &row.namespace, &row.name, &row.key);
+            let resource = row.resource.to_string();
+            let namespace = &row.namespace;
+            let name = &row.name;
+            let key = &row.key;
             let item = Item { change, resource, namespace, name, key, revision, time: format_time(time_ms) };
             printer
                 .item(&item, &[change.name(), &item.resource, namespace, name, &revision.to_string(), &item.time])?;
@@ -147,7 +150,9 @@ fn footer(
     assessed: &[Freshness],
     is_complete: bool,
 ) -> Vec<String> {
-    let (standby, checkpoint, primary) = (&replication.standby, replication.applied.revision, &assessed[0]);
+    let standby = &replication.standby;
+    let checkpoint = replication.applied.revision;
+    let primary = &assessed[0];
     let objects = common_text::count(counts.values().sum(), "object");
     let mut lines = vec![match replication.promoted {
         true => format!("{standby} was promoted with the checkpoint at revision {checkpoint}."),

@@ -39,7 +39,8 @@ pub(super) fn yaml(value: &impl Serialize) -> Result<String> {
 /// The unified diff of two objects as YAML, each with its title. An absent object counts as empty.
 pub fn patch(old: (&str, Option<&Value>), new: (&str, Option<&Value>)) -> Result<String> {
     let text = |object: Option<&Value>| object.map(yaml).transpose().map(Option::unwrap_or_default);
-    let (old_text, new_text) = (text(old.1)?, text(new.1)?);
+    let old_text = text(old.1)?;
+    let new_text = text(new.1)?;
     let diff = TextDiff::configure().timeout(PATCH_TIMEOUT).diff_lines(&old_text, &new_text);
     Ok(diff.unified_diff().header(&escape(old.0), &escape(new.0)).to_string())
 }

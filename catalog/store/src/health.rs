@@ -28,7 +28,8 @@ const READ_ONLY: &str = "the database is a read-only server, and receives no upd
 impl Store {
     /// Returns all feeds for display. If a database failure blocks a feed, it is reported as the feed's problem.
     pub async fn reported_feeds(&self) -> Result<Vec<Feed>, Error> {
-        let (mut feeds, now_ms) = (self.feeds().await?, clock::now_ms().cast_signed());
+        let mut feeds = self.feeds().await?;
+        let now_ms = clock::now_ms().cast_signed();
         let is_inactive = |feed: &Feed, max_ms| feed.ms_since_last_save(now_ms).is_some_and(|silence| silence > max_ms);
         let write_blocker = if feeds.iter().any(|feed| is_inactive(feed, SILENCE_MAX_MS)) {
             self.detect_write_blocker().await?
@@ -40,7 +41,8 @@ impl Store {
             let database_problem =
                 write_blocker.filter(|(_, max_ms)| is_inactive(feed, *max_ms)).map(|(problem, _)| problem.to_owned());
             if let Some(problem) = write_failure.or(database_problem) {
-                (feed.problem, feed.saved_ms) = (Some(problem), 0);
+                feed.problem = Some(problem);
+                feed.saved_ms = 0;
             }
         }
         Ok(feeds)

@@ -33,7 +33,8 @@ impl Store {
     /// Trims the history, measures the free space, updates metrics and builds the index of names, until the shutdown. One writer runs it.
     pub async fn maintain(&self, mut shutdown: Shutdown) {
         let rounds = async {
-            let (mut last_problem, mut trigram_index) = (None, IndexBuilder::default());
+            let mut last_problem = None;
+            let mut trigram_index = IndexBuilder::default();
             loop {
                 let mut result = self.maintain_once().await;
                 if result.is_ok() && self.database.engine() == Engine::Postgres {
@@ -119,7 +120,9 @@ impl Store {
             }
             Ok(())
         };
-        let (freed, volume, before) = (freed.await, Volume::of(path)?, self.space());
+        let freed = freed.await;
+        let volume = Volume::of(path)?;
+        let before = self.space();
         let has_history = self.histories().await?.iter().any(|history| history.oldest_ms != [None; 2]);
         let space = match volume.space(percent, before) {
             // Keep the feeds running, because the next round can free more history.
@@ -157,7 +160,8 @@ impl Store {
             format!("SELECT cluster, history_bytes, state, ({oldest} FALSE), ({oldest} TRUE) FROM catalog_feeds AS f");
         let mut histories = Vec::new();
         for row in self.read_once(&sql, &[]).await? {
-            let (last_contact_ms, oldest_ms) = (record::feed(&row, 2)?.last_contact_ms, [row.get(3)?, row.get(4)?]);
+            let last_contact_ms = record::feed(&row, 2)?.last_contact_ms;
+            let oldest_ms = [row.get(3)?, row.get(4)?];
             histories.push(History { cluster: row.get(0)?, bytes: row.get(1)?, last_contact_ms, oldest_ms });
         }
         Ok(histories)

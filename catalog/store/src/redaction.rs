@@ -182,12 +182,15 @@ impl Store {
         let found =
             transaction.run(&sql, &[id.into(), Value::Texts(resources.into_iter().map(Into::into).collect())]).await?;
         transaction.commit().await?;
-        let (mut by_cluster, mut bytes, mut last) = (BTreeMap::<String, Vec<i64>>::new(), 0, None);
+        let mut by_cluster = BTreeMap::<String, Vec<i64>>::new();
+        let mut bytes = 0;
+        let mut last = None;
         for row in found {
             if bytes < BATCH_BYTES_MAX as i64 {
                 let id = row.get::<i64>(0)?;
                 by_cluster.entry(row.get(1)?).or_default().push(id);
-                (bytes, last) = (bytes + row.get::<i64>(2)?, Some(id));
+                bytes += row.get::<i64>(2)?;
+                last = Some(id);
             }
         }
         for (cluster, ids) in by_cluster {

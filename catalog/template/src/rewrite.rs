@@ -112,7 +112,9 @@ impl<'a> Scanner<'a> {
         if depth > PARENTHESES_MAX {
             return Err("the template exceeds the limit of 32 nested parentheses");
         }
-        let (declaration, mut output, mut has_mutation) = (self.declaration(), String::new(), false);
+        let declaration = self.declaration();
+        let mut output = String::new();
+        let mut has_mutation = false;
         loop {
             let (command, changed) = self.command(depth, !output.is_empty())?;
             output += &command;
@@ -144,7 +146,8 @@ impl<'a> Scanner<'a> {
 
     /// Returns the command, and the variable that it changes.
     fn command(&mut self, depth: usize, is_piped: bool) -> Step<(String, Option<&'a str>)> {
-        let (mut output, mut operands) = (self.space().to_owned(), Vec::new());
+        let mut output = self.space().to_owned();
+        let mut operands = Vec::new();
         while !self.is_at_end() {
             let start = self.rest;
             output += &self.operand(depth)?;

@@ -66,7 +66,8 @@ mod tests {
 
     #[test]
     fn each_user_is_rate_limited_after_a_burst() {
-        let (limiter, start) = (RateLimiter::new("user", 200, 1_000), Instant::now());
+        let limiter = RateLimiter::new("user", 200, 1_000);
+        let start = Instant::now();
         let admitted = |user, seconds| {
             (0..2_000).filter(|_| limiter.admit(user, start + Duration::from_secs(seconds)).is_ok()).count()
         };

@@ -67,7 +67,8 @@ impl<'a> Parser<'a> {
 
     /// Steps over a list or an object without recursion.
     fn skip(&mut self, level: usize) -> Option<Node<'a>> {
-        let (mut open, mut deepest) = (0, 0);
+        let mut open = 0;
+        let mut deepest = 0;
         loop {
             match self.rest.first()? {
                 b'"' => {

@@ -84,7 +84,8 @@ pub struct PrinterColumn {
 /// Sorts versions as discovery does: stable ones, then beta, then alpha, and within each of them the newest first.
 pub fn sort_versions(versions: &mut [impl AsRef<str>]) {
     versions.sort_by_cached_key(|name| {
-        let (name, version) = (name.as_ref(), Version::of(name.as_ref()));
+        let version = Version::of(name.as_ref());
+        let name = name.as_ref();
         let stage = (version != Version::default()).then(|| (!name.contains("alpha"), !name.contains("beta")));
         (Reverse((stage, version)), name.to_owned())
     });

@@ -60,7 +60,10 @@ fn parse(line: &str) -> Option<Kind> {
     let mut words = line.split_ascii_whitespace();
     let mut next = || words.next().map(|word| if word == "-" { "" } else { word });
     let list = |word: &str| word.split_terminator(',').map(str::to_owned).collect();
-    let (group, version, plural, kind) = (next()?, next()?, next()?, next()?);
+    let group = next()?;
+    let version = next()?;
+    let plural = next()?;
+    let kind = next()?;
     Some(Kind {
         resource: GroupResource::new(group, plural),
         kind: kind.to_owned(),

@@ -114,7 +114,8 @@ impl Policy {
     /// Treats every object of a resource as redacted.
     pub fn assume_redacted(&mut self, resource: GroupResource) {
         let resource_rules = self.0.entry(resource).or_default();
-        (resource_rules.hides_annotations, resource_rules.has_unknown_paths) = (true, true);
+        resource_rules.hides_annotations = true;
+        resource_rules.has_unknown_paths = true;
     }
 
     pub fn fingerprints(&self) -> BTreeMap<String, String> {

@@ -57,7 +57,8 @@ impl<'a> Envelope<'a> {
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(keep_unknown_fields: bool, keep_managed_fields: bool) -> Reader<'a> {
-        let (schema, stack) = (&*SCHEMA, Vec::with_capacity(96));
+        let schema = &*SCHEMA;
+        let stack = Vec::with_capacity(96);
         Reader { unknown_fields: 0, keep_unknown_fields, keep_managed_fields, schema, stack, size: 0 }
     }
 
@@ -95,7 +96,8 @@ impl<'a> Reader<'a> {
         }
         // This sort is cheap, because Go already writes fields in the order of their numbers.
         self.stack[start..].sort_by_key(|(number, _)| *number);
-        let (mut unread, mut zero) = (self.stack.len() - start, true);
+        let mut unread = self.stack.len() - start;
+        let mut zero = true;
         let fields = self.schema.fields(id);
         for field in fields {
             let first = start + self.stack[start..].partition_point(|(number, _)| *number < field.number);
@@ -244,7 +246,8 @@ fn decode_well_known_type(kind: Type, message: &[u8], level: usize) -> Result<No
 /// its wire type and its repetitions are preserved.
 fn unknown_fields(message: &[u8], known: &[Field]) -> Result<BTreeMap<u32, Vec<u8>>, WireError> {
     let mut unknown = BTreeMap::<_, Vec<u8>>::new();
-    let (mut fields, mut start) = (wire::fields(message), message);
+    let mut fields = wire::fields(message);
+    let mut start = message;
     while let Some((number, _)) = fields.next().transpose()? {
         let encoded;
         (encoded, start) = start.split_at(start.len() - fields.rest().len());

@@ -23,7 +23,9 @@ const IDENTITY: [&[u8]; 3] = [b"apiVersion", b"kind", b"metadata"];
 impl Path {
     /// Reads a path. The error says what is wrong with it.
     pub(crate) fn parse(text: &str) -> Result<Path, String> {
-        let (mut rest, mut steps, mut any_depth) = (text.strip_prefix('.').unwrap_or(text), Vec::new(), false);
+        let mut rest = text.strip_prefix('.').unwrap_or(text);
+        let mut steps = Vec::new();
+        let mut any_depth = false;
         loop {
             let (key, quoted, after) = first_key(rest)?;
             match (key, quoted, std::mem::take(&mut any_depth)) {

@@ -67,7 +67,8 @@ impl Schema {
     }
 
     fn parse(table: &'static str) -> Schema {
-        let (mut ids, mut kinds) = (HashMap::default(), HashMap::default());
+        let mut ids = HashMap::default();
+        let mut kinds = HashMap::default();
         for (id, line) in table.lines().filter(|line| !line.starts_with(['#', '\t'])).enumerate() {
             let (name, api_version) = line.split_once(' ').unwrap_or((line, ""));
             ids.insert(name, id);
@@ -89,7 +90,10 @@ impl Schema {
 impl Field {
     fn parse(line: &'static str, ids: &HashMap<&str, MessageId>) -> Option<Field> {
         let mut words = line.split_ascii_whitespace();
-        let (number, name, value, options) = (words.next()?, words.next()?, words.next()?, words.next().unwrap_or(""));
+        let number = words.next()?;
+        let name = words.next()?;
+        let value = words.next()?;
+        let options = words.next().unwrap_or("");
         let (shape, value) = [("*", Shape::Pointer), ("[]", Shape::List), ("{}", Shape::Map), ("", Shape::Plain)]
             .into_iter()
             .find_map(|(prefix, shape)| Some((shape, value.strip_prefix(prefix)?)))?;

@@ -25,8 +25,10 @@ pub fn parse_time(text: &str) -> Option<i64> {
 /// Formats nanoseconds as Go's `Duration.String` does: `1h0m2.5s`, `1.5ms`.
 pub fn format_duration(nanoseconds: i64) -> String {
     const SECOND: u64 = 1_000_000_000;
-    let (sign, size) = (if nanoseconds < 0 { "-" } else { "" }, nanoseconds.unsigned_abs());
-    let (minutes, seconds) = (size / (60 * SECOND), decimal(size % (60 * SECOND), 9));
+    let sign = if nanoseconds < 0 { "-" } else { "" };
+    let size = nanoseconds.unsigned_abs();
+    let minutes = size / (60 * SECOND);
+    let seconds = decimal(size % (60 * SECOND), 9);
     match (size, minutes) {
         (1..1_000, _) => format!("{sign}{size}ns"),
         (1_000..1_000_000, _) => format!("{sign}{}µs", decimal(size, 3)),

@@ -112,7 +112,8 @@ impl KeyRange {
 
     /// Splits the range at the sorted keys in `cuts`. Keys outside the range are ignored.
     pub fn cut<'a>(&self, cuts: impl IntoIterator<Item = &'a Bytes>) -> Vec<KeyRange> {
-        let (mut parts, mut rest) = (Vec::new(), self.clone());
+        let mut parts = Vec::new();
+        let mut rest = self.clone();
         for at in cuts {
             if rest.can_be_cut_at(at) {
                 parts.push(KeyRange { start: std::mem::replace(&mut rest.start, at.clone()), end: at.clone() });

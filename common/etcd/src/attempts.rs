@@ -46,7 +46,8 @@ impl<'a> Attempts<'a> {
         }
         self.pool.record_failure(member, &error);
         // Prefer the errors of configured endpoints to those of discovered ones.
-        let (given, weight) = (!member.is_listed(), error.reporting_priority());
+        let given = !member.is_listed();
+        let weight = error.reporting_priority();
         if self
             .most_informative_error
             .as_ref()

@@ -207,7 +207,8 @@ impl Inner {
         A: EtcdResponse,
     {
         let mut chosen = self.any_connection(method.call).await.map_err(Fault::unsent)?;
-        let (mut may_retry, timeout) = (true, self.request_timeout + timeouts::upload_time(request.encoded_len()));
+        let mut may_retry = true;
+        let timeout = self.request_timeout + timeouts::upload_time(request.encoded_len());
         loop {
             let (member, connection) = &chosen;
             let fault = match self.send(member, connection, method, request.clone(), timeout).await {

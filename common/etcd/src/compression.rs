@@ -73,8 +73,8 @@ impl CompressionPolicy {
     /// Records a latency sample.
     pub(crate) fn on_round_trip(&self, took: Duration) {
         let mut seen = self.seen();
-        (seen.has_low_latency, seen.slow_round_trips) =
-            (seen.has_low_latency || took < REMOTE_ROUND_TRIP, seen.slow_round_trips.saturating_add(1));
+        seen.has_low_latency = seen.has_low_latency || took < REMOTE_ROUND_TRIP;
+        seen.slow_round_trips = seen.slow_round_trips.saturating_add(1);
     }
 
     /// Records a throughput sample, timed from the response's headers to its end. This excludes the server's processing

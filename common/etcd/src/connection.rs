@@ -86,7 +86,8 @@ impl Dialer {
     pub(crate) fn dial(&self, address: Address) -> Option<DialConfig> {
         let tls = if address.tls { Some(Arc::clone(self.tls.as_ref()?)) } else { None };
         let fixed_addresses = self.fixed_addresses.get(&address.host).cloned();
-        let (proxy, compression) = (self.proxy.clone(), Arc::clone(&self.compression));
+        let proxy = self.proxy.clone();
+        let compression = Arc::clone(&self.compression);
         Some(DialConfig { address: Arc::new(address), tls, fixed_addresses, proxy, timeout: self.timeout, compression })
     }
 }
@@ -233,10 +234,12 @@ impl Connection {
         let mut grpc = self.grpc(method, gzip);
         grpc.ready().await.map_err(closed)?;
         let codec: ProstCodec<Q, A> = ProstCodec::default();
-        let (request, sent) = (with_metadata(Request::new(request), method, token), Instant::now());
+        let request = with_metadata(Request::new(request), method, token);
+        let sent = Instant::now();
         let mut body =
             grpc.server_streaming(request, PathAndQuery::from_static(method.path), codec).await?.into_inner();
-        let (head, before) = (Instant::now(), self.received().bytes());
+        let head = Instant::now();
+        let before = self.received().bytes();
         let response = body.message().await?.ok_or_else(|| Status::internal("the response is empty"))?;
         body.trailers().await?;
         self.dial.compression.on_round_trip(head - sent);
@@ -337,7 +340,8 @@ impl tower_service::Service<Uri> for Connector {
 
     /// Ignores the URI, which equals the address in `self.dial`.
     fn call(&mut self, _: Uri) -> Self::Future {
-        let (dial, connected) = (self.dial.clone(), Arc::clone(&self.connected));
+        let dial = self.dial.clone();
+        let connected = Arc::clone(&self.connected);
         Box::pin(async move {
             if connected.connect_attempted.swap(true, Ordering::Relaxed) {
                 return Err(ConnectError::Stale);
@@ -377,7 +381,8 @@ async fn connect_tcp(dial: &DialConfig, connected: &ConnectionDetails) -> Result
 }
 
 async fn connect(dial: &DialConfig, connected: &ConnectionDetails) -> Result<Box<dyn Io>, ConnectError> {
-    let (address, tcp) = (&dial.address, connect_tcp(dial, connected).await?);
+    let address = &dial.address;
+    let tcp = connect_tcp(dial, connected).await?;
     let Some(settings) = &dial.tls else {
         return Ok(tcp);
     };

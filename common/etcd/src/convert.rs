@@ -31,7 +31,8 @@ pub(crate) fn event(event: proto::Event) -> Option<(Event, Option<KeyValue>)> {
     // Copy, so that the queues' byte counts are accurate. A slice would keep the whole response in memory: at least 8
     // KiB with gzip.
     let copy_kv = |kv: proto::KeyValue| {
-        let (key, value) = (Bytes::copy_from_slice(&kv.key), Bytes::copy_from_slice(&kv.value));
+        let key = Bytes::copy_from_slice(&kv.key);
+        let value = Bytes::copy_from_slice(&kv.value);
         KeyValue { key, value, ..key_value(kv) }
     };
     let kv = copy_kv(event.kv?);

@@ -78,7 +78,8 @@ impl Inner {
         }
         let responses =
             join_all(targets.iter().map(async |target| (target, self.read_member_revision(target).await))).await;
-        let (mut reached, mut failed): (Vec<ReachedMember>, Vec<(&str, Error)>) = (Vec::new(), Vec::new());
+        let mut reached: Vec<ReachedMember> = Vec::new();
+        let mut failed: Vec<(&str, Error)> = Vec::new();
         for (target, response) in responses {
             match response {
                 Ok((id, revision)) if reached.iter().all(|known| known.id != id) => {

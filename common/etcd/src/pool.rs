@@ -113,7 +113,8 @@ impl Pool {
     /// discovered. If all are backing off, selects the configured member whose back-off ends first.
     pub(crate) fn pick(&self, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
         let now = Instant::now();
-        let (current, listed) = (Arc::clone(&lock(&self.current)), lock(&self.listed).clone());
+        let current = Arc::clone(&lock(&self.current));
+        let listed = lock(&self.listed).clone();
         let start = self.given.iter().position(|member| Arc::ptr_eq(member, &current)).unwrap_or(0);
         let (before, after) = self.given.split_at(start);
         let in_use = listed.iter().filter(|member| Arc::ptr_eq(member, &current));
@@ -132,7 +133,10 @@ impl Pool {
     pub(crate) fn record_success(&self, member: &Arc<Member>) {
         let before = std::mem::replace(&mut *lock(&self.current), Arc::clone(member));
         let mut health = lock(&member.health);
-        (health.failures, health.backs_off_until, health.failure, health.has_ever_succeeded) = (0, None, None, true);
+        health.failures = 0;
+        health.backs_off_until = None;
+        health.failure = None;
+        health.has_ever_succeeded = true;
         drop(health);
         match (before.listed, member.listed) {
             (false, true) => tracing::warn!(

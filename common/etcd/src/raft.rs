@@ -49,7 +49,8 @@ impl Inner {
             let header = status.header.unwrap_or_default();
             (header.member_id, RaftStatus { revision: header.revision, applied_index: status.raft_applied_index })
         };
-        let ((id, first), (same, second)) = (of(&first), of(&second));
+        let (id, first) = of(&first);
+        let (same, second) = of(&second);
         let usable = id == same && id != 0 && first.applied_index > 0 && first.revision <= second.revision;
         Ok(usable.then_some(RaftReading { member: id, first, second }))
     }

@@ -111,7 +111,8 @@ impl Cursor {
     }
 
     async fn next(&mut self, etcd: &Etcd) -> Result<Page, Error> {
-        let (began, before) = (Instant::now(), self.connection.received().bytes());
+        let began = Instant::now();
+        let before = self.connection.received().bytes();
         let chunk = self.receive().await.map_err(|status| error(etcd, &self.member, &status))?;
         // Sample throughput only without gzip, which would measure the server instead of the link.
         if !self.compresses {

@@ -154,7 +154,8 @@ impl Etcd {
 
     async fn range(&self, method: Method, request: RangeRequest) -> Result<RangeResponse, Error> {
         let timeouts = Timeouts::while_receiving(self.inner.request_timeout);
-        let (start, end) = (request.key.clone(), request.range_end.clone());
+        let start = request.key.clone();
+        let end = request.range_end.clone();
         let response: RangeResponse =
             self.inner.call_linearizable(method, request, timeouts).await.map_err(|error| {
                 error.with_denied_range(&match &end[..] {

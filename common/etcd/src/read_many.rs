@@ -100,14 +100,16 @@ impl<'a> BatchReader<'a> {
         let is_small =
             |pages: &Vec<Page>| pages.iter().map(Page::size_bytes).sum::<usize>() < BATCH.response_bytes_max / 4;
         let can_grow = responses.iter().all(|response| response.as_ref().is_ok_and(is_small));
-        (self.batch_size, self.batches) = (if can_grow { size * 2 } else { size }, BATCHES_AT_ONCE);
+        self.batch_size = if can_grow { size * 2 } else { size };
+        self.batches = BATCHES_AT_ONCE;
         let mut results = Vec::new();
         for (batch, response) in batches.into_iter().zip(responses) {
             let count = batch.len();
             results.push(match response {
                 Ok(pages) => stream::iter(pages).map(Ok).boxed(),
                 Err(Error::MessageTooLarge { .. }) if count > 1 => {
-                    (self.batch_size, self.batches) = (count.div_ceil(4), 1);
+                    self.batch_size = count.div_ceil(4);
+                    self.batches = 1;
                     break;
                 }
                 Err(error) if error.is_unresponsive() => stream::repeat(Err(error)).take(count).boxed(),
@@ -127,7 +129,8 @@ fn operation(&ReadRange { ref range, limit, keys_only, revision }: &ReadRange) -
     let mut request = RangeRequest { key, range_end, limit, revision, keys_only, ..Default::default() };
     if keys_only && range.end == successor(&range.start) {
         // Request sorting by value, because etcd 3.7 otherwise omits the lease from a key-only read.
-        (request.sort_target, request.limit) = (SORT_BY_VALUE, 0);
+        request.sort_target = SORT_BY_VALUE;
+        request.limit = 0;
     }
     RequestOp { request: Some(Request::Range(request)) }
 }

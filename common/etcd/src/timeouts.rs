@@ -63,7 +63,8 @@ impl ReceivedBytes {
     /// Waits for a response, or returns the elapsed time on a timeout. Data for other requests also counts as progress,
     /// because they share the connection.
     pub(crate) async fn wait<F: Future>(&self, timeouts: Timeouts, response: F) -> Result<F::Output, Duration> {
-        let (mut wait, mut response) = (RequestDeadline::begin(timeouts, Instant::now(), self.bytes()), pin!(response));
+        let mut wait = RequestDeadline::begin(timeouts, Instant::now(), self.bytes());
+        let mut response = pin!(response);
         loop {
             if let Ok(response) = timeout_at(wait.until, response.as_mut()).await {
                 return Ok(response);
@@ -94,7 +95,8 @@ impl RequestDeadline {
         if now >= last || received - self.bytes_at_last_check < PROGRESS_BYTES_MIN {
             return Err(now - self.began);
         }
-        (self.until, self.bytes_at_last_check) = ((now + self.timeouts.idle).min(last), received);
+        self.until = (now + self.timeouts.idle).min(last);
+        self.bytes_at_last_check = received;
         Ok(())
     }
 }

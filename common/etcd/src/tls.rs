@@ -105,7 +105,8 @@ impl Settings {
             .with_safe_default_protocol_versions()
             .map_err(|error| self.file_error(CA, self.labels.ca_file, &self.ca, error))?
             .with_root_certificates(roots);
-        let (mut flaw, missing_cert_requested) = (None, Arc::default());
+        let mut flaw = None;
+        let missing_cert_requested = Arc::default();
         let mut config = match &self.pair {
             None => builder.with_client_cert_resolver(Arc::new(NoCertificate(Arc::clone(&missing_cert_requested)))),
             Some((cert, key)) => {

@@ -135,7 +135,8 @@ impl Etcd {
         let connection = Connection::new(&member.dial);
         inner.verify(member, &connection, WATCH.call).await?;
         let mut may_retry = true;
-        let (wanted, mut start) = (create.start_revision, create.start_revision);
+        let wanted = create.start_revision;
+        let mut start = create.start_revision;
         loop {
             let create = WatchCreateRequest { start_revision: start, ..create.clone() };
             let token = inner.token(member, &connection, inner.request_timeout).await?;

@@ -22,7 +22,8 @@ impl RevisionSamples {
     pub(crate) fn record(&mut self, revision: Revision, now: Instant, every: Duration) {
         if self.older.is_some_and(|(known, _)| revision < known) {
             // The revision decreased, so the cluster was restored.
-            (self.older, self.newer) = (None, None);
+            self.older = None;
+            self.newer = None;
         }
         match self.newer {
             None => self.newer = Some((revision, now)),
@@ -129,7 +130,8 @@ mod tests {
     #[test]
     fn responsive_member_that_applies_nothing_is_stalled() {
         let start = Instant::now();
-        let (mut heads, mut health) = (RevisionSamples::default(), WatchHealth::new(SILENCE, 0, 10));
+        let mut heads = RevisionSamples::default();
+        let mut health = WatchHealth::new(SILENCE, 0, 10);
         let mut found = None;
         for second in 0..60 {
             let now = at(start, second);
@@ -145,8 +147,10 @@ mod tests {
     #[test]
     fn idle_lagging_and_slowly_read_watches_are_not_stalled() {
         let start = Instant::now();
-        let (mut heads, mut quiet) = (RevisionSamples::default(), WatchHealth::new(SILENCE, 0, 10));
-        let (mut lags, mut late) = (WatchHealth::new(SILENCE, 0, 10), WatchHealth::new(SILENCE, 0, 10));
+        let mut heads = RevisionSamples::default();
+        let mut quiet = WatchHealth::new(SILENCE, 0, 10);
+        let mut lags = WatchHealth::new(SILENCE, 0, 10);
+        let mut late = WatchHealth::new(SILENCE, 0, 10);
         for second in 0..100 {
             let now = at(start, second);
             heads.record(100, now, SILENCE);
@@ -170,7 +174,8 @@ mod tests {
     #[test]
     fn restored_cluster_is_not_reported_as_stalled() {
         let start = Instant::now();
-        let (mut heads, mut health) = (RevisionSamples::default(), WatchHealth::new(SILENCE, 0, 50));
+        let mut heads = RevisionSamples::default();
+        let mut health = WatchHealth::new(SILENCE, 0, 50);
         for second in 0..40 {
             heads.record(100, at(start, second), SILENCE);
         }

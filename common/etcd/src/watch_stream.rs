@@ -123,7 +123,8 @@ impl WatchStream {
         &mut self,
         response: Result<Option<WatchResponse>, tonic::Status>,
     ) -> Result<Option<WatchMessage>, WatchError> {
-        let (etcd, member) = (self.etcd.clone(), Arc::clone(&self.member));
+        let etcd = self.etcd.clone();
+        let member = Arc::clone(&self.member);
         let inner = &etcd.inner;
         let at = inner.call_context(&member, WATCH.call);
         let response = match response {

@@ -49,7 +49,8 @@ pub enum CertificateError {
 impl ClientAuthorities {
     /// Trusts all certificates in PEM text. Fails if none is usable.
     pub fn from_pem(text: &str) -> Result<ClientAuthorities, PemError> {
-        let (certificates, provider) = (pem::certificates(text)?, Arc::new(aws_lc_rs::default_provider()));
+        let certificates = pem::certificates(text)?;
+        let provider = Arc::new(aws_lc_rs::default_provider());
         let algorithms = provider.signature_verification_algorithms;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates.iter().cloned());

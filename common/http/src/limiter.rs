@@ -73,7 +73,8 @@ impl<T> ConnectionLimiter<T> {
         self.sequence += 1;
         self.leave_group(id);
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        (connection.state, connection.since) = (state, self.sequence);
+        connection.state = state;
+        connection.since = self.sequence;
         self.join_group(id);
     }
 

@@ -288,7 +288,8 @@ async fn serve_http2(
     site: ConnectionConfig,
     mut draining: watch::Receiver<()>,
 ) {
-    let (anonymous, exhausted) = (AtomicU32::new(0), Notify::new());
+    let anonymous = AtomicU32::new(0);
+    let exhausted = Notify::new();
     let service = service_fn(|mut request: Request<Incoming>| {
         if !peer.is_authenticated() {
             peer.set_state(State::Anonymous);

@@ -145,7 +145,8 @@ mod tests {
     #[test]
     fn changed_certificate_is_reloaded_only_if_valid() {
         let folder = tempfile::tempdir().unwrap();
-        let (cert, key) = (folder.path().join("tls.crt"), folder.path().join("tls.key"));
+        let cert = folder.path().join("tls.crt");
+        let key = folder.path().join("tls.key");
         let make = || rcgen::generate_simple_self_signed(vec!["localhost".into()]).unwrap();
         let write = |made: &rcgen::CertifiedKey<rcgen::KeyPair>| {
             std::fs::write(&cert, made.cert.pem()).unwrap();

@@ -121,7 +121,8 @@ impl Kms {
         let Some(plugin) = self.plugins.iter().find(|plugin| plugin.config.name == request.provider) else {
             // Possible only if the keyring was built from another configuration.
             let problem = "it is not in the encryption configuration".to_owned();
-            let (plugin, socket) = (request.provider.clone(), "any socket".to_owned());
+            let plugin = request.provider.clone();
+            let socket = "any socket".to_owned();
             return Err(KmsError::Unreachable { plugin, socket, problem });
         };
         let message = DecryptRequest {
@@ -179,7 +180,8 @@ impl Plugin {
     }
 
     fn explain(&self, status: &Status, key_id: &str) -> KmsError {
-        let (plugin, problem) = (self.name(), root_cause(status));
+        let plugin = self.name();
+        let problem = root_cause(status);
         // Transport errors have a source, and the plugin's own errors have none.
         let failed = std::error::Error::source(status).is_some();
         match status.code() {

@@ -63,7 +63,8 @@ impl Cluster {
     /// Like [`Cluster::from_kubeconfig`], with a timeout, because kube blocks the thread while it runs an exec
     /// credential plugin.
     pub async fn from_kubeconfig_with_timeout(name: String, file: &Path) -> Result<Cluster, Error> {
-        let (runtime, path) = (Handle::current(), file.to_owned());
+        let runtime = Handle::current();
+        let path = file.to_owned();
         let read = spawn_blocking(move || runtime.block_on(Cluster::from_kubeconfig(name, &path)));
         timeout(CONNECT_TIMEOUT, read).await.ok().and_then(Result::ok).unwrap_or_else(|| {
             let source = format!("loading it timed out after {CONNECT_TIMEOUT:?}").into();
@@ -96,7 +97,8 @@ impl Cluster {
 
 /// The server's URL. Like kubectl, it completes `host:port` with https if the kubeconfig has any TLS setting, and else with http.
 fn with_scheme(config: &Config) -> Result<Uri, &'static str> {
-    let (url, user) = (&config.cluster_url, &config.auth_info);
+    let url = &config.cluster_url;
+    let user = &config.auth_info;
     let has_certificate = user.client_certificate.is_some() || user.client_certificate_data.is_some();
     let has_tls =
         config.root_cert.is_some() || config.root_cert_file.is_some() || config.accept_invalid_certs || has_certificate;

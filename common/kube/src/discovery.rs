@@ -37,7 +37,8 @@ pub async fn discover(cluster: &Cluster) -> Result<Discovery, Error> {
             match listable_resources(cluster, &group, &api_version).await {
                 Ok(names) => {
                     let new = names.into_iter().filter(|resource| seen.insert(resource.clone()));
-                    let (group, api_version) = (&group, &api_version);
+                    let group = &group;
+                    let api_version = &api_version;
                     all.resources.extend(new.map(|resource| Resource {
                         group: group.clone(),
                         api_version: api_version.clone(),
@@ -69,7 +70,8 @@ pub async fn groups(cluster: &Cluster) -> Result<Vec<(String, Vec<String>)>, Err
 
 /// The plural names of the listable resources in a group version.
 pub async fn listable_resources(cluster: &Cluster, group: &str, api_version: &str) -> Result<Vec<String>, Error> {
-    let (client, what) = (cluster.client(), format!("list the resources of {api_version}"));
+    let client = cluster.client();
+    let what = format!("list the resources of {api_version}");
     let found = match group {
         "" => cluster.request(&what, client.list_core_api_resources(api_version)).await?,
         _ => cluster.request(&what, client.list_api_group_resources(api_version)).await?,

@@ -146,14 +146,16 @@ impl Election {
 
     /// Whether the API server reports that the Lease's namespace does not exist. This needs only the permission to create Leases.
     pub async fn lacks_namespace(&self) -> bool {
-        let (dry_run, lease) = (PostParams { dry_run: true, field_manager: None }, self.new_lease());
+        let dry_run = PostParams { dry_run: true, field_manager: None };
+        let lease = self.new_lease();
         let result = self.request("create", self.api.create(&dry_run, &lease)).await;
         result.is_err_and(|error| error.status() == Some(404))
     }
 
     /// Waits until this candidate is the leader. Failures are logged once and retried.
     pub async fn acquire(&self) -> Leadership {
-        let (mut seen, mut warned) = (None, None);
+        let mut seen = None;
+        let mut warned = None;
         loop {
             let started = Instant::now();
             match self.try_hold(&mut seen).await {
@@ -183,7 +185,10 @@ impl Election {
                 (Instant::now(), self.try_hold(&mut None).await)
             };
             match timeout_at(deadline, attempt).await {
-                Ok((started, Ok(true))) => (renewed, warned) = (started, None),
+                Ok((started, Ok(true))) => {
+                    renewed = started;
+                    warned = None;
+                }
                 Ok((_, Err(error))) => warn_once(&mut warned, &error),
                 Ok((_, Ok(false))) | Err(_) => return,
             }
@@ -193,7 +198,8 @@ impl Election {
     /// Takes or renews the Lease, unless another candidate holds it.
     async fn try_hold(&self, seen: &mut ObservedLease) -> Result<bool, Error> {
         let Settings { name, identity, lease_duration, .. } = &self.settings;
-        let (found, params) = (self.request("read", self.api.get_opt(name)).await?, PostParams::default());
+        let found = self.request("read", self.api.get_opt(name)).await?;
+        let params = PostParams::default();
         if let Some(spec) = found.as_ref().and_then(|lease| lease.spec.as_ref())
             && seen.as_ref().is_none_or(|(earlier, _)| earlier != spec)
         {
@@ -204,7 +210,8 @@ impl Election {
             return Ok(false);
         }
         let mut lease = found.clone().unwrap_or_else(|| self.new_lease());
-        let (spec, now) = (lease.spec.get_or_insert_default(), MicroTime(Timestamp::now()));
+        let spec = lease.spec.get_or_insert_default();
+        let now = MicroTime(Timestamp::now());
         if spec.holder_identity.as_ref() != Some(identity) {
             spec.holder_identity = Some(identity.clone());
             spec.acquire_time = Some(now.clone());

@@ -87,7 +87,8 @@ impl Error {
     }
 
     pub(crate) fn new(cluster: &str, what: &str, error: kube::Error) -> Error {
-        let (cluster, what) = (cluster.to_owned(), what.to_owned());
+        let cluster = cluster.to_owned();
+        let what = what.to_owned();
         match error {
             kube::Error::Api(status) => {
                 let code = status.code;

@@ -48,7 +48,8 @@ impl LeaderLease {
 
     /// Takes the Lease unconditionally, and keeps renewing it. Failures are logged once and retried.
     pub fn hold(&self, holder: &str) -> LeaseGuard {
-        let (lease, by) = (self.clone(), holder.to_owned());
+        let lease = self.clone();
+        let by = holder.to_owned();
         let task = tokio::spawn(async move {
             let mut warned = None;
             loop {

@@ -36,7 +36,8 @@ pub(crate) fn transport(config: &Config) -> Result<Option<Transport>, ClientErro
     // This fails only if a crypto provider is already installed.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let mut anonymous = config.clone();
-    (anonymous.auth_info.client_certificate_data, anonymous.auth_info.client_key_data) = (None, None);
+    anonymous.auth_info.client_certificate_data = None;
+    anonymous.auth_info.client_key_data = None;
     let mut tls = anonymous.rustls_client_config().map_err(Box::new)?;
     tls.client_auth_cert_resolver = identity;
     let mut https = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();

@@ -46,7 +46,8 @@ pub async fn connect(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
 /// Alternates IPv4 and IPv6, starting with the first address's family, so that a broken family costs at most one delay.
 fn interleave(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
     let first_is_ipv6 = addresses.first().is_some_and(SocketAddr::is_ipv6);
-    let (mut first, mut second): (Vec<_>, Vec<_>) = (Vec::new(), Vec::new());
+    let mut first: Vec<_> = Vec::new();
+    let mut second: Vec<_> = Vec::new();
     for &address in addresses {
         let family = if address.is_ipv6() == first_is_ipv6 { &mut first } else { &mut second };
         // Skip duplicates: a resolver returns an address once for each requested socket type.
@@ -55,7 +56,8 @@ fn interleave(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
         }
     }
     let mut ordered = Vec::with_capacity(first.len() + second.len());
-    let (mut first, mut second) = (first.into_iter(), second.into_iter());
+    let mut first = first.into_iter();
+    let mut second = second.into_iter();
     loop {
         let pair = [first.next(), second.next()];
         if pair == [None, None] {

@@ -119,7 +119,8 @@ impl<'a> Reader<'a> {
     /// Reads the major type, the additional information and the argument, which is `None` for an indefinite length.
     fn head(&mut self) -> Result<(u8, u8, Option<u64>), CborError> {
         let first = self.take(1)?[0];
-        let (major, info) = (first >> 5, first & 31);
+        let major = first >> 5;
+        let info = first & 31;
         let argument = match info {
             0..24 => Some(u64::from(info)),
             24..28 => Some(self.take(1 << (info - 24))?.iter().fold(0, |number, &byte| number << 8 | u64::from(byte))),
@@ -148,7 +149,8 @@ impl<'a> Reader<'a> {
 
 /// Decodes a 16-bit float (RFC 8949, appendix D).
 fn half_precision(bits: u16) -> f64 {
-    let (exponent, fraction) = (i32::from(bits >> 10 & 31), f64::from(bits & 1023));
+    let exponent = i32::from(bits >> 10 & 31);
+    let fraction = f64::from(bits & 1023);
     let size = match exponent {
         0 => fraction * 2f64.powi(-24),
         31 => f64::NAN,

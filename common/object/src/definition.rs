@@ -95,7 +95,8 @@ mod tests {
 
     #[test]
     fn crds_are_ordered_by_newest_version_then_field_count() {
-        let (few, many) = (json!({"a": {}}), json!({"a": {}, "b": {}}));
+        let few = json!({"a": {}});
+        let many = json!({"a": {}, "b": {}});
         assert!(definition(&["v1"], &many).is_newer_than(&definition(&["v1"], &few)));
         assert!(definition(&["v1", "v2"], &few).is_newer_than(&definition(&["v1"], &many)));
         assert!(!definition(&["v1beta1", "v1"], &few).is_newer_than(&definition(&["v1"], &few)));

@@ -162,8 +162,10 @@ impl<T: LenientDecode> LenientDecode for Option<T> {
 impl LenientDecode for Header {
     fn map<'de, A: MapAccess<'de>>(mut map: A) -> Result<Option<Header>, A::Error> {
         let mut header = Header::default();
-        let (mut created, mut deleting) = (Seconds(None), IsSet(false));
-        let (mut labels, mut annotations) = (Pairs::<false>::default(), Pairs::<true>::default());
+        let mut created = Seconds(None);
+        let mut deleting = IsSet(false);
+        let mut labels = Pairs::<false>::default();
+        let mut annotations = Pairs::<true>::default();
         fields!(map,
             "name" => header.name,
             "namespace" => header.namespace,

@@ -80,7 +80,8 @@ impl Help {
     }
 
     fn with_long_help(&self, command: Command, parent: &str, sources: &Sources) -> Command {
-        let (name, style) = (full_name(parent, &command), *command.get_styles().get_header());
+        let name = full_name(parent, &command);
+        let style = *command.get_styles().get_header();
         let mut text = String::new();
         if let Some(page) = self.page(&name) {
             let codes = page.exit_codes.iter().map(|(code, meaning)| (code.to_string(), (*meaning).to_owned()));
@@ -98,7 +99,8 @@ impl Help {
         if self.groups.is_empty() {
             return command;
         }
-        let (groups, usage) = (self.commands(&command, true), command.clone().render_usage().to_string());
+        let groups = self.commands(&command, true);
+        let usage = command.clone().render_usage().to_string();
         let template =
             format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n{groups}\n{{all-args}}{{after-help}}");
         let usage = usage.trim_start_matches("Usage: ").to_owned();
@@ -112,7 +114,8 @@ impl Help {
     }
 
     fn short_help(&self, command: &Command, name: &str, is_root: bool, globals: &str) -> String {
-        let (page, style) = (self.page(name), *command.get_styles().get_header());
+        let page = self.page(name);
+        let style = *command.get_styles().get_header();
         let is_shared = |heading: &str| {
             self.shared_headings.contains(&heading) && !page.is_some_and(|page| page.own_headings.contains(&heading))
         };

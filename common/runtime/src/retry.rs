@@ -72,7 +72,8 @@ mod tests {
         let mut lengths = BTreeSet::new();
         for _ in 0..100 {
             for mean in [3, 6, 12, 12] {
-                let (pause, mean) = (backoff.next_pause(), Duration::from_secs(mean));
+                let pause = backoff.next_pause();
+                let mean = Duration::from_secs(mean);
                 assert!(pause >= mean * 2 / 3 && pause <= mean * 4 / 3, "{pause:?} for {mean:?}");
                 lengths.insert(pause);
             }

@@ -19,7 +19,8 @@ impl Shutdown {
     /// A shutdown that SIGTERM or SIGINT requests.
     pub fn on_signals() -> io::Result<Shutdown> {
         signals::record()?;
-        let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+        let mut terminate = signal(SignalKind::terminate())?;
+        let mut interrupt = signal(SignalKind::interrupt())?;
         let (sender, receiver) = watch::channel(signals::was_received());
         tokio::spawn(async move {
             tokio::select! {
@@ -36,7 +37,8 @@ impl Shutdown {
     /// Creates a child shutdown, triggered by this one or by dropping the guard.
     pub fn child(&self) -> (ShutdownGuard, Shutdown) {
         let (sender, receiver) = watch::channel(false);
-        let (child, mut parent) = (sender.clone(), self.clone());
+        let child = sender.clone();
+        let mut parent = self.clone();
         tokio::spawn(async move {
             tokio::select! {
                 () = parent.requested() => drop(child.send(true)),
@@ -74,7 +76,8 @@ mod tests {
     async fn child_shutdown_is_triggered_by_its_guard_or_parent() {
         let (parent, receiver) = watch::channel(false);
         let shutdown = Shutdown(receiver);
-        let ((guard, mut first), (_guard, mut second)) = (shutdown.child(), shutdown.child());
+        let (guard, mut first) = shutdown.child();
+        let (_guard, mut second) = shutdown.child();
         drop(guard);
         first.requested().await;
         assert!(!*second.0.borrow());

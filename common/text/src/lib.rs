@@ -33,14 +33,16 @@ pub fn wrap(text: &str, first: &str, rest: &str) -> String {
         if !empty && column + 1 + length > WIDTH {
             whole.push('\n');
             whole.push_str(rest);
-            (column, empty) = (rest.chars().count(), true);
+            column = rest.chars().count();
+            empty = true;
         }
         if !empty {
             whole.push(' ');
             column += 1;
         }
         whole.push_str(word);
-        (column, empty) = (column + length, false);
+        column += length;
+        empty = false;
     }
     let end = whole.trim_end().len();
     whole.truncate(end);

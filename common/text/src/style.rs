@@ -60,7 +60,8 @@ mod tests {
     #[test]
     fn colours_do_not_change_the_layout() {
         let render = |palette: Palette| {
-            let (word, long) = (palette.paint(Tone::Good, "pass  "), "a b ".repeat(40));
+            let word = palette.paint(Tone::Good, "pass  ");
+            let long = "a b ".repeat(40);
             wrap(&format!("{word}{long}"), &word, "  ") + &table(&[[word, long], ["a longer cell".into(), "c".into()]])
         };
         let colored = render(Palette::COLORED);

@@ -120,7 +120,8 @@ impl ConsumedFlags {
 
     /// Records that the flag from the last [`ConsumedFlags::take`] has approved its request.
     pub fn on_approved(&mut self) {
-        (self.recorded, self.covers_next_session) = (None, true);
+        self.recorded = None;
+        self.covers_next_session = true;
     }
 }
 

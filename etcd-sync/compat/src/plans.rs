@@ -127,7 +127,8 @@ fn parse(text: &str) -> Action {
 /// Parses `text` with a phrase template. Matches from the right, because a label selector can contain " in ".
 fn parse_template(kind: &str, template: &str, text: &str) -> Option<Action> {
     let mut parts = template.rsplit(['{', '}']).peekable();
-    let (mut action, mut rest) = (json!({ "type": kind }), text.strip_suffix(parts.next()?)?);
+    let mut action = json!({ "type": kind });
+    let mut rest = text.strip_suffix(parts.next()?)?;
     while let (Some(field), Some(literal)) = (parts.next(), parts.next()) {
         let value;
         (rest, value) = match parts.peek() {

@@ -104,7 +104,8 @@ impl StoredRoles {
 
     /// Returns the contradiction between the cluster's role and those of its links, if there is one.
     pub fn conflict(&self) -> Option<RoleConflict> {
-        let (cluster, link) = (self.cluster_role.as_ref()?, self.link_role()?);
+        let cluster = self.cluster_role.as_ref()?;
+        let link = self.link_role()?;
         // A demoted cluster is not a conflict, because a switchover sets that role without changing the per-link roles.
         let was_demoted = matches!(
             (Role::of_key(Some(cluster)), Role::of_key(Some(link))),

@@ -94,7 +94,8 @@ pub fn first_expiry(pem: &[u8]) -> Option<i64> {
 /// Parses a DER certificate.
 pub fn parse(der: &[u8]) -> Result<Certificate, String> {
     let (_, parsed) = parse_x509_certificate(der).map_err(|error| error.to_string())?;
-    let (subject, validity) = (parsed.subject().to_string(), parsed.validity());
+    let subject = parsed.subject().to_string();
+    let validity = parsed.validity();
     Ok(Certificate {
         // The subject is untrusted input.
         subject: if subject.is_empty() { "no subject".to_owned() } else { printable(subject.as_bytes()) },

@@ -59,7 +59,8 @@ impl Config {
     /// Validates the flags. `environment` describes the cluster that the program runs in.
     pub fn new(global: GlobalArgs, needs: NeedsEtcd, environment: &Environment) -> Result<Self, ConfigError> {
         let profiles = global.scope.profiles_file.as_deref().map(profiles_file::read).transpose()?.unwrap_or_default();
-        let (path, flags) = (global.scope.rules_file.clone(), ScopeConfig { profiles, ..global.scope.into() });
+        let path = global.scope.rules_file.clone();
+        let flags = ScopeConfig { profiles, ..global.scope.into() };
         let scope = Scope::new(&flags).map_err(|source| ConfigError::Value {
             origin: scope_flags(&source).to_owned(),
             problem: source.to_string(),
@@ -101,8 +102,10 @@ impl Config {
 
     /// The same link in the other direction.
     pub fn reversed(self) -> Self {
-        let (primary, standby) = (self.standby.reversed(), self.primary.reversed());
-        let (api_servers, direction) = (self.api_servers.reversed(), self.direction.opposite());
+        let primary = self.standby.reversed();
+        let standby = self.primary.reversed();
+        let api_servers = self.api_servers.reversed();
+        let direction = self.direction.opposite();
         Config { primary, standby, api_servers, direction, ..self }
     }
 

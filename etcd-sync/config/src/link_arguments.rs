@@ -41,7 +41,8 @@ fn select(command_line: impl IntoIterator<Item = String>, is_wanted: impl Fn(&Ar
         };
         shared.get_arguments().find(has_name).filter(|flag| is_wanted(flag))
     };
-    let (mut words, mut selected) = (command_line.into_iter().take_while(|word| word != "--"), Vec::new());
+    let mut words = command_line.into_iter().take_while(|word| word != "--");
+    let mut selected = Vec::new();
     while let Some(word) = words.next() {
         let Some(flag) = find(&word) else { continue };
         let value_follows = !word.contains('=') && flag.get_num_args().is_some_and(|range| range.min_values() > 0);

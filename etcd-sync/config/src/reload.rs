@@ -26,7 +26,9 @@ pub fn on_change(
     other_change: impl Future<Output = ()> + Send + 'static,
 ) -> Shutdown {
     let (switch, child) = stop.child();
-    let (file, restart, current) = (config.rules_file.clone(), config.restart.clone(), config.scope.fingerprint());
+    let file = config.rules_file.clone();
+    let restart = config.restart.clone();
+    let current = config.scope.fingerprint();
     tokio::spawn(async move {
         let new_rules = async {
             match &file {

@@ -96,7 +96,8 @@ impl Daemon {
         if options.only_if_restored {
             scan.set_replaced(Replaced::Recreated(checkpoint.applied()));
         }
-        let (mut values, mut bytes) = (Vec::new(), 0);
+        let mut values = Vec::new();
+        let mut bytes = 0;
         let collect = |kv: &KeyValue, loss: Loss| {
             ensure!(
                 !options.only_if_restored || loss == Loss::Replaced,

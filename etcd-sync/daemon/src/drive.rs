@@ -124,9 +124,11 @@ impl Driver<'_> {
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut has_started = false;
-        let (mut head_due, mut headroom_due) = (Instant::now(), Instant::now() + HEAD_INTERVAL);
+        let mut head_due = Instant::now();
+        let mut headroom_due = Instant::now() + HEAD_INTERVAL;
         let mut raft_due = Instant::now() + RAFT_INTERVAL;
-        let (mut quota_due, mut loop_check_due) = (Instant::now(), Instant::now() + LOOP_CHECK_INTERVAL);
+        let mut quota_due = Instant::now();
+        let mut loop_check_due = Instant::now() + LOOP_CHECK_INTERVAL;
         loop {
             session.write_manifests(self.undo_feed.is_some_and(Feed::wants_manifests));
             session.limit_batch_bytes(self.quota.batch_bytes_max());
@@ -165,13 +167,15 @@ impl Driver<'_> {
                         let primary = self.pair.primary.clone();
                         tasks.spawn(async move { Completion::Head { at_ms: now_ms(), identity: primary.identity().await } });
                         if let Some(watched) = session.watched_revision() {
-                            let (Pair { standby, keys, .. }, seen) = (self.pair.clone(), session.checkpoint().seen);
+                            let Pair { standby, keys, .. } = self.pair.clone();
+                            let seen = session.checkpoint().seen;
                             tasks.spawn(async move { Completion::SeenOutdated(is_record_outdated(&standby, &keys, seen, watched).await) });
                         }
                     }
                     if now >= headroom_due {
                         headroom_due = now + HEADROOM_INTERVAL;
-                        let (primary, known) = (self.pair.primary.clone(), self.health.compacted());
+                        let primary = self.pair.primary.clone();
+                        let known = self.health.compacted();
                         let checkpoint = session.checkpoint().revision;
                         let key = session.scope().covering_range().start;
                         tasks.spawn(async move {
@@ -189,14 +193,16 @@ impl Driver<'_> {
                     }
                     if now >= quota_due {
                         quota_due = now + self.quota.interval(session.checkpoint().phase);
-                        let (quota, standby) = (self.quota.clone(), self.pair.standby.clone());
+                        let quota = self.quota.clone();
+                        let standby = self.pair.standby.clone();
                         tasks.spawn(async move {
                             Completion::Probe(quota.poll(&standby).await.map(|(label, reason)| Outcome::Paused(label, reason)))
                         });
                     }
                     if now >= loop_check_due {
                         loop_check_due = now + LOOP_CHECK_INTERVAL;
-                        let (pair, health) = (self.pair.clone(), Arc::clone(self.health));
+                        let pair = self.pair.clone();
+                        let health = Arc::clone(self.health);
                         let scope = Arc::clone(&self.skew.scope);
                         tasks.spawn(async move {
                             if let Ok(true) = Box::pin(treats_kubernetes_as_plain_keys(&pair, &scope)).await {
@@ -239,7 +245,8 @@ impl Driver<'_> {
                 let etcd = self.pair.etcd(side).clone();
                 let sent =
                     SentRead { id, side, newest: *watches.highest_revision.get(side), is_page: request.limit > 1 };
-                let (skew, streams) = (self.skew.clone(), watches.range_streams.clone());
+                let skew = self.skew.clone();
+                let streams = watches.range_streams.clone();
                 tasks.spawn(async move {
                     let span = info_span!(target: SPANS, "read", side = side.name(), limit = request.limit);
                     let result = match streams.next(&etcd, stream, &request, sent.newest).await {
@@ -264,7 +271,8 @@ impl Driver<'_> {
                 *watches.current_generation.get_mut(side) = number;
                 *watches.preparing.get_mut(side) = None;
                 *watches.open.get_mut(side) = None;
-                let (etcd, scope) = (self.pair.etcd(side).clone(), self.skew.scope.clone());
+                let etcd = self.pair.etcd(side).clone();
+                let scope = self.skew.scope.clone();
                 tasks.spawn(
                     async move { Completion::Opened(side, number, open(&etcd, side, range, &scope, from).await) },
                 );
@@ -299,7 +307,8 @@ impl Driver<'_> {
             }
             _ => return on_message(session, side, message, watches.open.get_mut(side)).map_err(Outcome::Ended),
         };
-        let (number, skew) = (*watches.current_generation.get(side), self.skew.clone());
+        let number = *watches.current_generation.get(side);
+        let skew = self.skew.clone();
         *watches.preparing.get_mut(side) = Some(number);
         tasks.spawn(async move {
             let paused = prepare(&skew, side, &changed).await;
@@ -354,7 +363,8 @@ impl Driver<'_> {
             }
             Completion::Commit(id, Ok(reply)) => {
                 watches.commits.on_success();
-                let (was_copying, revision) = (session.checkpoint().phase != Phase::Streaming, reply.revision);
+                let was_copying = session.checkpoint().phase != Phase::Streaming;
+                let revision = reply.revision;
                 session.handle(clocks(), Input::Committed { id, reply }).map_err(Outcome::Ended)?;
                 if let Some(feed) =
                     self.undo_feed.filter(|_| was_copying && session.checkpoint().phase == Phase::Streaming)

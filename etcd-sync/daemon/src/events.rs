@@ -21,7 +21,8 @@ const EXPIRES_SOON_S: i64 = 14 * 24 * 3_600;
 
 /// Publishes new conditions while this replica leads, and retries failures. Never returns.
 pub(super) async fn publish(lease: LeaderLease, holder: String, health: Arc<Health>, certificates: CertificateFiles) {
-    let (mut published, mut was_paused) = (BTreeMap::new(), false);
+    let mut published = BTreeMap::new();
+    let mut was_paused = false;
     loop {
         sleep(INTERVAL).await;
         let snapshot = health.snapshot();

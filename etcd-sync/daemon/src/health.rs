@@ -117,7 +117,8 @@ impl Health {
             state.advice = None;
             self.pause_changed.notify_one();
         }
-        (state.paused, state.is_serving_users) = (reason, false);
+        state.paused = reason;
+        state.is_serving_users = false;
     }
 
     /// Waits until a pause begins, changes or ends.
@@ -158,7 +159,8 @@ impl Health {
 
     pub fn update_session(&self, session: &Session) {
         let mut state = self.lock();
-        let (checkpoint, stats) = (session.checkpoint(), session.stats());
+        let checkpoint = session.checkpoint();
+        let stats = session.stats();
         state.phase = Some(checkpoint.phase);
         state.checkpoint = checkpoint.revision;
         let applied = match checkpoint.phase {
@@ -222,8 +224,10 @@ impl Health {
         let mut totals = state.past_sessions_stats.clone();
         add_counters(&mut totals, &state.current);
         totals.local_keys = state.current.local_keys;
-        (totals.lost, totals.repeatedly_deleted) = (state.current.lost, state.current.repeatedly_deleted);
-        (totals.damaged, totals.contested) = (state.current.damaged.clone(), state.current.contested.clone());
+        totals.lost = state.current.lost;
+        totals.repeatedly_deleted = state.current.repeatedly_deleted;
+        totals.damaged = state.current.damaged.clone();
+        totals.contested = state.current.contested.clone();
         totals.received_revision = state.current.received_revision;
         let streaming = state.phase == Some(Phase::Streaming);
         let lag_revisions = state.lag.revisions().filter(|_| streaming);

@@ -157,7 +157,8 @@ pub async fn run(config: Config, run: RunConfig) -> Result<()> {
         && let Some(cluster) = own_servers.standby_cluster().await?
     {
         let lease = LeaderLease::new(cluster, namespace, name, "etcd-sync");
-        let (holder, health) = (daemon.run.holder.clone(), Arc::clone(&daemon.health));
+        let holder = daemon.run.holder.clone();
+        let health = Arc::clone(&daemon.health);
         tokio::spawn(events::publish(lease.clone(), holder, health, CertificateFiles::new(&config)));
         daemon.lease = Some(lease);
     }
@@ -206,7 +207,8 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
     }
     let quota = QuotaGuard::new(run.standby_quota_reserve);
     // Create the clients now, so that a bad file or endpoint fails at startup.
-    let (primary, standby) = (config.primary.etcd()?, config.standby.etcd()?);
+    let primary = config.primary.etcd()?;
+    let standby = config.standby.etcd()?;
     // An unresponsive member must not block startup or shutdown.
     tokio::spawn(versions::log_member_warnings(primary.clone(), standby.clone()));
     Ok(Daemon {
@@ -261,7 +263,8 @@ impl Daemon {
                     tokio::spawn(lost_term.resign());
                 }
             };
-            let (prefix, ttl) = (&self.keys.leader_prefix, self.run.leader_ttl);
+            let prefix = &self.keys.leader_prefix;
+            let ttl = self.run.leader_ttl;
             let format_suffix = format::suffix(self.run.state_format);
             let elected =
                 campaign(&self.standby, prefix, &format_suffix, holder.as_bytes(), ttl, waiting, self.stop.requested())
@@ -330,14 +333,16 @@ impl Daemon {
     async fn run_sessions(&mut self, leadership: &Leadership, fence: Fence) -> TermEnd {
         // Even with jitter, the back-off must exceed `RETRY_FIRST`, because only longer waits start the repair task
         // below.
-        let (mut force_copy, mut backoff) = (false, Backoff::exponential(2 * RETRY_FIRST, RETRY_MAX));
+        let mut force_copy = false;
+        let mut backoff = Backoff::exponential(2 * RETRY_FIRST, RETRY_MAX);
         tokio::spawn(preflight::log_installers(self.standby.clone(), Arc::clone(&self.scope), self.encryption.clone()));
         tokio::spawn(role::log_other_links(self.standby.clone(), self.keys.clone()));
         self.carry_over = CarryOver::first();
         self.consumed_flags = ConsumedFlags::default();
         let mut repair = JoinSet::new();
         loop {
-            let (triggers, began) = (ResumeTriggers::read(&self.standby, &self.keys).await, Instant::now());
+            let triggers = ResumeTriggers::read(&self.standby, &self.keys).await;
+            let began = Instant::now();
             let (outcome, phase) = self.session(leadership, &fence, force_copy, &mut repair).await;
             let paused = pause::interval(phase, began.elapsed());
             if phase == Some(Phase::Streaming) {

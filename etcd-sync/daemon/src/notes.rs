@@ -169,7 +169,8 @@ mod tests {
 
     #[test]
     fn repeated_warning_is_logged_ten_times_and_then_only_counted() {
-        let (limit, now) = (NoteLimit::default(), Instant::now());
+        let limit = NoteLimit::default();
+        let now = Instant::now();
         let note = Note::UnknownOrigin { key: "/registry/a".into() };
         let admit = |count: u64, now| (0..count).map(|_| limit.admit(&note, now)).collect::<Vec<_>>();
         let shown = admit(100_000, now);

@@ -110,7 +110,8 @@ impl QuotaGuard {
         if self.reserve == 0 {
             return None;
         }
-        let (mut worst, mut tightest) = (FreeSpace::Enough, None);
+        let mut worst = FreeSpace::Enough;
+        let mut tightest = None;
         self.usage.earlier_growth.store(self.usage.growth.swap(0, Ordering::Relaxed), Ordering::Relaxed);
         for (endpoint, member) in standby.answering_members(STATUS_TIMEOUT).await {
             // Do not pause if the alarm is already raised, because the next write fails with a more specific message.
@@ -131,7 +132,8 @@ impl QuotaGuard {
             };
             let left = classify_free_space(member.db_size_bytes, quota, self.reserve, self.is_full());
             if left == FreeSpace::TooLittle && !self.is_full() {
-                let (size, in_use) = (member.db_size_bytes, member.db_size_in_use_bytes);
+                let size = member.db_size_bytes;
+                let in_use = member.db_size_in_use_bytes;
                 warn!(endpoint, size, in_use, quota, "this member of the standby is near its quota");
             }
             worst = worst.max(left);

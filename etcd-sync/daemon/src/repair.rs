@@ -142,7 +142,8 @@ impl Repair {
                 Err(error) => error,
             };
             if let Some(WatchError::Compacted { compact_revision, .. }) = error.downcast_ref() {
-                (state.next_revision, state.is_complete) = (compact_revision + 1, false);
+                state.next_revision = compact_revision + 1;
+                state.is_complete = false;
             }
             debug!(error = format!("{error:#}"), "reopening the watch on the standby");
             sleep(retry::jitter(RETRY_DELAY)).await;
@@ -201,7 +202,8 @@ impl RepairState<'_> {
             entries.extend(reported.remove(&key).then_some((key, None)));
         }
         for item in damaged {
-            let (key, change_kind) = (item.before.key.clone(), item.damage_kind);
+            let key = item.before.key.clone();
+            let change_kind = item.damage_kind;
             let times = times.get(&key).copied().unwrap_or(0);
             let pause = match (change_kind, times) {
                 (DamageKind::Deleted, _) => (DELETION_DELAY * (1 << times.min(16))).min(DELETION_DELAY_MAX),
@@ -220,7 +222,9 @@ impl RepairState<'_> {
                 due,
                 is_unsaved: false,
             });
-            (item.kind, item.due, item.is_unsaved) = (change_kind, due, false);
+            item.kind = change_kind;
+            item.due = due;
+            item.is_unsaved = false;
         }
         write::record(history, &entries).await
     }
@@ -301,7 +305,8 @@ impl RepairState<'_> {
 
     fn on_unsaved_edits(&mut self, unsaved_keys: HashSet<Bytes>) {
         if let Some(first) = unsaved_keys.iter().min() {
-            let (keys, first) = (unsaved_keys.len(), printable(first));
+            let keys = unsaved_keys.len();
+            let first = printable(first);
             warn!(keys, first, "edits on the standby stay in place: the primary is silent, and they cannot be saved");
         }
         for key in unsaved_keys {

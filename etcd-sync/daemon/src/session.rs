@@ -129,7 +129,8 @@ impl Daemon {
             return Err(Outcome::Paused(label, why));
         }
         let mut stop = self.stop.clone();
-        let (sides, backlog_min) = (Sides { primary: &primary, standby: &self.standby }, self.session.backlog_min);
+        let sides = Sides { primary: &primary, standby: &self.standby };
+        let backlog_min = self.session.backlog_min;
         let facts = gather(sides, &self.scope, fence.clone(), force_copy, &self.carry_over, backlog_min, clocks());
         // A new link begins with a copy, so run its preflight concurrently to save round trips.
         let early_preflight = async {
@@ -163,7 +164,8 @@ impl Daemon {
             () = leadership.lost() => return Err(Outcome::LeadershipLost),
             counted = self.count_overwrites(&start) => counted.map_err(Outcome::Failed)?,
         };
-        let (no_role, first) = (start.role.is_none(), start.checkpoint.is_none());
+        let no_role = start.role.is_none();
+        let first = start.checkpoint.is_none();
         let is_log_stored = undo_head.map_err(Outcome::Failed)?.0.is_some();
         self.session.undo_log = self.has_undo_log(&start, is_log_stored).await.map_err(Outcome::Failed)?;
         self.session.range_stream = primary.has_range_stream();
@@ -199,7 +201,8 @@ impl Daemon {
             return Ok(Overwrites::default());
         }
         let counted = overwrites::count(&self.pair(), &self.scope, &self.encryption, start).await?;
-        let (replaced, installer_objects) = (counted.replaced.keys, counted.installer_objects.keys);
+        let replaced = counted.replaced.keys;
+        let installer_objects = counted.installer_objects.keys;
         if replaced + installer_objects > 0 {
             info!(replaced, installer_objects, "counted the standby's values that the first sync would replace");
         }
@@ -222,7 +225,8 @@ impl Daemon {
     }
 
     fn skew_reader(&self) -> SkewReader {
-        let (scope, encryption) = (Arc::clone(&self.scope), self.encryption.clone());
+        let scope = Arc::clone(&self.scope);
+        let encryption = self.encryption.clone();
         SkewReader { pair: self.pair(), scope, encryption }
     }
 }

@@ -45,7 +45,9 @@ impl LastProgress {
             self.restarts += 1;
         }
         if done > self.most_keys_done {
-            (self.at, self.most_keys_done, self.restarts) = (now, done, 0);
+            self.at = now;
+            self.most_keys_done = done;
+            self.restarts = 0;
         }
     }
 

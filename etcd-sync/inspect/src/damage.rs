@@ -92,7 +92,8 @@ impl<'a> Scanner<'a> {
     /// Like [`Self::scan`], but returns `None` instead of reading a long history.
     pub async fn scan_if_short(&mut self) -> Result<Option<DamageScan>> {
         self.await_leader().await?;
-        let (baseline, head) = (self.history.read_scan_start().await?, self.history.head().await?);
+        let baseline = self.history.read_scan_start().await?;
+        let head = self.history.head().await?;
         if head - baseline.classified_until <= SHORT_REVISIONS_MAX {
             return self.scan().await.map(Some);
         }
@@ -107,8 +108,10 @@ impl<'a> Scanner<'a> {
     }
 
     async fn scan_after_record(&mut self) -> Result<DamageScan> {
-        let (history, previous) = (&self.history, self.previous.take());
-        let (baseline, head) = (history.read_scan_start().await?, history.head().await?);
+        let history = &self.history;
+        let previous = self.previous.take();
+        let baseline = history.read_scan_start().await?;
+        let head = history.head().await?;
         let reading = async {
             if let Some(mut scanned) = previous
                 && *scanned.tracker.baseline() == baseline
@@ -179,8 +182,10 @@ impl<'a> History<'a> {
     /// Whether a scan would be complete now ([`DamageScan::is_complete`]). It opens no watch.
     pub async fn is_complete(&self) -> Result<bool> {
         self.await_leader().await?;
-        let (baseline, head) = (self.read_scan_start().await?, self.head().await?);
-        let (is_new, next) = (baseline.ledger_revision == 0, baseline.classified_until + 1);
+        let baseline = self.read_scan_start().await?;
+        let head = self.head().await?;
+        let is_new = baseline.ledger_revision == 0;
+        let next = baseline.classified_until + 1;
         let mut tracker = ChangeTracker::new(self.scope, self.keys, baseline);
         if self.locate_recorded(&mut tracker).await? == RecordedDamage::LostValueCompacted {
             return Ok(false);
@@ -205,7 +210,8 @@ impl<'a> History<'a> {
     }
 
     async fn scan_up_to(&self, baseline: &TrackerBaseline, head: Revision) -> Result<ScannedHistory<'a>> {
-        let (classified_until, is_new) = (baseline.classified_until, baseline.ledger_revision == 0);
+        let classified_until = baseline.classified_until;
+        let is_new = baseline.ledger_revision == 0;
         let empty = ChangeTracker::new(self.scope, self.keys, baseline.clone());
         let mut located = empty.clone();
         let recorded = self.locate_recorded(&mut located).await?;
@@ -287,7 +293,8 @@ impl<'a> History<'a> {
         // Repeat, because garbage collection cascades to further dependents.
         loop {
             let uids: HashSet<String> = damaged.iter().filter_map(|one| Some(self.header(&one.before)?.uid)).collect();
-            let (mut kept, all) = (Vec::new(), damaged.len());
+            let mut kept = Vec::new();
+            let all = damaged.len();
             let checks: Vec<_> = damaged.iter().map(|one| self.was_garbage_collected(one, &uids).boxed()).collect();
             let collected: Vec<bool> = iter(checks).buffered(READS_AT_ONCE).try_collect().await?;
             for (one, collected) in damaged.into_iter().zip(collected) {

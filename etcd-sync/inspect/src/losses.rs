@@ -42,7 +42,8 @@ impl<'a> LossScan<'a> {
             terminating: None,
         };
         let mut scan = LossScan { pair, encryption, classifier };
-        let (mut kinds, mut terminating) = (Kinds::default(), Terminating::default());
+        let mut kinds = Kinds::default();
+        let mut terminating = Terminating::default();
         scan.pages(&scope.ranges_below(CRDS), |chunk| {
             let plaintexts = chunk.follow.iter().filter_map(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok());
             plaintexts.for_each(|plain| kinds.learn(&plain));

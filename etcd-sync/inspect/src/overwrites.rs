@@ -70,7 +70,8 @@ async fn read_both(
 
 /// Reads the keys that exist. Requests get smaller if they exceed a limit or fail in transit, as over a slow link.
 async fn read(etcd: &Etcd, mut keys: &[Bytes]) -> Result<Vec<KeyValue>, Error> {
-    let (mut found, mut limit) = (Vec::new(), keys.len());
+    let mut found = Vec::new();
+    let mut limit = keys.len();
     while !keys.is_empty() {
         let (batch, rest) = keys.split_at(limit.min(keys.len()));
         match etcd.get_all(batch.iter().cloned()).await {

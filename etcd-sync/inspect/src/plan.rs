@@ -97,7 +97,8 @@ impl<'a> Planning<'a> {
     /// Plans `ranges` without reading the primary, by treating the standby's replicated and waiting values as the
     /// primary's.
     pub async fn add_copies(&mut self, pair: &Pair, ranges: Vec<KeyRange>) -> Result<(), Error> {
-        let (encryption, planning) = (self.encryption, Mutex::new(self));
+        let encryption = self.encryption;
+        let planning = Mutex::new(self);
         try_join_all(ranges.into_iter().map(|range| add_range(&planning, pair, encryption, range))).await.map(drop)
     }
 

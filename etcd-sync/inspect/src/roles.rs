@@ -135,7 +135,8 @@ pub async fn follow(
     let current = select(first, None);
     let config = config.with_direction(first.direction);
     if current.is_some() {
-        let (primary, standby) = (config.primary.endpoints().join(","), config.standby.endpoints().join(","));
+        let primary = config.primary.endpoints().join(",");
+        let standby = config.standby.endpoints().join(",");
         info!(primary, standby, "following the roles of the clusters");
     }
     let roles = Some(observed.clone());
@@ -269,7 +270,8 @@ async fn read_record(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterRecord, Err
         }
         None => None,
     };
-    let (role, checkpoint) = (Role::of_key(record.role.as_ref()), record.checkpoint().ok().flatten());
+    let role = Role::of_key(record.role.as_ref());
+    let checkpoint = record.checkpoint().ok().flatten();
     let has_rejoined = role == Role::Standby && etcd.get(&keys.rejoin).await?.0.is_some();
     Ok(ClusterRecord {
         open_run,

@@ -62,7 +62,8 @@ pub async fn gather(
     let damaged = damaged_keys(standby, &keys).await?.into_iter().collect();
     let finished = finished_keys(standby, &keys).await?.into_iter().collect();
     let checkpoint = record.checkpoint().ok().flatten();
-    let (cluster, at) = (cluster_id_text(source.cluster_id), checkpoint.as_ref().map_or(0, |record| record.revision));
+    let cluster = cluster_id_text(source.cluster_id);
+    let at = checkpoint.as_ref().map_or(0, |record| record.revision);
     let is_local = |kv: &KeyValue| local_keys.contains(&kv.key);
     // Live copies of volumes force a resync, which makes them waiting objects.
     let has_volumes = has_live_volume_copies(standby, scope, checkpoint.as_ref(), is_local).await?;
@@ -174,7 +175,8 @@ async fn are_swapped(primary: &Etcd, standby: &Etcd, scope: &Scope) -> Result<bo
 
 /// Whether a cluster has anything to synchronize. A new control plane has keys, but all of them are filtered.
 async fn has_keys_in_scope(etcd: &Etcd, scope: &Scope) -> Result<bool, Error> {
-    let (kinds, keyring) = (Kinds::default(), Keyring::none());
+    let kinds = Kinds::default();
+    let keyring = Keyring::none();
     for prefix in scope.kubernetes_prefixes() {
         let found = sample(etcd, prefix, scope, SampleTarget::InScope).await?;
         let counts = |kv: &KeyValue| scope.decide_kv(kv) == Decision::InScope;

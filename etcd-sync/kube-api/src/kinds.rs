@@ -58,8 +58,12 @@ pub async fn read_kind(cluster: &Cluster, kind: &Resource, pause_factor: u32) ->
     let root = if group.is_empty() { "/api" } else { "/apis" };
     let request = Request::new(format!("{root}/{api_version}/{resource}"));
     let error_context = format!("list {resource} ({api_version})");
-    let (mut count, mut token, mut attempts, mut revision) = (0, None, 1, None);
-    let (mut is_access_error, mut took) = (false, Duration::ZERO);
+    let mut count = 0;
+    let mut token = None;
+    let mut attempts = 1;
+    let mut revision = None;
+    let mut is_access_error = false;
+    let mut took = Duration::ZERO;
     let error = loop {
         sleep(took * pause_factor).await;
         let began = Instant::now();

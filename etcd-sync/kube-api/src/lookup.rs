@@ -59,7 +59,8 @@ pub struct Lookup {
 /// Runs `nslookup NAME` in a ready pod.
 pub async fn nslookup(cluster: &Cluster, pod: &PodRef, name: &str) -> Result<Lookup, LookupError> {
     let found = find(cluster, pod).await?;
-    let (namespace, pod) = (pod.namespace.clone(), found.metadata.name.clone().unwrap_or_default());
+    let namespace = pod.namespace.clone();
+    let pod = found.metadata.name.clone().unwrap_or_default();
     let pod_name = format!("{namespace}/{pod}");
     let failed =
         |reason: String| LookupError::Exec { cluster: cluster.name().to_owned(), pod: pod_name.clone(), reason };
@@ -69,7 +70,8 @@ pub async fn nslookup(cluster: &Cluster, pod: &PodRef, name: &str) -> Result<Loo
     let run = async {
         let mut process = cluster.request("run nslookup in a pod", api.exec(&pod, ["nslookup", name], &params)).await?;
         let status = process.take_status();
-        let (stdout, stderr) = (read_output(process.stdout()), read_output(process.stderr()));
+        let stdout = read_output(process.stdout());
+        let stderr = read_output(process.stderr());
         let (out, err) = tokio::try_join!(stdout, stderr).map_err(|error| failed(error.to_string()))?;
         let status = match status {
             Some(status) => status.await,
@@ -99,7 +101,8 @@ async fn read_output(stream: Option<impl AsyncRead + Unpin>) -> std::io::Result<
 async fn find(cluster: &Cluster, wanted: &PodRef) -> Result<Pod, LookupError> {
     let PodRef { namespace, kind, name } = wanted;
     let none = || LookupError::NoPod { cluster: cluster.name().to_owned(), pod: wanted.to_string() };
-    let (client, what) = (cluster.client(), format!("read {wanted}"));
+    let client = cluster.client();
+    let what = format!("read {wanted}");
     let selector: Option<LabelSelector> = match kind {
         PodKind::Pod => {
             let pod = cluster.request(&what, Api::<Pod>::namespaced(client, namespace).get_opt(name)).await?;

@@ -32,7 +32,8 @@ pub async fn machines(cluster: &Cluster) -> Result<Option<Vec<Machine>>, Error> 
         return Ok(None);
     };
     let api: Api<DynamicObject> = Api::all_with(cluster.client(), &resource);
-    let (mut machines, mut token) = (Vec::new(), None);
+    let mut machines = Vec::new();
+    let mut token = None;
     loop {
         let params = page_params(token);
         let mut list = match cluster.request("list machines.platform.tkestack.io", api.list(&params)).await {

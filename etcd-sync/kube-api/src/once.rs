@@ -27,7 +27,8 @@ pub enum PodOutcome {
 /// Runs `pod` to completion and deletes it. A leftover from an interrupted run is deleted first.
 pub async fn run_once(cluster: &Cluster, pod: &Value, timeout: Duration) -> Result<PodOutcome, Error> {
     let metadata_field = |name: &str| pod["metadata"][name].as_str().unwrap_or_default();
-    let (namespace, name) = (metadata_field("namespace"), metadata_field("name"));
+    let namespace = metadata_field("namespace");
+    let name = metadata_field("name");
     let pod: Pod = serde_json::from_value(pod.clone()).expect("it is a pod");
     let api: Api<Pod> = Api::namespaced(cluster.client(), namespace);
     let error_context = format!("delete the pod {namespace}/{name}");

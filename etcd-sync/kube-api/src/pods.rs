@@ -36,7 +36,8 @@ pub(crate) async fn api_pods(cluster: &Cluster, selection: &Selection) -> Result
         Some(namespace) => Api::namespaced(cluster.client(), namespace),
         None => Api::all(cluster.client()),
     };
-    let (mut all, mut token) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut token = None;
     loop {
         let params = page_params(token).labels(&selection.selector);
         let mut list = cluster.request(&format!("list pods with {}", selection.selector), api.list(&params)).await?;
@@ -55,7 +56,8 @@ async fn deployments(cluster: &Cluster, selection: &Selection) -> Result<HashMap
         Some(namespace) => Api::namespaced(cluster.client(), namespace),
         None => Api::all(cluster.client()),
     };
-    let (mut found, mut token) = (HashMap::new(), None);
+    let mut found = HashMap::new();
+    let mut token = None;
     loop {
         let params = page_params(token).labels(&selection.selector);
         let error_context = format!("list replicasets with {}", selection.selector);
@@ -72,11 +74,14 @@ async fn deployments(cluster: &Cluster, selection: &Selection) -> Result<HashMap
 
 /// The owner's desired number of pods.
 pub(crate) async fn desired_pods(cluster: &Cluster, wait: &RestartCondition) -> Result<DesiredReplicas, Error> {
-    let (owner, client, namespace) = (&wait.owner, cluster.client(), &wait.namespace);
+    let owner = &wait.owner;
+    let client = cluster.client();
+    let namespace = &wait.namespace;
     if !is_in_apps_group(owner) {
         return Ok(DesiredReplicas::Unknown);
     }
-    let (name, what) = (&owner.name, format!("read {} {namespace}/{}", owner.kind, owner.name));
+    let name = &owner.name;
+    let what = format!("read {} {namespace}/{}", owner.kind, owner.name);
     let (meta, wanted) = match owner.kind.as_str() {
         "Deployment" => {
             let found = cluster.request(&what, Api::<Deployment>::namespaced(client, namespace).get_opt(name)).await?;
@@ -116,7 +121,8 @@ fn is_in_apps_group(owner: &Owner) -> bool {
 fn summarize(pod: ApiPod) -> Pod {
     let status = pod.status.as_ref();
     let phase = status.and_then(|status| status.phase.as_deref()).unwrap_or_default();
-    let (deleting, ready) = (pod.metadata.deletion_timestamp.is_some(), is_ready(&pod));
+    let deleting = pod.metadata.deletion_timestamp.is_some();
+    let ready = is_ready(&pod);
     Pod {
         owner: controller(&pod.metadata),
         ready,

@@ -165,7 +165,9 @@ async fn restart(
             }
             Ok(false) => report.gone += 1,
             Err(error) => {
-                let (namespace, name, why) = (pod.namespace.clone(), pod.name.clone(), error.to_string());
+                let namespace = pod.namespace.clone();
+                let name = pod.name.clone();
+                let why = error.to_string();
                 report.failed.push(FailedPod { namespace, name, why });
             }
         }

@@ -127,12 +127,15 @@ impl TlsPair {
 /// The etcd CAs that Cluster API stores for its managed clusters, including a self-managed one. Of other Secrets, only
 /// metadata is read.
 pub async fn etcd_authorities(cluster: &Cluster) -> Result<Vec<TlsPair>, Error> {
-    let (api, mut named, mut token) = (Api::<Secret>::all(cluster.client()), Vec::new(), None);
+    let api = Api::<Secret>::all(cluster.client());
+    let mut named = Vec::new();
+    let mut token = None;
     loop {
         let params = page_params(token).labels(CLUSTER_NAME);
         let mut list = cluster.request("list the Secrets of Cluster API", api.list_metadata(&params)).await?;
         named.extend(list.items.drain(..).filter_map(|secret| {
-            let (namespace, name) = (secret.metadata.namespace?, secret.metadata.name?);
+            let namespace = secret.metadata.namespace?;
+            let name = secret.metadata.name?;
             let cluster_name = secret.metadata.labels?.remove(CLUSTER_NAME)?;
             (name == format!("{cluster_name}-etcd")).then_some((namespace, name))
         }));

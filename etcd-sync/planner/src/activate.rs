@@ -95,7 +95,8 @@ pub fn decide(
 /// the live keys, not those of the entries. The transaction applies only on a primary, and only if the keys are
 /// unchanged.
 pub fn activation_txn(keys: &StateKeys, waiting: &[(KeyValue, ActivationDecision)]) -> Txn {
-    let (mut compares, mut success) = (vec![is_primary(keys)], Vec::new());
+    let mut compares = vec![is_primary(keys)];
+    let mut success = Vec::new();
     for (KeyValue { key, value, mod_revision, .. }, decision) in waiting {
         let entry = keys.waiting_entry(key);
         if *decision == ActivationDecision::Activate {
@@ -133,7 +134,8 @@ mod tests {
 
     #[test]
     fn volume_is_activated_only_if_its_claim_is_live() {
-        let (scope, keyring) = (Scope::new(&ScopeConfig::default()).unwrap(), Keyring::none());
+        let scope = Scope::new(&ScopeConfig::default()).unwrap();
+        let keyring = Keyring::none();
         let (key, needed) = required_claim(&scope, &keyring, &volume("Delete")).unwrap().unwrap();
         assert_eq!(key, "/registry/persistentvolumeclaims/apps/data");
         let decide = |live: Option<KeyValue>, claim: Option<KeyValue>| {

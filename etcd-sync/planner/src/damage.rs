@@ -329,7 +329,8 @@ mod tests {
     #[test]
     fn first_foreign_change_is_tracked_until_a_synchronizer_writes_the_key() {
         let [a, b, c] = ["/registry/configmaps/apps/a", "/registry/configmaps/apps/b", "/registry/configmaps/apps/c"];
-        let (scope, keys) = (Scope::new(&ScopeConfig::default()).unwrap(), StateKeys::new("default"));
+        let scope = Scope::new(&ScopeConfig::default()).unwrap();
+        let keys = StateKeys::new("default");
         let d = "/registry/configmaps/apps/d";
         let mut tracker = ChangeTracker::new(
             &scope,
@@ -369,8 +370,10 @@ mod tests {
 
     #[test]
     fn deleting_a_replacement_is_no_repair() {
-        let (scope, keys) = (Scope::new(&ScopeConfig::default()).unwrap(), StateKeys::new("default"));
-        let (key, checkpoint) = ("/registry/configmaps/apps/a", "/etcd-sync/default/checkpoint");
+        let scope = Scope::new(&ScopeConfig::default()).unwrap();
+        let keys = StateKeys::new("default");
+        let key = "/registry/configmaps/apps/a";
+        let checkpoint = "/etcd-sync/default/checkpoint";
         let baseline = TrackerBaseline { damaged: [Bytes::from(key)].into(), ..TrackerBaseline::default() };
         let mut tracker = ChangeTracker::new(&scope, &keys, baseline);
         let value = Damage::new(DamageKind::Deleted, 1, 0).encode();
@@ -389,7 +392,8 @@ mod tests {
 
     #[test]
     fn repaired_key_needs_verification_if_checkpoint_advanced_since_its_deletion() {
-        let (scope, keys) = (Scope::new(&ScopeConfig::default()).unwrap(), StateKeys::new("default"));
+        let scope = Scope::new(&ScopeConfig::default()).unwrap();
+        let keys = StateKeys::new("default");
         let Event::Put(before) = put("/registry/namespaces/apps", 3) else { unreachable!() };
         let checkpoint = Checkpoint { revision: 50, ..crate::fixture::checkpoint() };
         let gone =
@@ -410,7 +414,8 @@ mod tests {
 
     #[test]
     fn repair_of_a_replaced_object_removes_it_from_the_ledger_of_local_keys() {
-        let (scope, keys) = (Scope::new(&ScopeConfig::default()).unwrap(), StateKeys::new("default"));
+        let scope = Scope::new(&ScopeConfig::default()).unwrap();
+        let keys = StateKeys::new("default");
         let Event::Put(before) = put("/registry/namespaces/apps", 3) else { unreachable!() };
         let removal = Op::Delete { key: keys.local_entry(&before.key) };
         let gone = Damaged::classify(&scope, &Keyring::none(), before, None).unwrap();
@@ -420,7 +425,8 @@ mod tests {
 
     #[test]
     fn repair_txn_is_guarded_by_role_and_revision() {
-        let (scope, keys) = (Scope::new(&ScopeConfig::default()).unwrap(), StateKeys::new("default"));
+        let scope = Scope::new(&ScopeConfig::default()).unwrap();
+        let keys = StateKeys::new("default");
         let Event::Put(before) = put("/registry/namespaces/apps", 3) else { unreachable!() };
         let gone = Damaged::classify(&scope, &Keyring::none(), before.clone(), None).unwrap();
         assert_eq!(

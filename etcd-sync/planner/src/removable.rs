@@ -68,8 +68,10 @@ mod tests {
     const AUTOSCALER: &str = "/registry/horizontalpodautoscalers/apps/a";
 
     fn object(key: &str, revision: i64, mut object: Value) -> KeyValue {
-        (object["apiVersion"], object["kind"]) = (json!("v1"), json!("Any"));
-        let (key, value) = (key.to_owned().into(), object.to_string().into());
+        object["apiVersion"] = json!("v1");
+        object["kind"] = json!("Any");
+        let key = key.to_owned().into();
+        let value = object.to_string().into();
         KeyValue { key, value, create_revision: revision, mod_revision: revision, lease: 0 }
     }
 

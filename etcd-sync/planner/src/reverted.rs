@@ -37,7 +37,8 @@ pub fn partition_by_backup_capacity(
     let mut bytes: u64 = store.values().map(|value| value.bytes).sum();
     damaged.into_iter().partition(|one| {
         let Some(edit) = &one.edit else { return true };
-        let (key, size) = (&one.before.key, edit.len() as u64);
+        let key = &one.before.key;
+        let size = edit.len() as u64;
         let (has_slot, freed) = match store.get(key) {
             Some(earlier) => (earlier.is_replaceable, earlier.bytes),
             None => ((store.len() as u64) < SAVED_KEYS_MAX, 0),

@@ -227,7 +227,8 @@ pub fn key(line: &[u8]) -> Option<(KeyValue, Option<Reason>)> {
         _ => return None,
     };
     let value = STANDARD.decode(line.value).ok()?.into();
-    let (create_revision, mod_revision) = (line.create_revision, line.mod_revision);
+    let create_revision = line.create_revision;
+    let mod_revision = line.mod_revision;
     let reason = line.reason.map(|name| Reason::from_name(name.as_bytes()));
     (!key.is_empty()).then_some((KeyValue { key, value, create_revision, mod_revision, lease: 0 }, reason))
 }
@@ -342,7 +343,8 @@ mod tests {
     use super::*;
 
     fn kv(key: &[u8], value: &[u8]) -> KeyValue {
-        let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+        let key = Bytes::copy_from_slice(key);
+        let value = Bytes::copy_from_slice(value);
         KeyValue { key, value, create_revision: 3, mod_revision: 7, lease: 0 }
     }
 
@@ -364,7 +366,8 @@ mod tests {
     }
 
     fn read(file: &[u8]) -> Result<Vec<KeyValue>, BadFile> {
-        let (mut decoder, mut keys) = (Decoder::default(), Vec::new());
+        let mut decoder = Decoder::default();
+        let mut keys = Vec::new();
         for line in file.split_inclusive(|byte| *byte == b'\n') {
             if let DecodedLine::Key(kv, _) = decoder.line(line)? {
                 keys.push(kv);

@@ -204,8 +204,10 @@ mod tests {
             classify_key(&Scope::new(&Default::default()).unwrap(), &Keyring::none(), before, now)
                 .map(|written| (written.kind, written.is_by_controller()))
         };
-        let (old, person) = (map("1", "a", "kubectl"), map("2", "a", "kubectl"));
-        let (status, controller) = (map("1", "b", "kubectl"), map("2", "a", "kube-controller-manager"));
+        let old = map("1", "a", "kubectl");
+        let person = map("2", "a", "kubectl");
+        let status = map("1", "b", "kubectl");
+        let controller = map("2", "a", "kube-controller-manager");
         assert_eq!(classify(None, Some(&person)), Some((ChangeKind::Created, false)));
         assert_eq!(classify(Some(&old), Some(&person)), Some((ChangeKind::Changed, false)));
         assert_eq!(classify(Some(&old), None), Some((ChangeKind::Deleted, false)));

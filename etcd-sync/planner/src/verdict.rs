@@ -255,7 +255,8 @@ impl LastCheckSummary<'_> {
             0 => "nothing was missed".to_owned(),
             missed => format!("MISSED: {}", count(missed, "key")),
         };
-        let (at, when) = (moment(self.ended_ms), when(self.ended_ms, self.contact_ms));
+        let at = moment(self.ended_ms);
+        let when = when(self.ended_ms, self.contact_ms);
         format!("The last verdict, {at} ({when}): {found}, {} compared.", count(*compared, "key"))
     }
 
@@ -337,7 +338,8 @@ mod tests {
 
     #[test]
     fn stored_check_result_is_ignored_after_a_switch_or_for_another_primary() {
-        let (stored, standby) = (kv(verdict(&[]).encode(), 41), kv(ROLE_STANDBY, 40));
+        let stored = kv(verdict(&[]).encode(), 41);
+        let standby = kv(ROLE_STANDBY, 40);
         let is_valid = |role: &KeyValue, checkpoint: &Checkpoint| {
             CheckRecord::decode_if_current(Some(&stored), Some(role), Some(checkpoint)).is_some()
         };
@@ -383,7 +385,8 @@ mod tests {
         assert_eq!(when(5_000, Some(4_000)), "at the last contact with the primary");
         let text = |missed: &[&str], before: u64| {
             let verdict = verdict(missed);
-            let (report, ended_ms) = (verdict.report(), verdict.ended_ms);
+            let report = verdict.report();
+            let ended_ms = verdict.ended_ms;
             LastCheckSummary { report: &report, ended_ms, contact_ms: Some(ended_ms + before), advice: None }
                 .text("http://m/check?last=1")
         };

@@ -33,7 +33,8 @@ pub struct Clients<'a> {
 
 impl<'a> Clients<'a> {
     pub fn new(config: &'a Config, pair: &'a Pair, encryption: &'a Encryption, is_first_sync: bool) -> Clients<'a> {
-        let (scope, api_servers) = (&*config.scope, &config.api_servers);
+        let scope = &*config.scope;
+        let api_servers = &config.api_servers;
         Clients {
             primary: &pair.primary,
             standby: &pair.standby,

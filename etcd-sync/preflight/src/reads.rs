@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn unfinished_check_warning_maps_to_its_legacy_text() {
-        let (mut findings, cause) = (Vec::new(), ReadFailure::Failed("refused".into()));
+        let mut findings = Vec::new();
+        let cause = ReadFailure::Failed("refused".into());
         report_unfinished(&mut findings, &[Unfinished { check: Check::Quota, cause }], true);
         let text = findings[0].warning.as_ref().and_then(etcd_sync_compat::reviewed::released_text);
         assert_eq!(text.as_deref(), Some("the quota check could not run (refused)"));

@@ -145,7 +145,8 @@ mod tests {
 
     /// Seconds that `pages` pages of 100 keys and 1,000 bytes take.
     fn seconds(pace: &ReadLimiter, pages: usize, awaited: bool) -> f64 {
-        let (began, work) = (Instant::now(), ReadCost { keys: 100, bytes: 1_000 });
+        let began = Instant::now();
+        let work = ReadCost { keys: 100, bytes: 1_000 };
         let end = (0..pages).fold(began, |now, _| pace.reserve(now, work, true, awaited).unwrap_or(now));
         (end - began).as_secs_f64()
     }
@@ -174,7 +175,8 @@ mod tests {
     #[test]
     fn urgent_reads_do_not_queue_behind_others() {
         let pace = ReadLimiter::new(1_000, 0);
-        let (now, work) = (Instant::now(), ReadCost { keys: 1_000, bytes: 0 });
+        let now = Instant::now();
+        let work = ReadCost { keys: 1_000, bytes: 0 };
         let seconds = |urgent| (pace.reserve(now, work, urgent, false).unwrap() + BURST - now).as_secs();
         assert_eq!([seconds(false), seconds(false), seconds(true), seconds(true), seconds(false)], [1, 2, 1, 2, 5]);
     }

@@ -167,7 +167,8 @@ impl Batcher {
     /// `offset` changes are skipped.
     pub fn resume(revision: Revision, offset: u64) -> Self {
         let skip = (offset > 0).then_some((revision, offset));
-        let (queue, is_mid_revision) = (VecDeque::new(), offset > 0);
+        let queue = VecDeque::new();
+        let is_mid_revision = offset > 0;
         Batcher {
             queue,
             queued_bytes: 0,
@@ -215,7 +216,8 @@ impl Batcher {
         match self.queue.back_mut() {
             Some(last) => last.last = true,
             None if self.is_mid_revision && self.index > 0 => {
-                let (revision, index) = (self.revision, self.index);
+                let revision = self.revision;
+                let index = self.index;
                 self.queue.push_back(Queued { revision, index, write: None, kind: ChangeKind::Updated, last: true });
             }
             None => {}
@@ -277,7 +279,9 @@ impl Batcher {
     /// Returns how many queued changes fit, and how many of those belong to complete revisions.
     fn count_fitting_changes(&self, limits: BatchLimits, cost: &impl Fn(&Write) -> usize) -> (usize, usize) {
         let mut kept: HashMap<&Bytes, &Write> = HashMap::new();
-        let (mut ops, mut bytes, mut whole) = (0, 0, 0);
+        let mut ops = 0;
+        let mut bytes = 0;
+        let mut whole = 0;
         for (position, queued) in self.queue.iter().enumerate() {
             if let Some(write) = &queued.write {
                 let before = kept.get(write.key());
@@ -313,7 +317,8 @@ impl Batcher {
         // For each key, the indexes of its write and of its last change.
         let mut place: HashMap<Bytes, (usize, usize)> = HashMap::new();
         for queued in self.queue.drain(..count) {
-            (batch.revision, batch.offset) = (queued.revision, if queued.last { 0 } else { queued.index });
+            batch.revision = queued.revision;
+            batch.offset = if queued.last { 0 } else { queued.index };
             let Some(write) = queued.write else { continue };
             self.queued_bytes -= write.size_bytes();
             if !matches!(write, Write::DeleteWaiting { .. }) {

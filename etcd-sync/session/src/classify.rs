@@ -155,7 +155,8 @@ impl Classifier<'_> {
         let is_transient = matches!(why, Undecryptable::NeedsKms(_));
         let can_record =
             self.standby.checkpoint.phase == Phase::Streaming && self.schema.skew.format >= format::UNREADABLE_KINDS;
-        let (key, why) = (printable(&kv.key), why.to_string());
+        let key = printable(&kv.key);
+        let why = why.to_string();
         if is_container || is_transient || !can_record {
             let encrypted = Encrypted { key: Bytes::copy_from_slice(&kv.key), revision: kv.mod_revision };
             return Err(Ended::Refused(Refusal::Undecryptable { key, why, encrypted }));
@@ -269,6 +270,8 @@ pub(super) fn member(scope: &Scope, kv: &KeyValue, header: &Header) -> Option<Me
 }
 
 pub(super) fn member_of(kv: &KeyValue, header: &Header, owners: Vec<Owner>) -> Member {
-    let (key, value, revision) = (kv.key.clone(), kv.value.clone(), kv.mod_revision);
+    let key = kv.key.clone();
+    let value = kv.value.clone();
+    let revision = kv.mod_revision;
     Member { key, value, revision, uid: header.uid.clone(), owners }
 }

@@ -170,7 +170,8 @@ impl Committer<'_> {
             changes.ops.extend(self.standby.ops(self.ctx, &write));
             changes.writes.push(write);
         }
-        let (revision, offset) = (batch.revision, batch.offset);
+        let revision = batch.revision;
+        let offset = batch.offset;
         let checkpoint = Checkpoint { revision, offset, seen, witness, ..self.standby.checkpoint.clone() };
         changes.purpose = if changes.compares.is_empty() { Purpose::Changes } else { Purpose::Guarded };
         self.commit_checkpoint(checkpoint, changes);

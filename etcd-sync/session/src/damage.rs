@@ -204,7 +204,8 @@ impl RepairQueue {
         let Some(damaged) = self.keys.get_mut(key) else { return };
         self.order.remove(&(damaged.due_ms, key.clone()));
         self.order.insert((due_ms, key.clone()));
-        (damaged.due_ms, damaged.state) = (due_ms, state);
+        damaged.due_ms = due_ms;
+        damaged.state = state;
     }
 
     /// Replaces the edited value that is kept for a key.

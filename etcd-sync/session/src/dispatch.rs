@@ -3,24 +3,22 @@
 mod examined;
 mod opening;
 mod outcome;
+mod reads;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Event;
-use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::paused::{Pause, Skew};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::tally::NamespaceCounts;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_core::walk::ReadTicket;
 
 use self::opening::Opening;
 use super::brake::BrakeState;
 use super::clock::Now;
 use super::copy::Copying;
-use super::output::ReadFor;
 use super::planning::Planning;
 use super::refusal::Encrypted;
 use super::shared::Shared;
@@ -28,7 +26,7 @@ use super::start::{CarryOver, SessionConfig, Start, StartMode, decide_start};
 use super::stream::{Brake, Streaming};
 use super::sweep::Sweeping;
 use super::transition::NextStage;
-use super::{Effect, Ended, Input, Note, ReadFailure, Refusal, RequestId, Stats, Trust};
+use super::{Effect, Ended, Input, Note, Refusal, Stats, Trust};
 
 /// Limit on the damaged keys that are counted by namespace, because that runs ten times per second.
 const DAMAGED_COUNTED_MAX: usize = 10_000;
@@ -77,10 +75,13 @@ impl Session {
             StartMode::Copy { begin, trust, .. } => (begin.clone(), *trust),
         };
         let witness_recognized = start.witness_recognized == Some(true);
-        let (audit, lost) = (start.carried.audit, std::mem::take(&mut start.carried.lost));
+        let audit = start.carried.audit;
+        let lost = std::mem::take(&mut start.carried.lost);
         let counted = std::mem::take(&mut start.carried.brake);
-        let (copied_revision, damaged) = (start.copied_revision, std::mem::take(&mut start.damaged));
-        let (keys, catch_up) = (start.standby_keys, start.carried.catch_up);
+        let copied_revision = start.copied_revision;
+        let damaged = std::mem::take(&mut start.damaged);
+        let keys = start.standby_keys;
+        let catch_up = start.carried.catch_up;
         let mut shared = Shared::new(config, Arc::clone(&scope), start, checkpoint, trust);
         // Edits of keys out of scope are not tracked, so their entries would be outdated if the keys returned.
         shared.standby.edited.retain(|key| scope.in_scope(key));
@@ -271,73 +272,17 @@ impl Session {
         self.shared.is_idle() && !waits
     }
 
-    fn on_read(&mut self, id: RequestId, result: Result<Page, ReadFailure>) -> Result<(), Ended> {
-        let shared = &mut self.shared;
-        let Some((purpose, sent_ms)) = shared.out.reads.remove(&id) else {
-            debug_assert!(false, "each request has only one response");
-            return Ok(());
-        };
-        let purpose = purpose.with_duration(shared.ctx.now.ms.saturating_sub(sent_ms));
-        if let (ReadFor::Walk(ReadTicket { side: Side::Primary, .. }), Ok(page)) = (&purpose, &result) {
-            shared.pacing.reads.spend(page.size_bytes() as u64);
-        }
-        match (&mut self.stage, purpose) {
-            (_, ReadFor::Checkpoint(commit)) => self.on_checkpoint_read(commit, result),
-            (_, ReadFor::Waiting(key)) => shared.loss_guard().on_waiting_read(key, result),
-            (Stage::Planning(planning), ReadFor::Walk(ticket)) => planning.on_page(shared, ticket, result),
-            (Stage::Copying(copying), ReadFor::Walk(ticket)) => copying.on_page(shared, ticket, result),
-            (Stage::Copying(copying), ReadFor::Owner(side, key)) => copying.on_owner(shared, side, &key, result),
-            (Stage::Sweeping(sweeping), ReadFor::Walk(ticket)) => sweeping.on_page(shared, ticket, result),
-            (Stage::Sweeping(sweeping), ReadFor::History(read)) => {
-                sweeping.on_history(shared, &read, result);
-                Ok(())
-            }
-            (Stage::Sweeping(sweeping), ReadFor::Save(key)) => sweeping.on_save(&key, result),
-            (Stage::Streaming(_), ReadFor::Kinds(ranges)) => {
-                shared.schema.on_kinds(&shared.ctx, &mut shared.out, ranges, result);
-                Ok(())
-            }
-            (Stage::Streaming(streaming), ReadFor::Audit(ticket)) => {
-                streaming.on_audit_page(&shared.ctx, &shared.standby, ticket, result)
-            }
-            (Stage::Streaming(streaming), ReadFor::DeletedKey(side, key)) => {
-                streaming.deletion_repair.on_read(&mut shared.classifier(), side, key, result)
-            }
-            (Stage::Streaming(streaming), ReadFor::NameConflict(key)) => {
-                streaming.name_conflicts.on_read(&shared.ctx, &mut shared.out, &key, result)
-            }
-            (Stage::Streaming(streaming), ReadFor::Dependent(of)) => {
-                streaming.dependents.on_read(&mut shared.repair(), of, result);
-                Ok(())
-            }
-            (Stage::Streaming(streaming), ReadFor::Damage(side, key)) => {
-                if shared.repair().on_damage_read(side, &key, result)? {
-                    streaming.deletion_repair.add_lost(&key, shared.ctx.now.ms)?;
-                }
-                Ok(())
-            }
-            (Stage::Streaming(_), ReadFor::Probe) => {
-                shared.repair().on_probe(result.is_ok());
-                Ok(())
-            }
-            (Stage::Streaming(streaming), ReadFor::Brake(query)) => streaming.brake.on_read(shared, query, result),
-            (stage, purpose) => {
-                debug_assert!(false, "{purpose:?} while {}", stage.name());
-                Ok(())
-            }
-        }
-    }
-
     fn on_tick(&mut self) {
         let shared = &mut self.shared;
         if let Stage::Streaming(streaming) = &self.stage {
             shared.out.stats.repeatedly_deleted = streaming.deletion_repair.repeatedly_deleted(shared.ctx.now.ms);
-            let (repairs, lost) = (&shared.standby.repairs, streaming.deletion_repair.keys().map(|key| &key[..]));
+            let repairs = &shared.standby.repairs;
+            let lost = streaming.deletion_repair.keys().map(|key| &key[..]);
             // A deleted key is never reported as contested, however often it was repaired.
             let damaged = repairs.changed(false).chain(lost).take(DAMAGED_COUNTED_MAX);
             let contested = repairs.changed(true).take(DAMAGED_COUNTED_MAX);
-            (shared.out.stats.damaged, shared.out.stats.contested) =
-                (NamespaceCounts::of(&shared.ctx.scope, damaged), NamespaceCounts::of(&shared.ctx.scope, contested));
+            shared.out.stats.damaged = NamespaceCounts::of(&shared.ctx.scope, damaged);
+            shared.out.stats.contested = NamespaceCounts::of(&shared.ctx.scope, contested);
         }
         if let Some(note) = shared.out.repair_log.take_summary_if_due(shared.ctx.now.ms) {
             shared.out.note(note);
@@ -394,7 +339,8 @@ impl Session {
         if let (Stage::Copying(copying), NextStage::Sweep(_)) = (&self.stage, &next) {
             shared.pacing.page_budget = copying.page_budget();
         }
-        let (scope, standby) = (&shared.ctx.scope, &shared.standby);
+        let scope = &shared.ctx.scope;
+        let standby = &shared.standby;
         self.stage = match next {
             NextStage::Stay => return,
             NextStage::Plan => Stage::Planning(Box::new(Planning::new(scope, standby, shared.history.trust))),

@@ -137,7 +137,8 @@ impl Families {
 
     /// All objects connected to this one by ownership, in order of arrival.
     fn family(&self, number: u64) -> BTreeSet<u64> {
-        let (mut family, mut open) = (BTreeSet::from([number]), vec![number]);
+        let mut family = BTreeSet::from([number]);
+        let mut open = vec![number];
         while let Some(member) = open.pop().and_then(|number| self.members.get(&number)) {
             let owners = member.owners.iter().filter_map(|owner| self.by_uid.get(&owner.uid));
             let dependents = self.dependents.get(&member.uid).into_iter().flatten();
@@ -198,7 +199,8 @@ pub fn generations(members: &[(String, Vec<String>)]) -> Vec<u32> {
 
 /// Orders the indices so that each `i` follows its `owners[i]`. Omits cycles and their dependents.
 fn topological_order(owners: &[BTreeSet<usize>]) -> Vec<usize> {
-    let (mut waits_for, mut dependents) = (vec![0usize; owners.len()], vec![Vec::new(); owners.len()]);
+    let mut waits_for = vec![0usize; owners.len()];
+    let mut dependents = vec![Vec::new(); owners.len()];
     for (i, direct_owners) in owners.iter().enumerate() {
         for &owner in direct_owners.iter().filter(|&&owner| owner != i) {
             waits_for[i] += 1;
@@ -231,7 +233,8 @@ pub enum Step {
 /// Splits each family that does not fit into one transaction: first its roots, then the remaining subfamilies, level by
 /// level.
 pub fn steps(families: Vec<Vec<Member>>, fits: impl Fn(&[Member]) -> bool) -> Vec<Step> {
-    let (mut steps, mut level) = (Vec::new(), families);
+    let mut steps = Vec::new();
+    let mut level = families;
     while !level.is_empty() {
         let mut next = Vec::new();
         for family in level {
@@ -352,7 +355,8 @@ mod tests {
                 families.buffer(member(&name(i), &of.iter().map(String::as_str).collect::<Vec<_>>()));
             }
             let all = std::iter::from_fn(|| families.take_oldest()).collect();
-            let (mut time, mut when) = (0, HashMap::default());
+            let mut time = 0;
+            let mut when = HashMap::default();
             for step in steps(all, |members| members.len() <= most) {
                 match step {
                     Step::Barrier => time += 1,

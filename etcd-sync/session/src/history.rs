@@ -69,7 +69,8 @@ impl HistoryState {
             Phase::FirstSync | Phase::Resync if self.trust == Trust::NOTHING => 0,
             Phase::FirstSync | Phase::Resync => self.trust.floor,
         };
-        let (primary, revision) = (checkpoint.primary.clone(), checkpoint.revision);
+        let primary = checkpoint.primary.clone();
+        let revision = checkpoint.revision;
         let record = self.identity.write(primary, revision, consistent, ctx.now.ms, ctx.now.unix_ms);
         let mut ops = vec![Op::Put { key: ctx.fence.keys.history.clone(), value: record.encode(), lease: 0 }];
         if std::mem::take(&mut self.in_new_band) {

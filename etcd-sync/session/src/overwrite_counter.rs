@@ -109,7 +109,8 @@ impl<'a> OverwriteCounter<'a> {
         result.is_only_installation &= result.replaced.keys == 0;
         match self.evidence.map(|evidence| evidence.evaluate()) {
             Some(Some((until, not_new))) => {
-                (result.installed_until, result.not_new) = (not_new.is_none().then_some(until), not_new);
+                result.installed_until = not_new.is_none().then_some(until);
+                result.not_new = not_new;
                 let is_edited = matches!(not_new, Some(NotNew::ChangedLater | NotNew::Rewritten));
                 result.is_only_installation &=
                     !is_edited && self.installer_candidates.keys().all(|time| *time <= until);

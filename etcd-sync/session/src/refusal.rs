@@ -249,7 +249,8 @@ impl Refusal {
     /// The request to store, or `None` if this refusal cannot be approved. `primary` is the current cluster ID.
     pub fn approval_request(&self, primary: &str, now_ms: u64, holder: &str) -> Option<ApprovalRequest> {
         let (topic, evidence, losses) = self.topic()?;
-        let (primary, holder) = (primary.to_owned(), holder.to_owned());
+        let primary = primary.to_owned();
+        let holder = holder.to_owned();
         Some(ApprovalRequest {
             format: ApprovalRequest::FORMAT,
             topic,

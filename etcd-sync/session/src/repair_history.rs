@@ -66,7 +66,8 @@ mod tests {
 
     #[test]
     fn count_resets_after_ten_minutes_without_a_repair() {
-        let (mut history, key) = (RepairHistory::default(), Bytes::from_static(b"k"));
+        let mut history = RepairHistory::default();
+        let key = Bytes::from_static(b"k");
         history.record(&key, 1_000);
         history.record(&key, 2_000);
         assert_eq!((history.recent_repair_count(&key, 3_000), history.count_keys_repaired_at_least(2, 3_000)), (2, 1));

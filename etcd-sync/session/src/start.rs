@@ -422,7 +422,8 @@ fn evidence_of_different_history(
         return Some(Evidence::PrimaryRaft { contradiction });
     }
     if start.primary_revision < recorded.revision && start.history.primary.reading.is_none() {
-        let (now, seen) = (start.primary_revision, recorded.revision);
+        let now = start.primary_revision;
+        let seen = recorded.revision;
         return Some(Evidence::PrimaryRaft { contradiction: Contradiction::RevisionBack { now, seen } });
     }
     if start.witness_recognized == Some(false) {

@@ -152,7 +152,8 @@ impl Sweeping {
         shared.update_received_from(&events, complete);
         let scope = Arc::clone(&shared.ctx.scope);
         for event in events {
-            let (revision, decision) = (event.revision(), decide(&scope, &event));
+            let revision = event.revision();
+            let decision = decide(&scope, &event);
             if is_key_in_scope(decision) {
                 self.findings.on_change(&event, true);
                 shared.history.update_recent(&event, 0, shared.ctx.now.ms);
@@ -323,7 +324,8 @@ impl Sweeping {
     }
 
     fn classify_surplus(&mut self, shared: &mut Shared, kv: KeyValue) {
-        let (origin, bounds) = (shared.standby.origin(&kv), shared.standby.origins.revision_bounds);
+        let origin = shared.standby.origin(&kv);
+        let bounds = shared.standby.origins.revision_bounds;
         let KeyValue { key, create_revision, mod_revision, .. } = kv;
         match origin {
             Origin::Local => shared.standby.ledger.add(key, 0, 0),

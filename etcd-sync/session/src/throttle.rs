@@ -104,14 +104,16 @@ impl Window {
         }
         self.fast_commits += 1;
         if self.fast_commits >= self.size && self.size < self.max_size {
-            (self.size, self.fast_commits) = (self.size + 1, 0);
+            self.size += 1;
+            self.fast_commits = 0;
         }
     }
 
     pub(super) fn on_failure(&mut self, sent_ms: u64, now_ms: u64) {
         self.fast_commits = 0;
         if sent_ms >= self.halved_ms {
-            (self.size, self.halved_ms) = ((self.size / 2).max(1), now_ms);
+            self.size = (self.size / 2).max(1);
+            self.halved_ms = now_ms;
         }
     }
 }
@@ -122,7 +124,8 @@ mod tests {
 
     /// Units completed in `seconds` by a caller that polls every 100 ms and uses `step` units at a time.
     fn units_completed(per_second: u64, step: u64, seconds: u64) -> u64 {
-        let (mut throttle, mut done) = (Throttle::new(per_second, 5_000), 0);
+        let mut throttle = Throttle::new(per_second, 5_000);
+        let mut done = 0;
         for tick in 0..seconds * 10 {
             while throttle.allows(5_000 + tick * 100) && done < 1_000_000 {
                 throttle.spend(step);
@@ -135,7 +138,8 @@ mod tests {
     #[test]
     fn throughput_matches_the_rate_limit() {
         for (per_second, step) in [(1_000, 127), (10, 1), (10, 127), (50_000, 7_000)] {
-            let (limit, done) = (per_second * 20, units_completed(per_second, step, 20));
+            let limit = per_second * 20;
+            let done = units_completed(per_second, step, 20);
             assert!(done <= limit + step, "{done} of {limit} in steps of {step}");
             assert!(done + step + per_second / 2 >= limit, "only {done} of {limit} in steps of {step}");
         }

@@ -79,7 +79,8 @@ async fn observe(config: &Config, command: &CommandConfig) -> Result<Observation
 }
 
 async fn direction(config: &Config, command: &CommandConfig, roles: &Roles, purpose: Purpose) -> Result<Direction> {
-    let (direction, promoted) = (roles.for_command(purpose), roles.for_command(Purpose::Promotion));
+    let direction = roles.for_command(purpose);
+    let promoted = roles.for_command(Purpose::Promotion);
     let restores_saved =
         matches!(command, CommandConfig::Restore(restore) if matches!(restore.source, RestoreSource::Saved { .. }));
     if !restores_saved || promoted == direction {

@@ -16,7 +16,9 @@ use crate::output::{Ending, Outcome, Report, refuse};
 
 /// Activates the waiting objects. Exits with code 1 if any remain.
 pub async fn run(config: Config) -> Result<Ending> {
-    let (etcd, keys, encryption) = (config.standby.etcd()?, StateKeys::new(&config.link), config.encryption()?);
+    let etcd = config.standby.etcd()?;
+    let keys = StateKeys::new(&config.link);
+    let encryption = config.encryption()?;
     refuse_if_primary_serves(&config).await?;
     let done = Activation { etcd: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption }.run().await?;
     expire_if_promoted(&config, &etcd).await;

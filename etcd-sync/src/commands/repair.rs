@@ -31,7 +31,8 @@ const ROUNDS_MAX: u32 = 5;
 
 /// Repairs the damaged keys. Exits with code 1 if refused, or if any remain damaged.
 pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
-    let (etcd, encryption) = (config.standby.etcd()?, config.encryption()?);
+    let etcd = config.standby.etcd()?;
+    let encryption = config.encryption()?;
     let keys = etcd_sync_core::link::state::StateKeys::new(&config.link);
     let keys = keys_for_writes(&etcd, &keys).await.context("the standby's record cannot be read")?;
     let record = Record::read(&etcd, &keys).await.context("the standby's record cannot be read")?;
@@ -49,7 +50,8 @@ pub async fn run(config: Config, options: ConfirmArgs) -> Result<Ending> {
         return Ok(Ending::new(report, Err(refusal)));
     }
     let history = History { standby: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption };
-    let (mut left, mut store) = (report.found.clone(), SavedStore::default());
+    let mut left = report.found.clone();
+    let mut store = SavedStore::default();
     for _ in 0..ROUNDS_MAX {
         let (containers, rest): (Vec<Damaged>, Vec<Damaged>) =
             left.into_iter().partition(|one| one.is_container(&config.scope));

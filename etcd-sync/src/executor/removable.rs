@@ -18,7 +18,8 @@ const PAGE: i64 = 250;
 /// object needs a promotion.
 pub async fn copy_autoscalers(pair: &Pair, scope: &Scope, encryption: &Encryption) -> Result<Option<u64>> {
     let Some(waiting) = autoscalers(pair, scope, encryption).await? else { return Ok(None) };
-    let (count, keys): (_, Vec<Bytes>) = (waiting.len() as u64, waiting.iter().map(|kv| kv.key.clone()).collect());
+    let count = waiting.len() as u64;
+    let keys: Vec<Bytes> = waiting.iter().map(|kv| kv.key.clone()).collect();
     let is_live = pair.standby.exist(keys).await.context("the live autoscalers cannot be read")?;
     let absent: Vec<KeyValue> =
         waiting.into_iter().zip(is_live).filter(|(_, is_live)| !is_live).map(|(kv, _)| kv).collect();
@@ -44,7 +45,8 @@ async fn autoscalers(
     }
     let range = KeyRange::prefix(&keys.waiting_prefix);
     let mut pages = standby.pages(ReadRange { range, limit: PAGE, keys_only: false, revision: 0 });
-    let (mut values, mut items) = (Vec::new(), Vec::new());
+    let mut values = Vec::new();
+    let mut items = Vec::new();
     while let Some(page) = pages.next().await.context(error_context)? {
         let with_live_key = |kv: KeyValue| KeyValue { key: kv.key.slice(keys.waiting_prefix.len()..), ..kv };
         let waiting: Vec<KeyValue> = page.kvs.into_iter().map(with_live_key).collect();

@@ -40,7 +40,8 @@ impl SaveTo {
         if !self.in_pod {
             return Ok(self.location(file));
         }
-        let (mut values, mut bytes) = (Vec::new(), 0);
+        let mut values = Vec::new();
+        let mut bytes = 0;
         let mut fits = true;
         SavedFile::open(file, async |kv, reason, _| {
             bytes += kv.value.len() as u64;

@@ -165,10 +165,14 @@ impl SavedFile {
             tracing::warn!(file = %path.display(), mode, "other users can read this file: run chmod 0600");
         }
         let unusable = || format!("{} cannot be used", path.display());
-        let (mut decoder, mut head, mut start) = (Decoder::default(), None, 0);
+        let mut decoder = Decoder::default();
+        let mut head = None;
+        let mut start = 0;
         let mut reader = BufReader::new(&file);
         let mut line = Vec::new();
-        let (mut progress, mut shown, mut keys) = (Progress::new("reading the saved keys"), Instant::now(), 0);
+        let mut progress = Progress::new("reading the saved keys");
+        let mut shown = Instant::now();
+        let mut keys = 0;
         loop {
             line.clear();
             let read = reader.by_ref().take(LINE_MAX).read_until(b'\n', &mut line);

@@ -27,7 +27,8 @@ pub fn sign(public_key: &str, ca: &str, ca_key: &str, now: SystemTime) -> Result
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
     let begin = date_time_ymd(1970, 1, 1) + (now.duration_since(UNIX_EPOCH)? - CLOCK_SKEW);
-    (params.not_before, params.not_after) = (begin, begin + CLOCK_SKEW + Duration::from_secs(CERTIFICATE_LIFETIME_S));
+    params.not_before = begin;
+    params.not_after = begin + CLOCK_SKEW + Duration::from_secs(CERTIFICATE_LIFETIME_S);
     Ok(params.signed_by(&public_key, &issuer).context("the CA's key cannot sign")?.pem())
 }
 

@@ -141,7 +141,8 @@ impl DnsConfig {
         let change = match (args.dns_server, args.dns_command) {
             (Some(_), Some(_)) => return Err(ConfigError::Conflict { one: "dns-server", other: "dns-command" }),
             (None, _) if args.dns_tsig_key_file.is_some() => {
-                let (given, missing) = ("dns-tsig-key-file".to_owned(), "dns-server".to_owned());
+                let given = "dns-tsig-key-file".to_owned();
+                let missing = "dns-server".to_owned();
                 return Err(ConfigError::Requires { given, missing });
             }
             (Some(server), None) => {

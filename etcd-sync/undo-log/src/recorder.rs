@@ -338,7 +338,9 @@ impl Recorder {
                 ChangeKind::Marked => (EntryKind::Marked, previous),
                 ChangeKind::Deleted | ChangeKind::LeftScope => (EntryKind::Deleted, previous),
             };
-            let (key, revision, is_damaged) = (change.key.clone(), change.revision, change.is_damaged);
+            let key = change.key.clone();
+            let revision = change.revision;
+            let is_damaged = change.is_damaged;
             Entry { key, kind: kind.into(), revision, previous, is_damaged }
         });
         // A new session has no time for the changes of its backlog, but an earlier leader's last contact precedes them.

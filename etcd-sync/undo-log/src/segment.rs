@@ -43,7 +43,8 @@ impl Segment {
         while !compressed.is_empty() {
             FrameDecoder::new(&mut compressed).read_to_end(&mut raw).ok()?;
         }
-        let (mut raw, mut commits) = (Bytes::from(raw), Vec::new());
+        let mut raw = Bytes::from(raw);
+        let mut commits = Vec::new();
         while raw.has_remaining() {
             commits.push(Commit::decode_length_delimited(&mut raw).ok()?);
         }

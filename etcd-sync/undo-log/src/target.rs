@@ -85,7 +85,8 @@ impl UndoLog {
 
     fn revision_at(&self, asked_ms: u64) -> Result<Revision, Unreachable> {
         let mut before = self.earliest;
-        let (mut next, mut went_back) = (None, false);
+        let mut next = None;
+        let mut went_back = false;
         self.for_each_commit(|commit| {
             let Some(last) = commit.changes().next_back() else { return };
             // No moment lies inside a resync.

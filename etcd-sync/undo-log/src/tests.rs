@@ -12,7 +12,8 @@ fn entry(key: &'static str, kind: EntryKind, revision: i64, previous: Option<&'s
 
 /// A log that begins at revision 10 and time 1000. Each commit has the two times between which its change was made.
 fn log(commits: Vec<(u64, u64, Entry)>) -> UndoLog {
-    let (mut segment, mut latest) = (Segment::default(), 10);
+    let mut segment = Segment::default();
+    let mut latest = 10;
     for (after_ms, at_ms, entry) in commits {
         latest = entry.revision.max(latest);
         segment.push(&Commit { after_ms, at_ms, entries: vec![entry], is_resync: false });
@@ -52,7 +53,8 @@ fn moments_outside_the_log_are_refused() {
 
 #[test]
 fn time_after_replication_stopped_is_refused() {
-    let (log, latest) = (log(vec![(1_900, 2_000, update(11))]), Moment { revision: 11, at_ms: 8_000 });
+    let log = log(vec![(1_900, 2_000, update(11))]);
+    let latest = Moment { revision: 11, at_ms: 8_000 };
     assert!(log.resolve(Target::Time(10_000)).is_ok());
     assert_eq!(log.resolve(Target::Time(10_001)), Err(Unreachable::TooLate { asked_ms: 10_001, latest }));
 }
@@ -204,7 +206,9 @@ fn deleted_segments_count_against_the_limit_until_a_compaction() {
 
 #[test]
 fn parts_of_an_interrupted_write_are_not_part_of_the_log() {
-    let (keys, whole, partial) = (LogKeys::new(&StateKeys::new("default")), segment(1, 0, 100), segment(2, 0, 100));
+    let keys = LogKeys::new(&StateKeys::new("default"));
+    let whole = segment(1, 0, 100);
+    let partial = segment(2, 0, 100);
     let left: Vec<Bytes> = keys.parts(&partial).take(1).collect();
     let stored: Vec<Bytes> = keys.parts(&whole).chain(left.clone()).collect();
     let mut retention = retention(&[whole]);

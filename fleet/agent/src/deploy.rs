@@ -66,7 +66,8 @@ struct SyncModeController {
 
 impl SyncModeController {
     async fn follow(mut self) {
-        let (mut log, mut backoff) = (StateLog::default(), Backoff::exponential(Duration::from_millis(500), INTERVAL));
+        let mut log = StateLog::default();
+        let mut backoff = Backoff::exponential(Duration::from_millis(500), INTERVAL);
         loop {
             if log.record(self.update().await) == Some(true) {
                 backoff.reset();
@@ -133,7 +134,8 @@ impl Account {
     async fn token(&self) -> Result<(String, Duration), Error> {
         let expiration_seconds = Some(TOKEN_LIFETIME.as_secs() as i64);
         let spec = Some(TokenRequestSpec { expiration_seconds, ..TokenRequestSpec::default() });
-        let (body, params) = (TokenRequest { spec, ..TokenRequest::default() }, PostParams::default());
+        let body = TokenRequest { spec, ..TokenRequest::default() };
+        let params = PostParams::default();
         let accounts = Api::<ServiceAccount>::namespaced(self.child.client(), &self.namespace);
         let what = format!("request a token for the service account {ACCOUNT}");
         let response = self.child.request(&what, accounts.create_token_request(ACCOUNT, &params, &body)).await?;

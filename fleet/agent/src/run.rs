@@ -66,7 +66,8 @@ pub async fn run(args: RunArgs) -> Result<()> {
     let gates = args.gates.gates();
     let settings = Settings { renew_deadline: RENEW_DEADLINE, ..args.election.settings(names::AGENT_LEASE)? };
     let child = local::connect("child", args.kubeconfig.as_deref()).await?;
-    let (namespace, election) = (settings.namespace.clone(), Election::new(child.client(), settings));
+    let namespace = settings.namespace.clone();
+    let election = Election::new(child.client(), settings);
     ensure!(
         !election.lacks_namespace().await,
         "the namespace {namespace} was not found; create it, or set --leader-elect-resource-namespace"

@@ -56,8 +56,8 @@ impl Storage {
 
     /// Reads the identity and the credentials, and retries until that succeeds. The key pair is generated on first use.
     pub async fn load(&self) -> (Identity, Credentials) {
-        let (mut log, mut backoff) =
-            (StateLog::default(), Backoff::exponential(Duration::from_millis(500), Duration::from_secs(5)));
+        let mut log = StateLog::default();
+        let mut backoff = Backoff::exponential(Duration::from_millis(500), Duration::from_secs(5));
         loop {
             if let Some(loaded) = log.record(self.try_load().await) {
                 return loaded;

@@ -117,8 +117,8 @@ impl Refusal {
         let status = response.status();
         let body = Limited::new(response.into_body(), REFUSAL_BYTES_MAX).collect().await;
         let body = body.map(|body| body.to_bytes()).unwrap_or_default();
-        let (object, text) =
-            (serde_json::from_slice::<Value>(&body).unwrap_or_default(), String::from_utf8_lossy(&body));
+        let object = serde_json::from_slice::<Value>(&body).unwrap_or_default();
+        let text = String::from_utf8_lossy(&body);
         Refusal { status, message: escape(object["message"].as_str().unwrap_or(text.trim())) }
     }
 }

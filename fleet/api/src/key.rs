@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn token_decryption_fails_with_wrong_key_wrong_cluster_or_truncated_input() {
-        let (own, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+        let own = KeyPair::generate().unwrap();
+        let other = KeyPair::generate().unwrap();
         let encrypted = own.public().encrypt("a", "token").unwrap();
         assert_eq!(own.decrypt("a", &encrypted).as_deref(), Ok("token"));
         assert!(other.decrypt("a", &encrypted).is_err() && own.decrypt("b", &encrypted).is_err());
@@ -107,7 +108,8 @@ mod tests {
 
     #[test]
     fn loading_key_pair_rejects_mismatched_or_empty_keys() {
-        let (own, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+        let own = KeyPair::generate().unwrap();
+        let other = KeyPair::generate().unwrap();
         let (public, private) = own.to_bytes();
         assert!(KeyPair::from_bytes(public, private).is_ok());
         for (public, private) in [(other.to_bytes().0, private), (public, &[]), (&[], private), (&[0; 32], private)] {

@@ -67,7 +67,8 @@ struct Page {
 
 /// Calls `round` to reconcile: at startup, after each trigger or failure, and every minute. Never returns.
 pub async fn run_rounds(triggers: impl Stream, mut round: impl AsyncFnMut() -> Result<(), Error>) {
-    let (changed, mut log) = (Notify::new(), StateLog::default());
+    let changed = Notify::new();
+    let mut log = StateLog::default();
     let rounds = async {
         loop {
             let result = round().await.map_err(|error| match error.status() {
@@ -141,7 +142,8 @@ impl Collection {
         let mut rejected_writes = Vec::new();
         for change in changes {
             let (Change::Create(object) | Change::Update(object) | Change::Delete(object)) = change;
-            let (path, name) = (self.path(Some(&object.metadata.namespace)), &object.metadata.name);
+            let path = self.path(Some(&object.metadata.namespace));
+            let name = &object.metadata.name;
             let request = match change {
                 Change::Create(_) => path.create(&Default::default(), self.manifest(object).to_string().into()),
                 Change::Update(_) => path.patch(name, &Default::default(), &Patch::Merge(object)),
@@ -182,8 +184,8 @@ impl Collection {
             return Ok(());
         }
         conditions.push(new);
-        let ((namespace, name), patch) =
-            (object.metadata.key(), Patch::Merge(json!({"status": {"conditions": conditions}})));
+        let (namespace, name) = object.metadata.key();
+        let patch = Patch::Merge(json!({"status": {"conditions": conditions}}));
         let request = self.path(Some(namespace)).patch_subresource("status", name, &Default::default(), &patch);
         let written: MetadataOf<DynamicObject> = self.send("write the status of", request).await?;
         if status == "False" && old["reason"] != reason {

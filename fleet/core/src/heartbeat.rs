@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn heartbeat_age_ignores_agent_clock_and_duplicate_events() {
-        let (mut heartbeats, at) = (Heartbeats::default(), |second| Timestamp::from_second(second).unwrap());
+        let mut heartbeats = Heartbeats::default();
+        let at = |second| Timestamp::from_second(second).unwrap();
         assert_eq!((heartbeats.time_since_heartbeat("a", 1_000).as_secs(), heartbeats.last("a")), (0, None));
         assert_eq!(heartbeats.time_since_heartbeat("a", 4_000).as_secs(), 3);
         heartbeats.observe("a", at(9_000), at(105), 5_000);

@@ -10,7 +10,8 @@ pub fn sum(quantities: &[String]) -> Option<String> {
     if !nanos.is_multiple_of(NANOS) {
         return Some(format!("{}m", nanos.div_ceil(NANOS / 1_000)));
     }
-    let (whole, is_binary) = (nanos / NANOS, quantities.iter().any(|text| text.ends_with('i')));
+    let whole = nanos / NANOS;
+    let is_binary = quantities.iter().any(|text| text.ends_with('i'));
     let power = (whole.trailing_zeros() as usize / 10).min(BINARY.len());
     Some(match is_binary && whole > 0 && power > 0 {
         true => format!("{}{}", whole >> (10 * power), BINARY[power - 1]),

@@ -38,7 +38,8 @@ impl Reconciler<HelmChart> for Charts {
     }
 
     async fn reconcile(&self, namespace: &str, name: &str) -> Result<()> {
-        let (client, namespace) = (self.client.clone(), namespace.to_owned());
+        let client = self.client.clone();
+        let namespace = namespace.to_owned();
         let parent = Parent { client, namespace, component: self.component, labels: [].into() };
         let Some(chart) = parent.get::<HelmChart>(name).await? else { return Ok(()) };
         let result = self.look_up(&parent, &chart).await;

@@ -105,8 +105,10 @@ impl Observed for HelmRelease {
 
     async fn read(&self, child: &Child) -> Result<Observation> {
         validate_release(&self.spec)?;
-        let (storage, namespace) = (Storage::new(child, &self.spec), &self.spec.options.target_namespace);
-        let (kind, name) = ("Release".to_owned(), self.spec.release_name.clone());
+        let storage = Storage::new(child, &self.spec);
+        let namespace = &self.spec.options.target_namespace;
+        let kind = "Release".to_owned();
+        let name = self.spec.release_name.clone();
         let release = Feed { kind, namespace: namespace.clone(), name, ..Feed::default() };
         let history = storage.history().await?;
         let Some(latest) = history.0.last().filter(|_| !history.is_uninstalled()) else {

@@ -147,7 +147,8 @@ impl Parent {
             "involvedObject": object.object_ref(&()), "source": {"component": self.component},
             "type": level, "reason": reason, "message": message, "firstTimestamp": now, "lastTimestamp": now, "count": 1,
         }));
-        let (api, params) = (self.api::<Event>(), PatchParams::apply(FIELD_MANAGER).force());
+        let api = self.api::<Event>();
+        let params = PatchParams::apply(FIELD_MANAGER).force();
         if let Err(error) = request("parent", "write an event", api.patch(&name, &params, &event)).await {
             debug!("{error}");
         }
@@ -159,7 +160,8 @@ impl Parent {
             return Ok(None);
         };
         let namespace = if reference.namespace.is_empty() { &self.namespace } else { &reference.namespace };
-        let (api, name) = (Api::<Tolerant<Secret>>::namespaced(self.client.clone(), namespace), &reference.name);
+        let api = Api::<Tolerant<Secret>>::namespaced(self.client.clone(), namespace);
+        let name = &reference.name;
         let secret = request("parent", "read the chartPullSecret", api.get_opt(name)).await?;
         let mut data = secret.and_then(|secret| secret.object?.data).unwrap_or_default();
         let mut field = |key| {

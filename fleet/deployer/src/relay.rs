@@ -40,7 +40,8 @@ pub(crate) struct Relay {
 impl Relay {
     pub async fn start(dial: Dial) -> io::Result<Relay> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (url, failure) = (format!("http://{}", listener.local_addr()?), Arc::new(OnceLock::new()));
+        let url = format!("http://{}", listener.local_addr()?);
+        let failure = Arc::new(OnceLock::new());
         let mut server = JoinSet::new();
         server.spawn(serve(listener, dial, failure.clone()));
         Ok(Relay { url, failure, _server: server })
@@ -57,7 +58,8 @@ async fn serve(listener: TcpListener, dial: Dial, failure: Arc<OnceLock<String>>
 
 async fn forward(client: TcpStream, dial: Dial, failure: Arc<OnceLock<String>>) -> io::Result<()> {
     client.set_nodelay(true)?;
-    let (mut client, mut head) = (BufReader::new(client), Vec::new());
+    let mut client = BufReader::new(client);
+    let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") && head.len() < MAX_HEAD_BYTES {
         head.push(client.read_u8().await?);
     }

@@ -34,17 +34,25 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm
     let mut new = old.clone();
     new.observed_generation = release.metadata.generation.unwrap_or_default();
     match &result {
-        Ok(_) => (new.phase, new.description) = (goal.into(), String::new()),
+        Ok(_) => {
+            new.description = String::new();
+            new.phase = goal.into();
+        }
         Err(Error::Postponed) => return Err(Error::Postponed),
         Err(Error::Deferred(reason)) => {
             let phase = if release.spec.uninstall { UNINSTALLING } else { "pending-upgrade" };
-            (new.phase, new.description) = (phase.into(), printable(reason));
+            new.phase = phase.into();
+            new.description = printable(reason);
         }
         Err(Error::Unavailable(_)) if new == old && old.phase == goal => {}
-        Err(error) => (new.phase, new.description) = (HelmReleaseStatus::FAILED.into(), printable(&error.to_string())),
+        Err(error) => {
+            new.phase = HelmReleaseStatus::FAILED.into();
+            new.description = printable(&error.to_string());
+        }
     }
     if let Ok(Some(revision)) = &result {
-        (new.version, new.last_deployed) = (revision.number.into(), printable(&revision.created));
+        new.version = revision.number.into();
+        new.last_deployed = printable(&revision.created);
         if new.first_deployed.is_empty() {
             new.first_deployed.clone_from(&new.last_deployed);
         }
@@ -91,13 +99,15 @@ async fn delete_retired(parent: &Parent, child: &Child, release: &HelmRelease, r
 }
 
 async fn deploy(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRelease) -> Result<Revision> {
-    let (spec, wanted_digest) = (&release.spec, digest(&release.spec));
+    let spec = &release.spec;
+    let wanted_digest = digest(&release.spec);
     validate(&spec.options)?;
     validate_release(spec)?;
     let storage = Storage::new(child, spec);
     let history = storage.history().await?;
     if history.is_foreign(&parent.namespace) {
-        let (namespace, name) = (&spec.options.target_namespace, &spec.release_name);
+        let namespace = &spec.options.target_namespace;
+        let name = &spec.release_name;
         return Err(Error::Failed(format!(
             "someone else installed the release {name}; to adopt it, run `kubectl label secret --overwrite -n {namespace} \
              -l owner=helm,name={name} {DEPLOYER_LABEL}={}` in the child",
@@ -124,7 +134,8 @@ async fn deploy(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRelea
     if history.0.is_empty() && spec.options.create_namespace {
         generic::await_namespace(parent, child, &spec.options.target_namespace).await?;
     }
-    let (login, slot) = (parent.login(&spec.options).await?, await_slot(parent, helm, release).await?);
+    let login = parent.login(&spec.options).await?;
+    let slot = await_slot(parent, helm, release).await?;
     Box::pin(Operation::new(helm, parent, child, release)?.deploy(slot, login)).await?;
     let concurrent_change_error = || Error::Failed("another program changed the release during its deployment".into());
     storage.history().await?.deployed_with_digest(&wanted_digest).cloned().ok_or_else(concurrent_change_error)
@@ -150,7 +161,8 @@ async fn uninstall(parent: &Parent, child: &Child, helm: &Helm, release: &HelmRe
 /// Whether another HelmRelease or a Subscription that is not deployed yet needs the same release.
 async fn is_wanted(parent: &Parent, release: &HelmRelease) -> Result<bool> {
     let current = parent.get::<HelmRelease>(&release.name_any()).await?.ok_or(Error::Postponed)?;
-    let (claims, spec) = (Claims::of(current.annotations()), &release.spec);
+    let claims = Claims::of(current.annotations());
+    let spec = &release.spec;
     let is_claimed = claims.releases.iter().any(|claimed| {
         claimed.name == spec.release_name
             && ["", spec.options.target_namespace.as_str()].contains(&claimed.namespace.as_str())

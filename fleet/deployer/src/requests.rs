@@ -9,7 +9,8 @@ pub(crate) const CONCURRENCY: usize = 4;
 
 /// Awaits all requests, and returns their results in order, or the first error.
 pub(crate) async fn all<T>(requests: Vec<impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
-    let (mut results, mut responses) = (Vec::new(), stream::iter(requests).buffered(CONCURRENCY));
+    let mut results = Vec::new();
+    let mut responses = stream::iter(requests).buffered(CONCURRENCY);
     while let Some(result) = responses.next().await {
         match result {
             // Stop early, because each remaining request would also time out.

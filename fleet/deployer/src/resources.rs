@@ -71,7 +71,8 @@ impl Resources {
         let (plural, is_namespaced) = self.0.get(&key(object)).ok_or_else(|| {
             apply_error(&format!("the child does not serve this kind in {}; install its CRD", object.api_version))
         })?;
-        let (root, name) = (api_version_path(object), utf8_percent_encode(&object.name, ESCAPED));
+        let root = api_version_path(object);
+        let name = utf8_percent_encode(&object.name, ESCAPED);
         match (is_namespaced, object.namespace.as_str()) {
             (true, "") => Err(apply_error("set metadata.namespace")),
             (true, namespace) => Ok(format!("{root}/namespaces/{namespace}/{plural}/{name}")),

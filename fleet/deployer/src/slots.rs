@@ -96,7 +96,8 @@ impl Slot<'_> {
 
 impl Drop for Slot<'_> {
     fn drop(&mut self) {
-        let (mut jobs, now) = (lock(&self.slots.slow_jobs), Instant::now());
+        let mut jobs = lock(&self.slots.slow_jobs);
+        let now = Instant::now();
         if now >= self.slow_at {
             jobs.insert(std::mem::take(&mut self.job), now);
         } else {
@@ -169,7 +170,10 @@ mod tests {
         let slots = Slots::new(8);
         let start_all = || Vec::from_iter((0..7).map(|number| slow_job(&slots, number).now_or_never().unwrap()));
         let start = |group: &str| slots.acquire(group.into(), "new".into()).now_or_never();
-        let (first, same, other, ninth) = (start_all(), start("rollout"), start("other"), start("third"));
+        let first = start_all();
+        let same = start("rollout");
+        let other = start("other");
+        let ninth = start("third");
         assert!(first.iter().all(Result::is_ok) && same.is_none() && other.is_some() && ninth.is_none());
         drop(first);
         let retries = start_all();

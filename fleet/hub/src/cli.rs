@@ -85,7 +85,8 @@ fn parse(args: impl IntoIterator<Item = impl Into<OsString>>, environment: &Envi
 fn selects_command(args: &[OsString]) -> bool {
     args.get(1).is_some_and(|first| ["-h", "--help", "-V", "--version"].iter().any(|flag| first == flag))
         || args.windows(2).any(|pair| {
-            let (previous, word) = (pair[0].to_string_lossy(), pair[1].to_string_lossy());
+            let previous = pair[0].to_string_lossy();
+            let word = pair[1].to_string_lossy();
             !word.starts_with('-') && (!previous.starts_with('-') || previous.contains('='))
         })
 }

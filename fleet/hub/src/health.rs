@@ -89,7 +89,8 @@ async fn test_resource(
             verb: Some(verb.to_owned()),
             ..ResourceAttributes::default()
         });
-        let (api, params) = (Api::all(client.clone()), PostParams::default());
+        let api = Api::all(client.clone());
+        let params = PostParams::default();
         let answer = request("parent", "review a permission", api.create(&params, &review)).await;
         if !answer.map_err(|_| failure(verb, None))?.status.is_some_and(|status| status.allowed) {
             return Err(failure(verb, Some(403)));

@@ -43,7 +43,8 @@ fn is_overdue(hub: &Hub, cluster: &ManagedCluster, timeout: Duration) -> bool {
 }
 
 async fn mark_unknown(hub: &Hub, cluster: &ManagedCluster, timeout: Duration) -> Result<()> {
-    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
+    let namespace = cluster.namespace().unwrap_or_default();
+    let name = cluster.name_any();
     // Read the Lease directly, because a broken watch also looks like missing heartbeats.
     let leases = Api::<Lease>::namespaced(hub.client.clone(), &namespace);
     if let Some(lease) = request("parent", "read an agent's Lease", leases.get_opt(names::AGENT_LEASE)).await? {

@@ -21,7 +21,8 @@ const REPAIR_INTERVAL: Duration = Duration::from_secs(3);
 pub async fn run(hub: &Hub, namespace: &str) {
     let Ok(own) = std::env::var("POD_NAME") else { return pending().await };
     let pods = Api::namespaced(hub.client.clone(), std::env::var("POD_NAMESPACE").as_deref().unwrap_or(namespace));
-    let (mut leading, mut log) = (hub.leading.subscribe(), StateLog::default());
+    let mut leading = hub.leading.subscribe();
+    let mut log = StateLog::default();
     loop {
         let is_leader = *leading.borrow_and_update();
         let round = async {

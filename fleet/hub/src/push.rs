@@ -31,7 +31,8 @@ pub async fn run(args: &HelmArgs, hub: &Hub, tunnels: &Tunnels) {
     if !hub.gates.deployer {
         return pending().await;
     }
-    let (helm, mut writable) = (Helm::new(args), hub.writable.subscribe());
+    let helm = Helm::new(args);
+    let mut writable = hub.writable.subscribe();
     loop {
         tokio::select! {
             biased;
@@ -42,7 +43,8 @@ pub async fn run(args: &HelmArgs, hub: &Hub, tunnels: &Tunnels) {
 }
 
 async fn deploy(children: PushChildren, helm: &Helm) {
-    let (parent, is_writable) = (&children.hub.client, *children.hub.writable.borrow());
+    let parent = &children.hub.client;
+    let is_writable = *children.hub.writable.borrow();
     let (sender, targets) = watch::channel(Targets::new());
     let follow = async {
         loop {
@@ -55,7 +57,9 @@ async fn deploy(children: PushChildren, helm: &Helm) {
             look_up_charts(parent.clone(), COMPONENT, helm.clone()).await;
         }
     };
-    let (parent, children, helm) = (parent.clone(), children.clone(), helm.clone());
+    let parent = parent.clone();
+    let children = children.clone();
+    let helm = helm.clone();
     let deployer = Deployer { parent, namespace: None, component: COMPONENT, targets, children, helm };
     let ((), (), ()) = join3(follow, charts, deployer.run()).await;
 }

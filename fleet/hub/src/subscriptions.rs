@@ -29,7 +29,8 @@ impl Cache {
         if let Some((_, document)) = last.as_ref().filter(|(expiry, _)| *expiry > Instant::now()) {
             return Ok(document.clone());
         }
-        let (started, mut overview) = (Instant::now(), Overview::default());
+        let started = Instant::now();
+        let mut overview = Overview::default();
         if hub.gates.deployer {
             for cluster in hub.clusters() {
                 let name = cluster.metadata.name.clone().unwrap_or_default();
@@ -49,6 +50,7 @@ async fn list<K: Resource<DynamicType = ()>, T: DeserializeOwned + Default>(
     hub: &Hub,
     on_item: impl FnMut(Stored<IgnoredAny, T>),
 ) -> Result<()> {
-    let (request, params) = (Request::new(K::url_path(&(), None)), ListParams::default().limit(PAGE_SIZE));
+    let request = Request::new(K::url_path(&(), None));
+    let params = ListParams::default().limit(PAGE_SIZE);
     pages::for_each(&hub.client, &K::plural(&()), params, |params| request.list(params), on_item).await
 }

@@ -103,8 +103,11 @@ pub fn command_line() -> clap::Command {
 impl Cli {
     /// Reads the arguments, beginning with the program's name.
     pub fn read(mut given: impl Iterator<Item = OsString>) -> Result<Cli, clap::Error> {
-        let (mut own, mut connection, mut arguments) = (Vec::from_iter(given.next()), Vec::new(), Vec::new());
-        let (mut definition, mut words) = (command_line(), Vec::new());
+        let mut own = Vec::from_iter(given.next());
+        let mut connection = Vec::new();
+        let mut arguments = Vec::new();
+        let mut definition = command_line();
+        let mut words = Vec::new();
         while let Some(argument) = given.next() {
             let text = argument.to_string_lossy().into_owned();
             let flag = flag_name(&text);

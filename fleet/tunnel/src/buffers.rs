@@ -27,7 +27,8 @@ impl Buffers {
     pub fn start() -> Arc<Buffers> {
         let (total, tunnels, watched) = Default::default();
         let buffers = Arc::new(Buffers { started: Instant::now(), total, tunnels, watched });
-        let (weak, mut checks) = (Arc::downgrade(&buffers), interval(CHECK_INTERVAL));
+        let weak = Arc::downgrade(&buffers);
+        let mut checks = interval(CHECK_INTERVAL);
         tokio::spawn(async move {
             loop {
                 checks.tick().await;

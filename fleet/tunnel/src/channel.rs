@@ -38,7 +38,8 @@ pub(crate) struct Channel {
 
 impl Channel {
     pub(crate) fn new(tunnel: u64, send: SendStream<Bytes>, receive: RecvStream, total: Arc<AtomicUsize>) -> Channel {
-        let (chunks, waiting_since) = (VecDeque::new(), Instant::now());
+        let chunks = VecDeque::new();
+        let waiting_since = Instant::now();
         Channel {
             tunnel,
             send,

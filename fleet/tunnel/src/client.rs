@@ -44,7 +44,8 @@ impl Client {
     pub async fn new(buffers: &Arc<Buffers>) -> Result<(Client, Connection), Closed> {
         let (inner, pipe) = pipe();
         let (requests, http2) = http2::client().handshake(inner).await?;
-        let (slots, probe) = (Arc::new(Semaphore::new(STREAMS_MAX)), Arc::default());
+        let slots = Arc::new(Semaphore::new(STREAMS_MAX));
+        let probe = Arc::default();
         let connection = Connection { http2, pipe, probe: Arc::clone(&probe) };
         Ok((Client { requests, slots, probe, buffers: Arc::clone(buffers), tunnel: buffers.next_tunnel() }, connection))
     }

@@ -22,7 +22,8 @@ use crate::websocket::{Probe, pipe, relay_websocket};
 
 /// Connects the hub to the `allowed` targets until the upgraded connection ends. Dropping the future resets all streams.
 pub async fn serve(io: impl Io, allowed: Vec<Target>) -> Closed {
-    let ((inner, pipe), probe) = (pipe(), Probe::default());
+    let (inner, pipe) = pipe();
+    let probe = Probe::default();
     let ended = tokio::select! {
         ended = accept(inner, &allowed) => ended,
         ended = relay_websocket(io, Role::Client, pipe, &probe) => ended,

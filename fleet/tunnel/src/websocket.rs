@@ -83,8 +83,8 @@ async fn send(
     let mut pings = interval(PING_INTERVAL);
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        let (mut data, mut limited) =
-            (Vec::with_capacity(MESSAGE_BYTES_MAX), (&mut pipe).take(MESSAGE_BYTES_MAX as u64));
+        let mut data = Vec::with_capacity(MESSAGE_BYTES_MAX);
+        let mut limited = (&mut pipe).take(MESSAGE_BYTES_MAX as u64);
         let message = tokio::select! {
             read = limited.read_buf(&mut data) => match read {
                 Ok(1..) => Message::Binary(data.into()),

@@ -119,7 +119,9 @@ impl CheckRequest {
         // JSON has no limit by default.
         let default_limit = if json { None } else { Some(TEXT_LIMIT) };
         let limit = query.number("limit")?.map_or(default_limit, |limit| (limit != 0).then_some(limit));
-        let (deep, last, fail) = (query.boolean("deep")?, query.boolean("last")?, query.boolean("fail")?);
+        let deep = query.boolean("deep")?;
+        let last = query.boolean("last")?;
+        let fail = query.boolean("fail")?;
         let full = query.boolean("full")?;
         query.finish(SUPPORTED_PARAMETERS)?;
         Ok(CheckRequest { deep, full, last, json, fail, limit })

@@ -106,7 +106,8 @@ impl Metrics {
 
     fn set_cluster_metrics(&self, observed: Option<&Observed>) {
         let Some(observed) = observed else { return };
-        let (primary, standby) = (&observed.primary, &observed.standby);
+        let primary = &observed.primary;
+        let standby = &observed.standby;
         for (side, reachable) in [("primary", primary.reachable), ("standby", standby.reachable)] {
             self.0.gauge("etcd_sync_monitor_reachable", Some(("side", side)), f64::from(reachable));
         }

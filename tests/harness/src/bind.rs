@@ -169,7 +169,8 @@ impl Bind {
         socket.send_to(&question, self.address()).await.ok()?;
         let mut answer = [0; 512];
         let length = tokio::time::timeout(Duration::from_secs(1), socket.recv(&mut answer)).await.ok()?.ok()?;
-        let (answer, mut at) = (&answer[..length], question.len());
+        let answer = &answer[..length];
+        let mut at = question.len();
         let mut found = Vec::new();
         for _ in 0..u16::from_be_bytes([*answer.get(6)?, *answer.get(7)?]) {
             // Record layout: a pointer to the name in the question (2 bytes), type (2), class (2), TTL (4), data length

@@ -72,7 +72,8 @@ pub fn issue_version_1(folder: &Path, ca: &Path, ca_key: &Path, user: &str) -> R
         };
         [&[tag], &length[..], &body].concat()
     };
-    let (key, signer) = (KeyPair::generate()?, KeyPair::from_pem(&std::fs::read_to_string(ca_key)?)?);
+    let key = KeyPair::generate()?;
+    let signer = KeyPair::from_pem(&std::fs::read_to_string(ca_key)?)?;
     let (_, authority) = x509_parser::pem::parse_x509_pem(&std::fs::read(ca)?)?;
     let ecdsa_with_sha256 = der(0x30, &[&der(6, &[&[0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 2]])]);
     let common_name = der(0x30, &[&der(6, &[&[0x55, 4, 3]]), &der(0x0c, &[user.as_bytes()])]);
@@ -140,7 +141,8 @@ impl Authority {
     /// Like [`Authority::issue`], but the certificate expired at the end of 2020.
     pub fn issue_expired(&self, name: &str, cert_file: &Path, key_file: &Path) -> Result<()> {
         let mut params = CertificateParams::new(vec!["localhost".to_owned()])?;
-        (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2020, 12, 31));
+        params.not_before = date_time_ymd(2020, 1, 1);
+        params.not_after = date_time_ymd(2020, 12, 31);
         self.sign(params, name, None, cert_file, key_file)
     }
 

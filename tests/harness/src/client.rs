@@ -108,7 +108,8 @@ impl Client {
     pub async fn watch(&self, range: KeyRange, from: Revision) -> Result<Watch> {
         let options = convert::watch_range(WatchOptions::new(), &range).with_start_revision(from);
         let watch = |etcd: Etcd| {
-            let (start, options) = (range.start.clone(), options.clone());
+            let start = range.start.clone();
+            let options = options.clone();
             let mut client = etcd.watch_client().max_decoding_message_size(usize::MAX);
             async move { client.watch(start, Some(options)).await }
         };
@@ -117,7 +118,8 @@ impl Client {
 
     async fn range(&self, range: &KeyRange, options: GetOptions) -> Result<GetResponse> {
         let get = |etcd| {
-            let (start, options) = (range.start.clone(), options.clone());
+            let start = range.start.clone();
+            let options = options.clone();
             async move { kv(etcd).get(start, Some(options)).await }
         };
         self.try_members(get).await

@@ -59,10 +59,12 @@ fn block(page: &Path, name: &str) -> Result<String> {
 
 /// Splits a block into lines, but keeps continuation lines and here-documents with their command.
 fn split_commands(block: &str) -> Vec<String> {
-    let (mut commands, mut lines) = (Vec::new(), block.lines());
+    let mut commands = Vec::new();
+    let mut lines = block.lines();
     while let Some(first) = lines.find(|line| !line.is_empty() && !line.starts_with('#')) {
         let delimiter = first.split_once("<<'").and_then(|(_, rest)| rest.split('\'').next());
-        let (mut command, mut last) = (first.to_owned(), first);
+        let mut command = first.to_owned();
+        let mut last = first;
         while delimiter.map_or(last.ends_with('\\'), |delimiter| last != delimiter)
             && let Some(line) = lines.next()
         {

@@ -141,7 +141,8 @@ impl Link {
         }
         let difference = Difference::between(&expected, &actual);
         if !difference.is_empty() {
-            let (at, revision) = (standby.at, standby.checkpoint.revision);
+            let at = standby.at;
+            let revision = standby.checkpoint.revision;
             bail!("the standby at {at} is not the primary at {revision}:\n{difference}");
         }
         Ok(standby)

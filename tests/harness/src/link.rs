@@ -92,7 +92,8 @@ impl Link {
     /// Compares the standby with the primary's keys in scope. Requires that writes have stopped.
     pub async fn difference(&self) -> Result<Difference> {
         let scope = Scope::new(&ScopeConfig::default())?;
-        let (primary, standby) = (self.primary.client(), self.standby.client());
+        let primary = self.primary.client();
+        let standby = self.standby.client();
         let range = registry();
         let (mut expected, mut actual) =
             tokio::try_join!(dump(&primary, &range, 0), dump_standby(&standby, &self.keys, 0))?;
@@ -108,7 +109,8 @@ impl Link {
             let Some(checkpoint) = self.checkpoint().await? else { return Ok(Some("no checkpoint".to_owned())) };
             // A non-zero offset means that a revision is only partly applied.
             let reached = checkpoint.phase == Phase::Streaming && (checkpoint.revision, checkpoint.offset) == (head, 0);
-            let (phase, at) = (checkpoint.phase.name(), checkpoint.revision);
+            let phase = checkpoint.phase.name();
+            let at = checkpoint.revision;
             Ok((!reached).then(|| format!("{phase} at {at} of {head}")))
         })
         .await

@@ -35,7 +35,8 @@ pub async fn load(client: &Client, items: Vec<Item>, concurrency: usize) -> Resu
     let mut running = JoinSet::new();
     let mut items = items.into_iter().peekable();
     while items.peek().is_some() {
-        let (mut ops, mut bytes) = (Vec::new(), 0);
+        let mut ops = Vec::new();
+        let mut bytes = 0;
         while let Some((key, value)) = items.next_if(|(key, value)| {
             ops.is_empty() || ops.len() < BATCH_OPS && bytes + key.len() + value.len() <= BATCH_BYTES
         }) {

@@ -27,15 +27,18 @@ impl Network {
     pub fn new() -> Result<Network> {
         isolation::require("its own network interfaces")?;
         let id = std::process::id() % 4_096;
-        let (name, outside) = (format!("etcd-sync-{id}"), format!("es{id}o"));
-        let (net, inside) = (format!("10.{}.{}", 200 + id / 256, id % 256), format!("es{id}i"));
+        let name = format!("etcd-sync-{id}");
+        let outside = format!("es{id}o");
+        let net = format!("10.{}.{}", 200 + id / 256, id % 256);
+        let inside = format!("es{id}i");
         let network = Network {
             name: name.clone(),
             host_interface: outside.clone(),
             address: format!("{net}.1").parse()?,
             forwards: Default::default(),
         };
-        let (here, there) = (format!("{net}.1/24"), format!("{net}.2/24"));
+        let here = format!("{net}.1/24");
+        let there = format!("{net}.2/24");
         ip(&["netns", "add", &name])?;
         ip(&["link", "add", &outside, "type", "veth", "peer", "name", &inside, "netns", &name])?;
         ip(&["address", "add", &here, "dev", &outside])?;

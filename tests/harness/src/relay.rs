@@ -58,8 +58,10 @@ impl Relay {
     /// Starts a relay to the first member of a cluster.
     pub async fn in_front_of(cluster: &Cluster, options: RelayOptions) -> Result<Relay> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (port, target) = (listener.local_addr()?.port(), cluster.endpoint(0).replace("http://", ""));
-        let (options, mut task) = (Arc::new(Mutex::new(options)), JoinSet::new());
+        let port = listener.local_addr()?.port();
+        let target = cluster.endpoint(0).replace("http://", "");
+        let options = Arc::new(Mutex::new(options));
+        let mut task = JoinSet::new();
         let shared = Arc::clone(&options);
         task.spawn(async move {
             let mut connections = JoinSet::new();
@@ -93,7 +95,8 @@ async fn relay(mut client: TcpStream, target: String, options: RelayOptions) -> 
         tokio::io::copy_bidirectional(&mut client, &mut server).await?;
         return Ok(());
     }
-    let ((from_client, to_client), (from_server, to_server)) = (client.into_split(), server.into_split());
+    let (from_client, to_client) = client.into_split();
+    let (from_server, to_server) = server.into_split();
     // For each request in flight, by HTTP/2 stream ID: its position in the chain of sequential round trips.
     let positions = Mutex::new(HashMap::new());
     let positions = || positions.lock().unwrap_or_else(PoisonError::into_inner);

@@ -7,7 +7,8 @@ use etcd_sync_planner::saved::{DecodedLine, Decoder};
 
 /// Reads all entries in order. Empty if the file is missing or truncated.
 pub fn read_saved_entries(path: &Path) -> Vec<(Bytes, Bytes)> {
-    let (mut decoder, mut keys) = (Decoder::default(), Vec::new());
+    let mut decoder = Decoder::default();
+    let mut keys = Vec::new();
     let file = std::fs::read(path).unwrap_or_default();
     for line in file.split_inclusive(|byte| *byte == b'\n') {
         match decoder.line(line) {

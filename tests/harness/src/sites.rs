@@ -179,7 +179,8 @@ pub async fn secret(pair: &KubePair, name: &str, files: &[(&str, Vec<u8>)]) -> R
 
 /// The token and CA of an unprivileged service account on the primary, as Secret data.
 async fn account_token(pair: &KubePair) -> Result<Vec<(&'static str, Vec<u8>)>> {
-    let (api, metadata) = (pair.primary.api(), json!({ "name": "reader", "namespace": "kube-public" }));
+    let api = pair.primary.api();
+    let metadata = json!({ "name": "reader", "namespace": "kube-public" });
     api.create(&json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata })).await?;
     let annotations = json!({ "kubernetes.io/service-account.name": "reader" });
     let metadata = json!({ "name": "reader-token", "namespace": "kube-public", "annotations": annotations });

@@ -104,7 +104,8 @@ mod tests {
 
     #[tokio::test]
     async fn port_is_forwarded_until_closed() -> Result<()> {
-        let (mut vip, there) = (VirtualIp::new(), TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?);
+        let mut vip = VirtualIp::new();
+        let there = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let port = ports::free(1)?[0];
         vip.open(port, there.local_addr()?).await?;
         let mut here = TcpStream::connect((vip.address(), port)).await?;

@@ -63,7 +63,8 @@ impl Check<'_> {
         }
         let is_present = |resource: &&GroupResource| present.is_none_or(|present| present.contains(*resource));
         let (resources_with_rows, absent): (Vec<_>, Vec<_>) = wanted.resources.iter().partition(is_present);
-        let (mut allowed, mut absent) = (Allowed::default(), VecDeque::from(absent));
+        let mut allowed = Allowed::default();
+        let mut absent = VecDeque::from(absent);
         self.add(&mut allowed, &resources_with_rows, &cached_mismatch).await?;
         let mut batch = 1;
         while !absent.is_empty() && (allowed.resources.is_empty() || allowed.refusal.is_none()) {

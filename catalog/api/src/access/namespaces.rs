@@ -65,7 +65,8 @@ impl Check<'_> {
 
     /// Whether the Namespace exists, and the retained history shows no deletion of it, no other UID and no older object.
     async fn has_always_existed(&self, namespace: &str) -> Result<bool> {
-        let (cluster, resource) = (&self.feed.cluster, namespaces());
+        let cluster = &self.feed.cluster;
+        let resource = namespaces();
         let versions = self
             .reader
             .run(|store| store.versions(cluster, &resource, "", namespace, &Start::First, NAMESPACE_VERSIONS_MAX));

@@ -40,7 +40,8 @@ impl Events {
         let mut seen_uids = BTreeSet::new();
         let rows: Vec<_> = rows.into_iter().filter(|one| seen_uids.insert(&one.row.uid)).collect();
         for rows in rows.chunks(OBJECTS_PER_QUERY) {
-            let (query, mut start) = (query(cluster, rows), Start::First);
+            let query = query(cluster, rows);
+            let mut start = Start::First;
             loop {
                 let page = reader.run(|store| store.page(&query, &start, EVENTS_PER_PAGE)).await?;
                 for json in page.rows.into_iter().map(|event| event.row.object.0) {

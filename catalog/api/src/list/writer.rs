@@ -59,7 +59,8 @@ pub struct Writer {
 
 /// The 406 error for objects that cannot be converted from their stored API version to the requested one.
 pub fn inconvertible(view: &View, objects: &str, stored: &str) -> Status {
-    let (GroupResource { group, resource }, wanted) = (&view.resource, view.api_version());
+    let GroupResource { group, resource } = &view.resource;
+    let wanted = view.api_version();
     let message = format!(
         "the catalog cannot convert {objects} from {stored} to {wanted}; request {resource}.{stored}.{group}, or use \
         `etcd-sync-catalog search -o yaml`, which prints each object in its stored version"
@@ -70,7 +71,8 @@ pub fn inconvertible(view: &View, objects: &str, stored: &str) -> Status {
 impl Writer {
     pub fn new(scope: ResponseScope, format: Format, options: &ListOptions, now_ms: i64) -> Writer {
         let history = options.query.removed || options.versions || options.at.is_some();
-        let (views, only_metadata) = (options.query.views.clone(), options.only_metadata);
+        let views = options.query.views.clone();
+        let only_metadata = options.only_metadata;
         Writer {
             scope,
             format,
@@ -127,8 +129,10 @@ impl Writer {
 
     /// Writes the object of a watch event. Unlike [`Writer::single_object_response`], it can be called again.
     pub fn event(&mut self, row: &StoredRow, position: Option<i64>) -> Result<String> {
-        let (rows, events) = (std::slice::from_ref(row), Events::default());
-        (self.begun, self.written) = (false, 0);
+        let rows = std::slice::from_ref(row);
+        let events = Events::default();
+        self.begun = false;
+        self.written = 0;
         match self.format {
             Format::Table(..) => Ok(self.rows(rows, &events)? + &self.end(None, None, position)),
             _ => self.item(row, &events).map(Cow::into_owned),
@@ -168,7 +172,8 @@ impl Writer {
         Ok(match self.format {
             Format::Table(_, IncludeObject::None) => self.table_row(stored, view).to_string().into(),
             Format::Table(..) => {
-                let (object, cells) = (self.object(stored, view, events)?, self.table_row(stored, view).to_string());
+                let object = self.object(stored, view, events)?;
+                let cells = self.table_row(stored, view).to_string();
                 format!(r#"{{"object":{object},{}"#, &cells[1..]).into()
             }
             _ => self.object(stored, view, events)?,
@@ -195,7 +200,9 @@ impl Writer {
         };
         edit.annotations.extend(events.json_for(stored).map(|events| (EVENTS_ANNOTATION, events)));
         if let Format::Metadata(version) | Format::Table(version, IncludeObject::Metadata) = self.format {
-            (edit.only_metadata, edit.api_version, edit.kind) = (true, Some(version), Some("PartialObjectMetadata"));
+            edit.only_metadata = true;
+            edit.api_version = Some(version);
+            edit.kind = Some("PartialObjectMetadata");
         }
         match view {
             Some(view) if view.needs_field_conversion(row) => {

@@ -115,7 +115,8 @@ impl Server<'_> {
 
     /// The verbs that each stored resource allows, and whether nothing was refused.
     async fn verbs(&self, namespace: &str) -> Result<(BTreeMap<GroupResource, Vec<&'static str>>, bool)> {
-        let (context, mut verbs) = (self.context, BTreeMap::<_, Vec<_>>::new());
+        let context = self.context;
+        let mut verbs = BTreeMap::<_, Vec<_>>::new();
         if self.cluster.is_some() && !context.is_allowed_using_rules(&self.group_permission("")).await? {
             return Ok((verbs, true));
         }
@@ -123,7 +124,8 @@ impl Server<'_> {
         let feeds = reader.run(Store::feeds).await?;
         let visible = access::visible_feeds(context, &clusters::in_path(&feeds, self.cluster)?).await?;
         let kinds = reader.kinds().await?;
-        let (mut namespaced, mut cluster_scoped) = (BTreeSet::new(), BTreeSet::new());
+        let mut namespaced = BTreeSet::new();
+        let mut cluster_scoped = BTreeSet::new();
         for (_, kind) in kinds_of(&kinds, &visible) {
             if context.is_allowed_using_rules(&self.group_permission(&kind.resource.group)).await? {
                 if kind.namespaced { &mut namespaced } else { &mut cluster_scoped }.insert(kind.resource.clone());

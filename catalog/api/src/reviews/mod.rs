@@ -95,8 +95,9 @@ pub async fn serve(
         }
         Review::Identity => ("SelfSubjectReview", identity(context)),
     };
-    (answer["kind"], answer["apiVersion"], answer["metadata"]) =
-        (kind.into(), review_path[1..3].join("/").into(), json!({}));
+    answer["kind"] = kind.into();
+    answer["apiVersion"] = review_path[1..3].join("/").into();
+    answer["metadata"] = json!({});
     Ok(json(StatusCode::CREATED, format!("{answer}\n")))
 }
 

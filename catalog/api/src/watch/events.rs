@@ -28,7 +28,8 @@ impl Events {
     /// The events of a segment's changes after a position. An object that enters the selection is added, and one that leaves
     /// it is deleted in its last selected version, as in Kubernetes.
     pub fn changes(&self, shared: &SharedSegment, after: i64) -> Result<String> {
-        let (mut text, mut writer) = (String::new(), None);
+        let mut text = String::new();
+        let mut writer = None;
         let Content::Changes(changes) = &shared.segment.content else { return Ok(text) };
         let is_selected = |row: &&StoredRow| !evaluate(&self.options.query, slice::from_ref(*row)).is_empty();
         let numbered = (shared.segment.first..).zip(changes.iter().zip(&shared.rows_with_log_position));
@@ -49,7 +50,8 @@ impl Events {
     /// Formats `ADDED` events for existing objects. Only the final event may carry a log position, because resuming
     /// from an earlier one would skip the remaining objects.
     pub fn format_initial_events(&self, rows: &[StoredRow], position_of_last: Option<i64>) -> Result<String> {
-        let (mut text, mut writer) = (String::new(), self.writer());
+        let mut text = String::new();
+        let mut writer = self.writer();
         for (index, row) in rows.iter().enumerate() {
             let position = position_of_last.filter(|_| index + 1 == rows.len());
             let positioned = position.map(|position| with_position(row, position));

@@ -42,7 +42,8 @@ impl WatchOptions {
             return Err(Status::bad_request(message));
         }
         let version = number("resourceVersion")?.map(|version| i64::try_from(version).unwrap_or(i64::MAX));
-        let (streams_list, bookmarks) = (flag("sendInitialEvents"), flag("allowWatchBookmarks").unwrap_or(false));
+        let streams_list = flag("sendInitialEvents");
+        let bookmarks = flag("allowWatchBookmarks").unwrap_or(false);
         let initial_events = streams_list.unwrap_or(version.is_none());
         let mut duration = number("timeoutSeconds")?.map_or(DURATION_MAX, Duration::from_secs).min(DURATION_MAX);
         if has_proxy_timeout {

@@ -133,7 +133,8 @@ impl Watch {
             let text = match self.phase.clone() {
                 _ if Instant::now() >= self.next_check => {
                     self.scope.reauthorize(&self.request).await?;
-                    (self.next_check, self.needs_position_check) = (Instant::now() + CHECK_INTERVAL, true);
+                    self.next_check = Instant::now() + CHECK_INTERVAL;
+                    self.needs_position_check = true;
                     self.bookmark()
                 }
                 Phase::Listing(start) => self.list(&start).await?,
@@ -156,11 +157,14 @@ impl Watch {
 
     /// Sends one page of the objects that existed at the position.
     async fn list(&mut self, start: &Start) -> Result<String> {
-        let (api, events) = (&self.request.api, &self.scope.events);
+        let api = &self.request.api;
+        let events = &self.scope.events;
         let _permit = api.watchers.reads.acquire().await;
-        let (source, reader) = (Source::query(events.options.query.clone()), api.database.watch_reader());
+        let source = Source::query(events.options.query.clone());
+        let reader = api.database.watch_reader();
         let (page, _) = source.page_at(&reader, start, PAGE_ROWS, Some(self.position)).await?;
-        let (is_last, sends_end_bookmark) = (page.next.is_none(), self.options.sends_end_bookmark);
+        let is_last = page.next.is_none();
+        let sends_end_bookmark = self.options.sends_end_bookmark;
         let mut text =
             events.format_initial_events(&page.rows, (is_last && !sends_end_bookmark).then_some(self.position))?;
         if is_last && sends_end_bookmark {
@@ -172,8 +176,10 @@ impl Watch {
 
     async fn resume(&mut self) -> Result<()> {
         self.read().await?;
-        let (api, query) = (&self.request.api, &self.scope.events.options.query);
-        let (_permit, reader) = (api.watchers.reads.acquire().await, api.database.watch_reader());
+        let api = &self.request.api;
+        let query = &self.scope.events.options.query;
+        let _permit = api.watchers.reads.acquire().await;
+        let reader = api.database.watch_reader();
         if reader.run(|store| store.has_lost_namespace(query, self.position)).await? {
             return Err(expired("a namespace of this watch may have been deleted after this resourceVersion"));
         }
@@ -218,8 +224,11 @@ impl Watch {
 
     /// Reads the next segments from the database.
     async fn read(&mut self) -> Result<()> {
-        let (api, scope, position) = (&self.request.api, &self.scope, self.position);
-        let (_permit, reader) = (api.watchers.reads.acquire().await, api.database.watch_reader());
+        let api = &self.request.api;
+        let scope = &self.scope;
+        let position = self.position;
+        let _permit = api.watchers.reads.acquire().await;
+        let reader = api.database.watch_reader();
         let is_watched = |cluster: &str, resource: &GroupResource| scope.wants(cluster, resource);
         let segments = reader.run(|store| store.read_log(position, BACKLOG_BYTES_MAX, is_watched)).await?;
         let segments = segments.ok_or_else(|| expired(&format!("too old resource version: {position}")))?;

@@ -33,7 +33,8 @@ pub struct Watchers {
 
 impl Watchers {
     pub fn new(shutdown: Shutdown) -> Watchers {
-        let (reads, checks) = (Semaphore::new(READS_AT_ONCE), Semaphore::new(CHECKS_AT_ONCE));
+        let reads = Semaphore::new(READS_AT_ONCE);
+        let checks = Semaphore::new(CHECKS_AT_ONCE);
         Watchers { registry: Registry::default(), tail: Tail::default(), reads, checks, shutdown }
     }
 

@@ -40,7 +40,8 @@ impl Registry {
                 return Err(Status::too_many_requests(message));
             }
         }
-        let (user, cluster) = (user.to_owned(), cluster.map(str::to_owned));
+        let user = user.to_owned();
+        let cluster = cluster.map(str::to_owned);
         let registration = Arc::new(Registration { user, resource: resource.clone(), cluster });
         all.push(Arc::downgrade(&registration));
         self.added.notify_one();

@@ -167,7 +167,8 @@ mod tests {
     fn lookup_finds_cached_segments_only_at_segment_boundaries() {
         let mut recent = RecentSegments { start: Some(5), ..RecentSegments::default() };
         for last in [10, 20, 30] {
-            let (content, object_bytes) = (Content::Changes(Vec::new()), OBJECT_BYTES_MAX / 2);
+            let content = Content::Changes(Vec::new());
+            let object_bytes = OBJECT_BYTES_MAX / 2;
             let cluster = String::new();
             recent.push(SharedSegment::new(Segment {
                 first: last - 1,

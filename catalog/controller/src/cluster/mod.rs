@@ -49,7 +49,8 @@ pub async fn run(shared: &Shared, name: &str, mut input: watch::Receiver<Option<
                 () = stop.requested() => {}
             };
         };
-        let (validation, state) = (watch::Sender::new(None), watch::Sender::new(State::default()));
+        let validation = watch::Sender::new(None);
+        let state = watch::Sender::new(State::default());
         let mut status = StatusWriter::new(shared.local.clone(), name, &desired);
         let work = join(
             validate_and_feed(shared, name, input.clone(), &validation, &state),

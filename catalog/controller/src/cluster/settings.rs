@@ -117,7 +117,8 @@ async fn secret(secrets: &Secrets<'_>, source: Option<&SecretKey>) -> Result<Opt
     if !remote::is_name(name) {
         return Err(invalid("spec.authenticationFrom has an invalid Secret name"));
     }
-    let (api, path) = (Api::<Secret>::namespaced(secrets.local.clone(), secrets.namespace), secrets.namespace);
+    let api = Api::<Secret>::namespaced(secrets.local.clone(), secrets.namespace);
+    let path = secrets.namespace;
     let found =
         match common_kube::request("local cluster", &format!("read the Secret {path}/{name}"), api.get(name)).await {
             Ok(found) => found,

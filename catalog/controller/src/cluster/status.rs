@@ -103,7 +103,8 @@ impl StatusWriter {
     }
 
     async fn write(&mut self, status: Value) -> Result<(), common_kube::Error> {
-        let (params, patch) = (PatchParams::default(), Patch::Merge(json!({ "status": status })));
+        let params = PatchParams::default();
+        let patch = Patch::Merge(json!({ "status": status }));
         let what = format!("update the status of the PediaCluster {}", self.name);
         common_kube::request("local cluster", &what, self.api.patch_status(&self.name, &params, &patch)).await?;
         self.written = status;

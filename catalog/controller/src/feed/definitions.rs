@@ -121,7 +121,8 @@ async fn read_crds(
     changed: &Notify,
     backoff: &mut Backoff,
 ) -> Result<Infallible, Error> {
-    let (mut list, mut served) = (List::new(remote, CRDS, PAGE_SIZE), BTreeMap::new());
+    let mut list = List::new(remote, CRDS, PAGE_SIZE);
+    let mut served = BTreeMap::new();
     while let Some(object) = list.next().await? {
         apply(&mut served, Event::Put(object))?;
     }
@@ -129,7 +130,8 @@ async fn read_crds(
     changed.notify_one();
     let mut watch = list.watch();
     loop {
-        let (event, mut result) = (watch.next().await?, Ok(false));
+        let event = watch.next().await?;
+        let mut result = Ok(false);
         definitions.send_modify(|definitions| result = apply(&mut definitions.served, event));
         if result? {
             changed.notify_one();

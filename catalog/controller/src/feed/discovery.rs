@@ -78,7 +78,8 @@ pub async fn discover(remote: &Remote, selection: &Selection) -> Result<Discover
         let path = if group.is_empty() { format!("/api/{version}") } else { format!("/apis/{group}/{version}") };
         (remote.get::<ResourceList>(&path).await, group, version)
     });
-    let (mut documents, mut discovery) = (documents.buffered(CONCURRENT_REQUESTS), Discovery::default());
+    let mut documents = documents.buffered(CONCURRENT_REQUESTS);
+    let mut discovery = Discovery::default();
     while let Some((result, group, version)) = documents.next().await {
         match result {
             Ok(list) => {

@@ -82,7 +82,8 @@ impl Selection {
         served: &BTreeMap<GroupResource, ServedResource>,
         is_redacted: impl Fn(&GroupResource) -> bool,
     ) -> Plan {
-        let (mut plan, mut involved) = (Plan::default(), BTreeSet::new());
+        let mut plan = Plan::default();
+        let mut involved = BTreeSet::new();
         let mut versions_by_resource: BTreeMap<&GroupResource, Vec<&str>> = BTreeMap::new();
         for entry in &self.groups {
             let in_group = served.values().filter(|one| entry.group == "*" || entry.group == one.kind.resource.group);

@@ -84,7 +84,8 @@ pub async fn follow(context: &Context<'_>, target: Target, delay: Duration) -> S
 }
 
 async fn list_and_watch(context: &Context<'_>, target: &Target) -> Result<Infallible, Failure> {
-    let (path, permit) = (target.path(), context.lists.acquire().await);
+    let path = target.path();
+    let permit = context.lists.acquire().await;
     let (mut list, is_exact) = fill(context, target, &path).await?;
     // The store ignores listed objects that are older than their stored rows, which happens only if the cluster was
     // restored or replaced. Start a new timeline and list again, so that the objects replace the rows.
@@ -115,8 +116,8 @@ async fn list_and_watch(context: &Context<'_>, target: &Target) -> Result<Infall
 /// Lists a resource and stores its objects. Returns the finished list and whether the stored rows match it.
 async fn fill<'a>(context: &Context<'a>, target: &Target, path: &'a str) -> Result<(List<'a>, bool), Failure> {
     context.writer.begin_list(target).await?;
-    let (mut list, mut listed) =
-        (List::new(context.remote, path, context.shared.limits.page_size as u32), Digest::default());
+    let mut list = List::new(context.remote, path, context.shared.limits.page_size as u32);
+    let mut listed = Digest::default();
     while let Some(object) = list.next().await? {
         store(context, target, Event::Put(object), Some(&mut listed)).await?;
     }

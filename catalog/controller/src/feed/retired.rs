@@ -42,7 +42,8 @@ impl Retired {
 
 /// Whether the resource still has history. Checking for deleted objects suffices, because they are trimmed last.
 async fn has_history(context: &Context<'_>, resource: &GroupResource) -> Result<bool, Stop> {
-    let (resources, clusters) = (vec![resource.clone()], vec![context.name.to_owned()]);
+    let resources = vec![resource.clone()];
+    let clusters = vec![context.name.to_owned()];
     let query = Query { resources, clusters, removed: true, ..Query::default() };
     Ok(!context.shared.store.page(&query, &Start::First, 1).await?.rows.is_empty())
 }

@@ -67,7 +67,8 @@ struct DiscoveryPlan {
 /// Follows the selected resources until the feed must stop.
 pub async fn run(context: &Context<'_>, selection: &Selection) -> Result<Infallible, Stop> {
     let definitions = watch::Sender::new(Definitions::default());
-    let (remote, rediscover) = (context.remote, &context.rediscover);
+    let remote = context.remote;
+    let rediscover = &context.rediscover;
     let mut tasks = Tasks::default();
     tasks.0.push(definitions::follow_crds(remote, &definitions, rediscover).map(|_| None).boxed());
     tasks.0.push(definitions::follow_api_services(remote, rediscover).map(|_| None).boxed());
@@ -146,7 +147,8 @@ async fn apply<'a>(
     context.state.send_modify(|state| {
         state.resources.retain(|resource, _| running.contains_key(resource));
         for targets in &new {
-            let (kind, versions) = (&targets[0].kind, targets.iter().map(|it| (it.version.clone(), Progress::Listing)));
+            let kind = &targets[0].kind;
+            let versions = targets.iter().map(|it| (it.version.clone(), Progress::Listing));
             let resource =
                 ResourceState { kind: kind.kind.clone(), namespaced: kind.namespaced, versions: versions.collect() };
             state.resources.insert(kind.resource.clone(), resource);
@@ -256,7 +258,8 @@ mod tests {
     #[test]
     fn resource_limit_counts_distinct_planned_and_retained_resources() {
         let all = Vec::from_iter((0..=TARGETS_MAX).map(|number| GroupResource::new("a.example", &number.to_string())));
-        let (planned, kept) = (&all[1..], &all[..2]);
+        let planned = &all[1..];
+        let kept = &all[..2];
         assert!(check_count(planned.iter().chain(planned)).is_ok());
         let refusal = check_count(planned.iter().chain(kept));
         assert!(matches!(refusal, Err(Stop::Limit(message)) if message.starts_with("1001 resources")));

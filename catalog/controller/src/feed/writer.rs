@@ -153,8 +153,8 @@ impl<'a> Writer<'a> {
 
     /// Deletes the rows that a finished list did not have. Returns the digest of the resource's stored rows.
     pub async fn end_list(&self, target: &Target, revision: Option<i64>) -> Result<Digest, Stop> {
-        let (store, (from, until)) =
-            (&self.shared.store, key_range(&target.kind.resource, target.additional_version()));
+        let store = &self.shared.store;
+        let (from, until) = key_range(&target.kind.resource, target.additional_version());
         {
             let pending = &mut *self.pending.lock().await;
             let began = Position { revision: pending.observe(revision.unwrap_or(0)), ..pending.feed.position };
@@ -165,7 +165,9 @@ impl<'a> Writer<'a> {
             store.revoke_deletions(self.name, (&from, &until)).await?;
             pending.usage = store.usage(self.name).await?;
         }
-        let (mut snapshot, mut digest, mut after) = (store.snapshot(self.name).await?, Digest::default(), from);
+        let mut snapshot = store.snapshot(self.name).await?;
+        let mut digest = Digest::default();
+        let mut after = from;
         while after < until {
             let rows = snapshot.rows_after(&after, ROWS_PER_READ).await?;
             rows.iter().filter(|stored| stored.row.key < until).for_each(|stored| digest.add(&stored.row));
@@ -178,8 +180,9 @@ impl<'a> Writer<'a> {
     /// Records that the target's rows use the current API version and redaction, and starts serving an additional
     /// version. Deletes the resource's history if the redaction changed.
     pub async fn confirm_row_format(&self, target: &Target) -> Result<(), Stop> {
-        let (pending, resource, row_format) =
-            (&mut *self.pending.lock().await, &target.kind.resource, self.row_format(target));
+        let pending = &mut *self.pending.lock().await;
+        let resource = &target.kind.resource;
+        let row_format = self.row_format(target);
         if pending.row_formats.get(&row_format_key(target)).is_none_or(|old| old.redaction != row_format.redaction) {
             self.shared.store.delete_history(self.name, Some(resource)).await?;
         }
@@ -225,7 +228,9 @@ impl<'a> Writer<'a> {
             return Err(Stop::NoSpace);
         }
         let is_filling = pending.update_feed_record(&self.state.borrow());
-        let (feed, changes, kinds) = (pending.feed.clone(), take(&mut pending.changes), take(&mut pending.kinds));
+        let feed = pending.feed.clone();
+        let changes = take(&mut pending.changes);
+        let kinds = take(&mut pending.kinds);
         pending.bytes = 0;
         pending.in_flight.spawn(async move {
             store.apply(Batch { feed: &feed, changes: &changes, kinds: &kinds, now_ms: now_ms() }).await?;

@@ -124,13 +124,16 @@ impl<'a> List<'a> {
     /// Requests the next page, and adapts the cluster's pace to the response.
     async fn open_page(&mut self) -> Result<Pieces<'a>, Error> {
         let request = kube::core::Request::new(self.path).list(&self.params).map_err(|_| Error::malformed())?;
-        let (remote, target, mut retries) = (self.remote, request.uri().to_string(), 0);
+        let remote = self.remote;
+        let target = request.uri().to_string();
+        let mut retries = 0;
         loop {
             remote.throttle_request().await;
             let started_at = Instant::now();
             match remote.open_now(&target, JSON, REQUEST_TIMEOUT).await {
                 Ok(response) => {
-                    let (mut pace, is_slow) = (remote.quota.pace(), self.idle.is_slow(started_at.elapsed()));
+                    let mut pace = remote.quota.pace();
+                    let is_slow = self.idle.is_slow(started_at.elapsed());
                     // A first page cannot be compared with any other, so it only ends a back-off after an overload.
                     if self.params.continue_token.is_some() || pace.speed() < 1.0 {
                         pace.record_response(is_slow);

@@ -78,7 +78,8 @@ mod tests {
     #[test]
     fn reservations_share_buffer_limit_and_are_released_on_drop() {
         let quota = Quota::default();
-        let (mut first, mut second) = (quota.reserve(), quota.reserve());
+        let mut first = quota.reserve();
+        let mut second = quota.reserve();
         assert!(first.resize(BUFFERED_BYTES_MAX - 1) && second.resize(1));
         assert!(!second.resize(2));
         drop(first);
@@ -87,7 +88,8 @@ mod tests {
 
     #[tokio::test]
     async fn throttle_delays_input_above_burst_size() {
-        let (quota, start) = (Quota::default(), Instant::now());
+        let quota = Quota::default();
+        let start = Instant::now();
         for _ in 0..4 {
             quota.throttle(1 << 20).await;
         }

@@ -39,7 +39,8 @@ pub struct Splitter {
 
 impl Splitter {
     pub fn new(layout: Layout) -> Splitter {
-        let (envelope, object) = (Vec::new(), Vec::new());
+        let envelope = Vec::new();
+        let object = Vec::new();
         Splitter {
             layout,
             envelope,
@@ -78,7 +79,8 @@ impl Splitter {
                     if byte == b'{' && self.depth == object_depth && self.in_array == (self.layout == Layout::List) {
                         self.envelope.extend_from_slice(&input[start..index]);
                         self.envelope.push(b'0');
-                        (start, self.in_object) = (index, true);
+                        start = index;
+                        self.in_object = true;
                     }
                     self.depth += 1;
                 }
@@ -113,7 +115,8 @@ mod tests {
     /// Splits the input in chunks of every size, and checks that the result is always the same.
     fn split(layout: Layout, input: &str) -> Result<Vec<String>, NotJson> {
         let in_chunks = |size| {
-            let (mut splitter, mut pieces) = (Splitter::new(layout), Vec::new());
+            let mut splitter = Splitter::new(layout);
+            let mut pieces = Vec::new();
             for mut chunk in input.as_bytes().chunks(size) {
                 while !chunk.is_empty() {
                     let (used, piece) = splitter.push(chunk)?;

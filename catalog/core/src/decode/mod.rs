@@ -115,7 +115,8 @@ impl Decoder {
             convert::event_to_core(&mut parsed.object);
         }
         let metadata = parsed.object.get("metadata");
-        let (namespace, name) = (metadata.get("namespace").str(), metadata.get("name").str());
+        let namespace = metadata.get("namespace").str();
+        let name = metadata.get("name").str();
         let row = Row {
             key: api_key(&resource, namespace, name),
             resource,

@@ -51,7 +51,8 @@ pub(super) fn build_flagged_row(cluster: &str, mut row: Row, object: &Node<'_>, 
         group => format!("{group}/{version}"),
     };
 
-    let (old, cluster) = (object.get("metadata"), sanitize_text(cluster));
+    let old = object.get("metadata");
+    let cluster = sanitize_text(cluster);
     let names = [("name", &row.name), ("namespace", &row.namespace)];
     let mut metadata = Node::object(non_empty_members(names).map(|(key, name)| (key, Node::owned(name.clone()))));
     for key in ["uid", "creationTimestamp", "deletionTimestamp"] {

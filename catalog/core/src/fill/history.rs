@@ -96,7 +96,8 @@ impl Evidence {
 
     /// Returns the observed keys, with the hash of an empty value for keys whose values were withheld from the record.
     fn comparable(&self, observed_keys: &ObservedKeys) -> ObservedKeys {
-        let (mut observed_keys, empty) = (observed_keys.clone(), content_hash(b""));
+        let mut observed_keys = observed_keys.clone();
+        let empty = content_hash(b"");
         for entry in self.record.changed.iter().filter(|entry| entry.hash == empty) {
             if let Some(Some(found)) = observed_keys.get_mut(&entry.key) {
                 found.hash.clone_from(&empty);
@@ -180,7 +181,8 @@ mod tests {
     use super::*;
 
     fn kv(key: &str, value: &str, revision: Revision) -> KeyValue {
-        let (key, value) = (key.to_owned().into(), value.to_owned().into());
+        let key = key.to_owned().into();
+        let value = value.to_owned().into();
         KeyValue { key, value, create_revision: revision, mod_revision: revision, lease: 0 }
     }
 

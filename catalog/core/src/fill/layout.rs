@@ -109,7 +109,8 @@ mod tests {
     fn key_of_object_awaiting_promotion_parses_to_live_key_and_waiting_prefix() {
         let layout = Layout::new(["/registry/"], &StateKeys::new("default"));
         let key = b"/etcd-sync/default/waiting//registry/persistentvolumes/one";
-        let (live_key, relative) = (b"/registry/persistentvolumes/one", b"persistentvolumes/one");
+        let live_key = b"/registry/persistentvolumes/one";
+        let relative = b"persistentvolumes/one";
         assert_eq!(layout.parse_key(key), Some(ParsedObjectKey { live_key, relative, waiting: true }));
         assert_eq!(layout.directory(key).unwrap(), "/etcd-sync/default/waiting//registry/persistentvolumes/");
         assert_eq!(layout.directory(b"/registry/services/specs/a/b").unwrap(), "/registry/services/specs/");

@@ -80,13 +80,15 @@ enum Read {
 impl Sequencer {
     /// Follows a cluster whose rows are complete at `revision`.
     pub fn new(layout: Layout, revision: Revision) -> Sequencer {
-        let (queue, steps) = (VecDeque::new(), VecDeque::new());
+        let queue = VecDeque::new();
+        let steps = VecDeque::new();
         Sequencer { layout, applied: revision, received: revision, queue, fill: None, steps }
     }
 
     /// Follows a cluster from `revision` on, and reads all its objects in pages of about `page_bytes`.
     pub fn with_fill(layout: Layout, revision: Revision, page_bytes: usize) -> Sequencer {
-        let (crds, unread) = (layout.crd_ranges(), layout.object_ranges());
+        let crds = layout.crd_ranges();
+        let unread = layout.object_ranges();
         let non_crd_ranges = unread.iter().flat_map(|range| range.without(&crds));
         let ranges: Vec<KeyRange> = crds.iter().cloned().chain(non_crd_ranges).collect();
         let options = PagerOptions { ordered_ranges: crds.len(), page_bytes_max: page_bytes, ..Default::default() };

@@ -267,7 +267,8 @@ mod tests {
             Some(row("a", "web", 1, object))
         };
         let paths = |paths: &[&str]| paths.iter().map(|path| path.to_string()).collect::<Vec<_>>();
-        let (note, hook) = ("metadata.annotations.note", "metadata.annotations['helm.sh/hook']");
+        let note = "metadata.annotations.note";
+        let hook = "metadata.annotations['helm.sh/hook']";
         let emptied = || side(true, json!({"note": "", "helm.sh/hook": ""}), "");
         for (other, expected) in [
             (emptied(), Comparison::Redacted(paths(&[note]))),
@@ -307,7 +308,8 @@ mod tests {
     #[test]
     fn comparison_uses_copy_awaiting_promotion_instead_of_live_standby_object() {
         let feed = |name: &str, alias| Feed { cluster: name.into(), alias: Some(alias), ..Feed::default() };
-        let (a, b) = (feed("a", Alias::Primary), feed("b", Alias::Standby));
+        let a = feed("a", Alias::Primary);
+        let b = feed("b", Alias::Standby);
         let mut joiner = Joiner::new(&a, &b);
         let live = |cluster, name| row(cluster, name, 1, json!({}));
         let waiting = with(live("b", "2"), |row| row.waiting = true);

@@ -147,7 +147,8 @@ impl Replication {
         if let Some(witness) = self.checkpoint.witness.as_ref().filter(|witness| has_reached(witness.revision))
             && rows.iter().any(|row| row.key == witness.key && row.revision < witness.revision)
         {
-            let (key, revision) = (&witness.key, witness.revision);
+            let key = &witness.key;
+            let revision = witness.revision;
             return Err(NoVerdict::OtherHistory(format!("{key} lacks the replicated change of revision {revision}")));
         }
         let Some(record) = self.history.as_ref().filter(|record| has_reached(record.revision)) else { return Ok(()) };
@@ -168,7 +169,8 @@ impl Replication {
     /// The reasons why the rows may lack changes between the checkpoint and the feed's last contact. The object history
     /// is complete from `horizon` on.
     pub fn gaps(&self, feed: &Feed, horizon: Position) -> Vec<String> {
-        let (applied, known) = (self.applied.revision, feed.position.revision);
+        let applied = self.applied.revision;
+        let known = feed.position.revision;
         let mut gaps = Vec::new();
         if feed.fill.is_some() {
             gaps.push("the catalog has not finished reading the cluster".to_owned());

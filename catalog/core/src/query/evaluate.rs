@@ -199,7 +199,9 @@ mod tests {
     use crate::row::{Ended, Json};
 
     fn stored(name: &str, owner: &str, revision: i64, object: Value) -> StoredRow {
-        let (key, uid, owner_uid) = (name.to_owned(), name.to_owned(), owner.to_owned());
+        let key = name.to_owned();
+        let uid = name.to_owned();
+        let owner_uid = owner.to_owned();
         let object = Json(object.to_string());
         StoredRow {
             row: Row { key, name: name.into(), uid, owner_uid, revision, object, ..Row::default() },

@@ -147,7 +147,8 @@ impl Printer {
 
     /// The `cells` of an object's row. `other_version` is the object's version if it was not converted.
     pub fn cells(&self, cluster: &str, object: &Value, other_version: Option<&str>, now_ms: i64) -> Vec<Value> {
-        let (mut visits, mut room) = (VISITS_PER_ROW_MAX, TEXT_PER_ROW_MAX);
+        let mut visits = VISITS_PER_ROW_MAX;
+        let mut room = TEXT_PER_ROW_MAX;
         let custom_cells = self.0.iter().map(|column| {
             let path = match other_version {
                 Some(version) if !column.definition.json_path.starts_with(".metadata.") => {

@@ -8,7 +8,8 @@ use super::text::{NONE, count, items, join, text};
 pub(super) const CLAIM: &[Column] = &[
     NAME,
     Column::new("State", "The claim's state.", |o| {
-        let (deleted, allocated) = (o.is_deleted(), !o.status["allocation"].is_null());
+        let deleted = o.is_deleted();
+        let allocated = !o.status["allocation"].is_null();
         let reserved = allocated && !items(&o.status["reservedFor"]).is_empty();
         let states = [
             (deleted, "deleted"),
@@ -51,7 +52,8 @@ pub(super) const POOL_STATUS_REQUEST: &[Column] = &[
     Column::new("Errors", "Invalid pools.", |o| sum(o, |pool| pool["validationError"].is_string().into())),
     Column::new("Pools", "Matching pools.", |o| count(&o.status["poolCount"]).into()).typed("integer"),
     Column::new("Status", "The request's state.", |o| {
-        let (listed, all) = (items(&o.status["pools"]).len() as i64, count(&o.status["poolCount"]));
+        let listed = items(&o.status["pools"]).len() as i64;
+        let all = count(&o.status["poolCount"]);
         match outcome(o)["type"].as_str().unwrap_or("Pending") {
             "Complete" if listed < all => format!("Complete ({listed}/{all} pools)").into(),
             status => status.into(),

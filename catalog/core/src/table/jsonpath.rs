@@ -31,7 +31,8 @@ enum Step {
 impl JsonPath {
     /// Parses a JSONPath. Returns `None` for a path that Kubernetes also rejects.
     pub(super) fn parse(text: &str) -> Option<JsonPath> {
-        let (mut steps, mut rest) = (Vec::new(), text);
+        let mut steps = Vec::new();
+        let mut rest = text;
         // Only the first pair of braces in a template gives the cell.
         while let Some(first) = rest.chars().next().filter(|first| *first != '}') {
             let after = &rest[first.len_utf8()..];
@@ -246,7 +247,8 @@ mod tests {
     #[test]
     fn recursive_descent_stops_when_visit_budget_is_exhausted() {
         let object = (0..100).fold(json!(1), |inner, _| json!({"a": inner}));
-        let (path, mut budget) = (JsonPath::parse(&"..a".repeat(50)).unwrap(), 10_000);
+        let path = JsonPath::parse(&"..a".repeat(50)).unwrap();
+        let mut budget = 10_000;
         assert_eq!((path.first(&object, &mut budget), budget), (None, 0));
     }
 

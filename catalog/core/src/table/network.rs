@@ -82,8 +82,8 @@ pub(super) const IP_ADDRESS: &[Column] = &[
         Value::Null => NONE.into(),
         parent => {
             let namespace = text(&parent["namespace"]);
-            let (resource, slash) =
-                (group_resource(parent).to_lowercase(), if namespace.is_empty() { "" } else { "/" });
+            let resource = group_resource(parent).to_lowercase();
+            let slash = if namespace.is_empty() { "" } else { "/" };
             format!("{resource}{slash}{namespace}/{}", text(&parent["name"])).into()
         }
     }),
@@ -92,9 +92,11 @@ pub(super) const IP_ADDRESS: &[Column] = &[
 /// Formats the address and port combinations. Only those displayed are built, because their number can be huge.
 fn endpoints(object: &Object<'_>) -> Value {
     let subsets = items(&object.root["subsets"]);
-    let (mut shown, mut total) = (Vec::new(), 0_usize);
+    let mut shown = Vec::new();
+    let mut total = 0_usize;
     for subset in subsets {
-        let (addresses, ports) = (items(&subset["addresses"]), items(&subset["ports"]));
+        let addresses = items(&subset["addresses"]);
+        let ports = items(&subset["ports"]);
         total = total.saturating_add(addresses.len().saturating_mul(ports.len().max(1)));
         let ports = ports.iter().map(Some).chain(ports.is_empty().then_some(None));
         let pairs = ports.flat_map(|port| addresses.iter().map(move |address| (text(&address["ip"]), port)));

@@ -62,7 +62,8 @@ impl<'a> Pod<'a> {
     }
 
     fn status(&self) -> String {
-        let (phase, reason) = (text(&self.object.status["phase"]), text(&self.object.status["reason"]));
+        let phase = text(&self.object.status["phase"]);
+        let reason = text(&self.object.status["reason"]);
         match (self.object.is_deleted(), reason, phase) {
             (true, "NodeLost", _) => return "Unknown".to_owned(),
             (false, ..) | (true, _, "Succeeded" | "Failed") => {}
@@ -132,7 +133,8 @@ fn exit_code(container: &Value) -> Option<i64> {
 
 /// The reason why a container waits or has terminated.
 fn stop_reason(container: &Value) -> Option<String> {
-    let (waiting, terminated) = (&container["state"]["waiting"], &container["state"]["terminated"]);
+    let waiting = &container["state"]["waiting"];
+    let terminated = &container["state"]["terminated"];
     match (or(text(&waiting["reason"]), text(&terminated["reason"])), count(&terminated["signal"])) {
         ("", 0) => exit_code(container).map(|code| format!("ExitCode:{code}")),
         ("", signal) => Some(format!("Signal:{signal}")),

@@ -85,7 +85,8 @@ fn metric(spec: &Value, status: &Value) -> String {
         "ContainerResource" => "containerResource",
         _ => return "<unknown type>".to_owned(),
     };
-    let (target, current) = (&spec[source]["target"], &status[source]["current"]);
+    let target = &spec[source]["target"];
+    let current = &status[source]["current"];
     let pair = |field: &str| format!("{}/{}", scalar(&current[field], UNKNOWN), scalar(&target[field], UNKNOWN));
     let percent =
         |parent: &Value, absent: &str| parent["averageUtilization"].as_i64().map_or(absent.into(), |n| format!("{n}%"));

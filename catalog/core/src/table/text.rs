@@ -74,7 +74,8 @@ pub(super) fn labels(map: &Value) -> String {
 
 /// Formats a `LabelSelector`. An empty selector has an empty text.
 pub(super) fn selector(selector: &Value) -> String {
-    let (labels, expressions) = (&selector["matchLabels"], items(&selector["matchExpressions"]));
+    let labels = &selector["matchLabels"];
+    let expressions = items(&selector["matchExpressions"]);
     let mut all: Vec<(&str, String)> = entries(labels).map(|(key, value)| (key, format!("{key}={value}"))).collect();
     all.extend(expressions.iter().map(|expression| {
         let key = text(&expression["key"]);
@@ -127,7 +128,8 @@ mod tests {
 
     #[test]
     fn durations_change_their_units_at_the_same_points_as_in_kubectl() {
-        let (hour, day) = (3_600, 86_400);
+        let hour = 3_600;
+        let day = 86_400;
         for (seconds, expected) in [
             (-2, "<invalid>"),
             (-1, "0s"),

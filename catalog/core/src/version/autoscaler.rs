@@ -24,12 +24,14 @@ pub(super) fn is_resource(resource: &GroupResource) -> bool {
 /// Converts an object of `v2`, except for its `apiVersion`.
 pub(super) fn to_v1(object: &mut Value) {
     let spec = section(object, "spec");
-    let (metrics, behavior) = (take_list(spec, "metrics"), spec.remove("behavior").filter(Value::is_object));
+    let metrics = take_list(spec, "metrics");
+    let behavior = spec.remove("behavior").filter(Value::is_object);
     if let Some(target) = metrics.iter().find_map(|metric| cpu_utilization(metric, "target")) {
         spec.insert("targetCPUUtilizationPercentage".to_owned(), target.clone());
     }
     let status = section(object, "status");
-    let (current, conditions) = (take_list(status, "currentMetrics"), take_list(status, "conditions"));
+    let current = take_list(status, "currentMetrics");
+    let conditions = take_list(status, "conditions");
     if let Some(utilization) = current.iter().rev().find_map(|metric| cpu_utilization(metric, "current")) {
         status.insert("currentCPUUtilizationPercentage".to_owned(), utilization.clone());
     }

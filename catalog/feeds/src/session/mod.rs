@@ -77,7 +77,8 @@ pub(crate) async fn run(
     rows: &mut RowBuilder,
     promoted: &watch::Sender<bool>,
 ) -> Result<Infallible, Interruption> {
-    let (layout, revision) = (site.layout.clone(), writer.feed.position.revision);
+    let layout = site.layout.clone();
+    let revision = writer.feed.position.revision;
     let mut watch = plan.etcd.watch_ranges(&layout.watched_ranges(), plan.watch_after + 1).await?;
     let mut session = Session {
         site,
@@ -96,7 +97,8 @@ pub(crate) async fn run(
         last_answer: Instant::now(),
         lag: Lag::default(),
     };
-    let (mut probes, mut role_changes) = (pin!(probes::stream(&plan.etcd)), promoted.subscribe());
+    let mut probes = pin!(probes::stream(&plan.etcd));
+    let mut role_changes = promoted.subscribe();
     let standby = session.standby.clone().or_else(|| site.is_local().then(|| plan.etcd.clone()));
     let mut copies = pin!(probes::copies(standby.filter(|_| site.limits.is_adaptive()), &site.keys));
     let mut activity: Option<BoxFuture<'_, FillEvent>> = None;
@@ -138,7 +140,9 @@ impl<'a> Session<'a> {
         if self.is_copying {
             self.reader.pace.give_way();
         }
-        let (site, throttle, was_blocked) = (self.site, self.reader.throttle(), self.is_blocked);
+        let site = self.site;
+        let throttle = self.reader.throttle();
+        let was_blocked = self.is_blocked;
         let standby = self.standby.clone();
         Box::pin(async move {
             throttle.await;
@@ -159,7 +163,8 @@ impl<'a> Session<'a> {
                 self.is_blocked = true;
             }
             FillEvent::Ready => {
-                (self.is_blocked, self.standby) = (false, None);
+                self.is_blocked = false;
+                self.standby = None;
                 let Some(request) = self.sequencer.next_read() else { return Ok(None) };
                 self.can_shrink = request.limit > 1;
                 let request = self.reader.shrink_if_busy(request);

@@ -112,7 +112,8 @@ impl<'a> StepWriter<'a> {
     /// Applies a watch event to the feed's copies of the link record, the revision band marker and the cluster
     /// identity.
     fn update_record(&mut self, event: &Event) {
-        let (keys, key) = (&self.site.keys, event.key());
+        let keys = &self.site.keys;
+        let key = event.key();
         let Writer { feed, resume, .. } = &mut *self.writer;
         if event.revision() <= self.link_revision {
             return;

@@ -27,7 +27,8 @@ pub fn columns(with_events: bool) -> &'static [&'static str] {
 
 /// Prints an object, or its first `width` cells.
 pub fn print(printer: &mut Printer, width: usize, stored: &StoredRow, assessed: &[Freshness]) -> Result<()> {
-    let (row, now_ms) = (&stored.row, now_ms());
+    let row = &stored.row;
+    let now_ms = now_ms();
     let mut object = object_of(stored)?;
     annotate(&mut object, stored);
     let age = Duration::from_millis(u64::try_from(now_ms - row.created_ms).unwrap_or(0));
@@ -46,8 +47,9 @@ pub fn print(printer: &mut Printer, width: usize, stored: &StoredRow, assessed: 
     };
     let status = status.as_deref().or(object["status"]["phase"].as_str()).unwrap_or_default();
     let details = EVENT_COLUMNS.map(|column| is_event.then(|| cell(column)).flatten().unwrap_or_default());
-    let (kind, node, [subject, reason, message]) =
-        (row.resource.to_string(), node.as_str().unwrap_or_default(), &details);
+    let kind = row.resource.to_string();
+    let node = node.as_str().unwrap_or_default();
+    let [subject, reason, message] = &details;
     let cells: [&str; COLUMNS.len()] = [
         &stored.cluster,
         &kind,

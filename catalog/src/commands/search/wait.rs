@@ -27,7 +27,8 @@ pub async fn for_fills(reader: &mut Reader, is_selected: impl Fn(&Feed) -> bool)
         // Only a new maximum counts as progress, so a restarting fill times out. A smaller total means that a fill
         // finished.
         if newer.0 > most_done || newer.1 < progress.1 {
-            (most_done, last_progress_at) = (newer.0, Instant::now());
+            most_done = newer.0;
+            last_progress_at = Instant::now();
         }
         progress = newer;
     }

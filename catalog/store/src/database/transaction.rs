@@ -28,7 +28,8 @@ enum Connection {
 
 impl Transaction {
     pub(super) async fn sqlite(pool: &SqlitePool) -> Result<Transaction, Error> {
-        let (mut connection, cancelled) = (pool.acquire().await?, Arc::new(AtomicBool::new(false)));
+        let mut connection = pool.acquire().await?;
+        let cancelled = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&cancelled);
         connection.lock_handle().await?.set_progress_handler(CANCEL_INTERVAL, move || !flag.load(Ordering::Relaxed));
         Ok(Transaction { connection: Connection::Sqlite { connection, cancelled }, finished: false })
@@ -117,12 +118,14 @@ impl Transaction {
 
     /// Inserts rows whose last two columns are the labels and the object. `tail` follows the values.
     pub async fn insert(&mut self, target: &str, rows: &[Vec<Value<'_>>], tail: &str) -> Result<Vec<Record>, Failure> {
-        let (mut rest, mut records) = (rows, Vec::new());
+        let mut rest = rows;
+        let mut records = Vec::new();
         // Use a few fixed batch sizes so that prepared statements are reused.
         // SQLite copies each page that a statement changes to a journal, so larger statements copy less.
         let sizes = if self.engine() == Engine::Sqlite { &[256, 64, 16, 4, 1][..] } else { &[64, 16, 4, 1] };
         while let Some(&size) = sizes.iter().find(|size| **size <= rest.len()) {
-            let (chunk, width) = (&rest[..size], rest[0].len());
+            let chunk = &rest[..size];
+            let width = rest[0].len();
             let placeholder = |row: usize, column: usize| match width - column {
                 2 => format!("${}::jsonb", row * width + column + 1),
                 1 => format!("${}::json", row * width + column + 1),

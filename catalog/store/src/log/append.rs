@@ -74,7 +74,8 @@ impl PendingLogEntries {
         let runs =
             self.changes.iter().flat_map(|(resource, runs)| runs.iter().map(move |run| (resource, Some(run), false)));
         let gaps = self.gaps.iter().map(|resource| (resource, None, false));
-        let (mut rows, now_ms) = (Vec::new(), now_ms());
+        let mut rows = Vec::new();
+        let now_ms = now_ms();
         for (resource, run, alias) in
             Vec::from_iter(runs.chain(gaps).chain(self.alias_changed.then_some((&all, None, true))))
         {
@@ -118,7 +119,8 @@ async fn purge(transaction: &mut Transaction, cluster: &str, resource: &GroupRes
     let mut parameters = Parameters::new(transaction.engine());
     let mut condition = format!("cluster = {}", parameters.bind(cluster));
     if !resource.resource.is_empty() {
-        let (group, resource) = (parameters.bind(&resource.group), parameters.bind(&resource.resource));
+        let group = parameters.bind(&resource.group);
+        let resource = parameters.bind(&resource.resource);
         condition += &format!(" AND \"group\" = {group} AND resource = {resource}");
     }
     if transaction.engine() == Engine::Postgres {
@@ -144,7 +146,8 @@ mod tests {
     #[test]
     fn log_rows_are_split_at_entry_count_and_size_limits() {
         let lengths = |count, object_bytes| {
-            let (mut pending, pods) = (PendingLogEntries::default(), GroupResource::new("", "pods"));
+            let mut pending = PendingLogEntries::default();
+            let pods = GroupResource::new("", "pods");
             (0..count).for_each(|_| pending.record(&pods, Entry(String::new(), None, None), object_bytes));
             Vec::from_iter(pending.changes[&pods].iter().map(|run| run.entries.len()))
         };

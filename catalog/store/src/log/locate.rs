@@ -46,7 +46,8 @@ async fn position_before_replacement(
     object: &Query,
     revision: i64,
 ) -> Result<Option<i64>, Error> {
-    let (cluster, resource) = (&object.clusters[0], &object.resources[0]);
+    let cluster = &object.clusters[0];
+    let resource = &object.resources[0];
     let sql = format!(
         "SELECT first_position, (SELECT max(position) FROM change_log WHERE position < own.position), entries
         FROM change_log AS own WHERE cluster = $1 AND \"group\" = $2 AND resource = $3 AND entries LIKE $4
@@ -55,7 +56,8 @@ async fn position_before_replacement(
     let values: [Value<'_>; 4] =
         [cluster.into(), (&resource.group).into(), (&resource.resource).into(), format!("%,{revision}],%").into()];
     for row in transaction.run(&sql, &values).await? {
-        let (first, previous): (i64, Option<i64>) = (row.get(0)?, row.get(1)?);
+        let first: i64 = row.get(0)?;
+        let previous: Option<i64> = row.get(1)?;
         let entries: Vec<Entry> = serde_json::from_str(&row.get::<String>(2)?).unwrap_or_default();
         for (position, Entry(key, old, _)) in (first..).zip(entries) {
             let Some(old) = old.filter(|(_, own)| *own == revision) else { continue };

@@ -39,7 +39,8 @@ pub(crate) async fn save_versions<const N: usize>(
     ids: Vec<i64>,
     transient: Vec<[Value<'_>; N]>,
 ) -> Result<(), Failure> {
-    let (target, now_ms) = (format!("change_versions (time_ms, {COLUMNS})"), now_ms());
+    let target = format!("change_versions (time_ms, {COLUMNS})");
+    let now_ms = now_ms();
     if !ids.is_empty() {
         let is_wanted = transaction.engine().is_in("id", "$2");
         let sql = format!("INSERT INTO {target} SELECT $1, {COLUMNS} FROM resources WHERE {is_wanted}");

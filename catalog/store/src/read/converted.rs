@@ -29,7 +29,8 @@ pub struct VersionCount {
 impl Store {
     /// Counts a query's rows by cluster and stored version. It ignores `converted_fields`.
     pub async fn count_by_version(&self, query: &Query) -> Result<Vec<VersionCount>, Error> {
-        let (mut transaction, start) = (self.database.read().await?, Start::First);
+        let mut transaction = self.database.read().await?;
+        let start = Start::First;
         let selection = Selection::for_count(&mut transaction, query, &start).await?;
         let sql = format!("SELECT r.cluster, r.version, count(*) {} GROUP BY 1, 2 ORDER BY 1, 2", selection.sql);
         let records = transaction.run(&sql, &selection.parameters.values).await?;
@@ -42,7 +43,8 @@ impl Store {
 
     /// The result of [`Store::usage`], with each object counted once. The bytes still include the copies.
     pub async fn object_usage(&self, cluster: &str) -> Result<Usage, Error> {
-        let (usage, after) = (self.usage(cluster).await?, char::from(COPY_MARK as u8 + 1));
+        let usage = self.usage(cluster).await?;
+        let after = char::from(COPY_MARK as u8 + 1);
         let sql = format!(
             "SELECT count(*), count(flag) FROM resources
             WHERE cluster = $1 AND etcd_key >= '{COPY_MARK}' AND etcd_key < '{after}'"
@@ -59,7 +61,8 @@ impl Store {
             Start::Offset(offset) => (Start::First, *offset),
             _ => (start.clone(), 0),
         };
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let mut rows = Vec::new();
+        let mut bytes = 0;
         loop {
             let page = self.stored_page(query, &from, SCANNED_ROWS).await?;
             for stored in page.rows.into_iter().filter(|stored| matches_converted(query, stored)) {
@@ -79,7 +82,8 @@ impl Store {
 
     /// Counts the rows from `start` on that meet the query's `converted_fields`.
     pub(super) async fn converted_count(&self, query: &Query, start: &Start) -> Result<u64, Error> {
-        let (mut from, mut count) = (start.clone(), 0);
+        let mut from = start.clone();
+        let mut count = 0;
         loop {
             let page = self.converted_page(query, &from, SCANNED_ROWS).await?;
             count += page.rows.len() as u64;

@@ -105,7 +105,9 @@ fn json_path<'a>(path: &'a FieldPath, parameters: &mut Parameters<'a>) -> JsonPa
 }
 
 fn sqlite_json_path(path: &FieldPath, parameters: &mut Parameters<'_>) -> JsonPathSql {
-    let (mut lists, mut guards, mut at) = (Vec::new(), String::new(), "'$'".to_owned());
+    let mut lists = Vec::new();
+    let mut guards = String::new();
+    let mut at = "'$'".to_owned();
     for (number, steps) in path.0.split(|step| *step == PathStep::Each).enumerate() {
         if number > 0 {
             lists.push(format!("json_each(r.object, {at}) AS e{number}"));
@@ -138,7 +140,8 @@ fn sqlite_member(key: &str) -> String {
 }
 
 fn postgres_json_path<'a>(path: &'a FieldPath, parameters: &mut Parameters<'a>) -> JsonPathSql {
-    let (mut lists, mut value) = (Vec::new(), "r.object".to_owned());
+    let mut lists = Vec::new();
+    let mut value = "r.object".to_owned();
     for step in &path.0 {
         match step {
             PathStep::Key(key) => value += &format!(" -> {}", parameters.bind(key)),
@@ -146,8 +149,8 @@ fn postgres_json_path<'a>(path: &'a FieldPath, parameters: &mut Parameters<'a>) 
                 value += &format!(" -> {}::integer", parameters.bind(i64::from(*index).min(i32::MAX.into())));
             }
             PathStep::Each => {
-                let (name, list) =
-                    (format!("e{}", lists.len()), format!("CASE json_typeof({value}) WHEN 'array' THEN {value} END"));
+                let name = format!("e{}", lists.len());
+                let list = format!("CASE json_typeof({value}) WHEN 'array' THEN {value} END");
                 lists.push(format!("json_array_elements({list}) AS {name}"));
                 value = format!("{name}.value");
             }

@@ -31,7 +31,8 @@ pub(super) async fn load(
     let window = [(limit as i64 + 1).into(), i64::try_from(offset).unwrap_or(i64::MAX).into()];
     let sql = format!("{sql} LIMIT ${} OFFSET ${}", values.len() + 1, values.len() + 2);
     let found = transaction.run(&sql, &[values, &window].concat()).await?;
-    let (mut wanted, mut bytes) = (Vec::new(), 0);
+    let mut wanted = Vec::new();
+    let mut bytes = 0;
     for record in found.iter().take(limit) {
         if bytes < PAGE_BYTES_MAX {
             bytes += record.get::<i64>(1)?;

@@ -123,7 +123,8 @@ impl Field {
     }
 
     fn value(self, stored: &StoredRow) -> SortValue {
-        let (row, text) = (&stored.row, |text: &String| SortValue::Text(text.clone()));
+        let row = &stored.row;
+        let text = |text: &String| SortValue::Text(text.clone());
         match self {
             Field::Column(Column::Cluster) => text(&stored.cluster),
             Field::Column(Column::Namespace) => text(&row.namespace),

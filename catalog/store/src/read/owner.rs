@@ -19,10 +19,12 @@ pub(super) fn descendants<'a>(
             format!("SELECT s.cluster, {} {collation}, 0 FROM catalog_feeds AS s WHERE TRUE", parameters.bind(uid))
         }
         OwnerId::Name { name, resource } => {
-            let (index, name) = (engine.indexed_by("resources_name"), parameters.bind(name));
+            let index = engine.indexed_by("resources_name");
+            let name = parameters.bind(name);
             let mut sql = format!("SELECT s.cluster, s.uid, 0 FROM resources AS s {index} WHERE s.name = {name}");
             if let Some(only) = resource {
-                let (group, resource) = (parameters.bind(&only.group), parameters.bind(&only.resource));
+                let group = parameters.bind(&only.group);
+                let resource = parameters.bind(&only.resource);
                 sql += &format!(" AND s.\"group\" = {group} AND s.resource = {resource}");
             }
             if !query.namespaces.is_empty() {

@@ -100,7 +100,8 @@ impl Store {
     /// As [`Store::versions`], for the object with the query's first cluster, resource, namespace and name. Of its other
     /// conditions, only the views apply.
     pub async fn versions_of(&self, query: &Query, start: &Start, limit: u32) -> Result<Page, Error> {
-        let (engine, order) = (self.database.engine(), SortKey::newest_first());
+        let engine = self.database.engine();
+        let order = SortKey::newest_first();
         let Some(resource) = query.resources.first() else { return Ok(Page::default()) };
         let [cluster, namespace, name] =
             [&query.clusters, &query.namespaces, &query.names].map(|list| list.first().map_or("", String::as_str));
@@ -115,13 +116,16 @@ impl Store {
         }
         parameters.refuse_nul()?;
         let part = |table: Table, index| {
-            let (is_history, name, index) = (table == Table::History, table.name(), engine.indexed_by(index));
+            let is_history = table == Table::History;
+            let name = table.name();
+            let index = engine.indexed_by(index);
             format!(
                 "SELECT id, object_bytes, {is_history} AS ended, timeline, revision, etcd_key
                 FROM {name} AS r {index} WHERE {condition}"
             )
         };
-        let (current, history) = (part(Table::Current, "resources_list"), part(Table::History, "history_object"));
+        let current = part(Table::Current, "resources_list");
+        let history = part(Table::History, "history_object");
         let sql = format!("SELECT * FROM ({current} UNION ALL {history}) AS r ORDER BY {}", order.sql());
         let mut transaction = self.database.read().await?;
         let loaded = load(&mut transaction, &sql, &parameters.values, offset(start), limit).await?;

@@ -72,7 +72,8 @@ async fn rewind(
     }
     let old = changed.iter().filter_map(|((cluster, key), old)| Some(VersionReference::new(cluster, key, (*old)?)));
     let old: BTreeSet<_> = old.collect();
-    let (count, order) = (old.len(), SortKey::of(query));
+    let count = old.len();
+    let order = SortKey::of(query);
     let mut old_metadata = find(transaction, old, Detail::WithoutObject).await?;
     if old_metadata.len() < count {
         return Ok(false);
@@ -101,7 +102,8 @@ async fn restore(
     if versions.len() > RESTORED_MAX {
         return Ok(None);
     }
-    let (mut rows, mut bytes) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut bytes = 0;
     for some in versions.chunks(RESTORED_PER_READ) {
         for stored in find(transaction, some.iter().cloned().collect(), Detail::WithObject).await?.into_values() {
             if matches(query, &stored) {

@@ -158,7 +158,8 @@ impl<'a> Builder<'a> {
         conditions.extend(query.before_ms.map(|before| format!("r.created_ms < {}", parameters.bind(before))));
         if let Some(after) = query.changed_after {
             let columns = if query.removed { "r.ended_timeline, r.ended_revision" } else { "r.timeline, r.revision" };
-            let (timeline, revision) = (parameters.bind(after.timeline), parameters.bind(after.revision));
+            let timeline = parameters.bind(after.timeline);
+            let revision = parameters.bind(after.revision);
             conditions.push(format!("({columns}) > ({timeline}, {revision})"));
         }
         match query.waiting {
@@ -220,7 +221,8 @@ impl<'a> Builder<'a> {
             let table = format!("{EACH_STRIPE} resource_labels AS l");
             format!("SELECT l.resource_id FROM {table} WHERE l.stripe = s.stripe AND {}", test(parameters))
         };
-        let (engine, is_negative) = (self.parameters.engine, json::is_negative(&label.operator));
+        let engine = self.parameters.engine;
+        let is_negative = json::is_negative(&label.operator);
         let has_table = engine == Engine::Sqlite && !self.query.removed;
         if has_table && !is_negative && self.query.owner.is_none() && matches!(self.access, Access::Scan(_)) {
             let mut parameters = Parameters::new(engine);
@@ -258,8 +260,8 @@ impl<'a> Builder<'a> {
 
     /// Builds the `FROM` table list.
     fn tables(&mut self) -> String {
-        let (engine, table) =
-            (self.parameters.engine, if self.query.removed { Table::History } else { Table::Current });
+        let engine = self.parameters.engine;
+        let table = if self.query.removed { Table::History } else { Table::Current };
         if let Some(owner) = &self.query.owner {
             let (tables, condition) = owner::descendants(self.query, owner, table, &mut self.parameters);
             self.conditions.push(condition);

@@ -48,7 +48,8 @@ pub(super) async fn constant_view_condition(
             continue;
         }
         for row in transaction.run(&sql, &[(&resource.group).into(), (&resource.resource).into()]).await? {
-            let (version, has_copies): (String, bool) = (row.get(0)?, row.get(1)?);
+            let version: String = row.get(0)?;
+            let has_copies: bool = row.get(1)?;
             let converts = |view: &View| {
                 view.source_versions.contains(&version)
                     || !query.clusters.is_empty()
@@ -75,8 +76,8 @@ pub(super) fn condition<'a>(query: &'a Query, parameters: &mut Parameters<'a>) -
         ([only], [view]) if *only == view.resource => selects(view, parameters),
         (_, views) => {
             let case = |view: &'a View| {
-                let (group, resource) =
-                    (parameters.bind(&view.resource.group), parameters.bind(&view.resource.resource));
+                let group = parameters.bind(&view.resource.group);
+                let resource = parameters.bind(&view.resource.resource);
                 format!("WHEN r.resource = {resource} AND r.\"group\" = {group} THEN {} ", selects(view, parameters))
             };
             format!("(CASE {}ELSE {} END)", views.iter().map(case).collect::<String>(), is_main())
@@ -87,8 +88,8 @@ pub(super) fn condition<'a>(query: &'a Query, parameters: &mut Parameters<'a>) -
 fn selects<'a>(view: &'a View, parameters: &mut Parameters<'a>) -> String {
     let mut source = is_main();
     if !view.clusters_with_copies.is_empty() {
-        let (prefix, is_copied) =
-            (copy_key(&view.version, ""), parameters.one_of("r.cluster", &view.clusters_with_copies));
+        let prefix = copy_key(&view.version, "");
+        let is_copied = parameters.one_of("r.cluster", &view.clusters_with_copies);
         let has_prefix = format!("substr(r.etcd_key, 1, {}) = {}", prefix.chars().count(), parameters.bind(prefix));
         source = format!("({is_copied} AND {has_prefix} OR NOT ({is_copied}) AND {source})");
     }

@@ -55,7 +55,8 @@ impl Store {
     }
 
     async fn commit_batch(&self, batch: Batch<'_>) -> Result<(), Error> {
-        let (began, cluster) = (Instant::now(), &batch.feed.cluster);
+        let began = Instant::now();
+        let cluster = &batch.feed.cluster;
         match self.try_write_batch(batch, true).await {
             Err(Failure::Rejected(_)) => {
                 let changes = self.flag_rejected(batch).await?;
@@ -124,7 +125,8 @@ impl Store {
             ledger.advance_horizon(Ended { position: feed.position, time_ms: now_ms, deleted: true });
         }
         ledger.position = feed.position;
-        let (cluster, timeline) = (feed.cluster.as_str(), feed.position.timeline);
+        let cluster = feed.cluster.as_str();
+        let timeline = feed.position.timeline;
         let context = Context { cluster, timeline, now_ms, retention: &self.retention };
         rows::write(self, transaction, &mut ledger, context, changes).await?;
         for kind in kinds {

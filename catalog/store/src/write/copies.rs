@@ -40,7 +40,8 @@ impl Store {
             WHERE cluster = $1 AND etcd_key >= $2 AND etcd_key < $3 LIMIT {DELETE_ROWS_MAX}",
             table.name()
         );
-        let (mut ids, mut freed) = (Vec::new(), 0);
+        let mut ids = Vec::new();
+        let mut freed = 0;
         for row in transaction.run(&sql, &[cluster.into(), from.into(), until.into()]).await? {
             if freed >= DELETE_BYTES_MAX {
                 break;

@@ -115,7 +115,8 @@ impl Store {
         let sql = format!(
             "SELECT id, object_bytes, flag IS NOT NULL FROM resources {index} WHERE {condition} LIMIT {DELETE_ROWS_MAX}"
         );
-        let (mut ids, before) = (Vec::new(), ledger.object_bytes);
+        let mut ids = Vec::new();
+        let before = ledger.object_bytes;
         for row in transaction.run(&sql, &parameters.values).await? {
             if before - ledger.object_bytes < DELETE_BYTES_MAX {
                 ids.push(row.get(0)?);

@@ -89,7 +89,8 @@ pub(super) fn plan<'a>(
     let mut plan = Plan::default();
     for change in changes {
         let key = key_of(change);
-        let (stored, rewrite) = (existing_rows.get(&*key), rewrites(&key));
+        let stored = existing_rows.get(&*key);
+        let rewrite = rewrites(&key);
         let initial_outcome = Outcome { stored, current: stored.map(Version::Stored), has_put: false };
         let outcome = plan.outcomes.entry(key.clone()).or_insert(initial_outcome);
         let previous_history_len = plan.history.len();

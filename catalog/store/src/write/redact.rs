@@ -64,7 +64,9 @@ impl Store {
         let is_due = transaction.number(sql, &progress.map(Value::from)).await? > 0;
         let Some(mut ledger) = ledger.filter(|_| is_due) else { return Ok(transaction.commit().await?) };
 
-        let (engine, name, table) = (transaction.engine(), place.name(), place.columns());
+        let engine = transaction.engine();
+        let name = place.name();
+        let table = place.columns();
         let select = format!("SELECT {} FROM {name} WHERE {}", table.selection(), engine.is_in("id", "$1"));
         let documents = match engine {
             Engine::Sqlite => "labels = $3, object = $4",
@@ -73,7 +75,8 @@ impl Store {
         let update = format!("UPDATE {name} SET flag = $1, object_bytes = $2, {documents} WHERE id = $5");
         let mut has_changed = false;
         for found in transaction.run(&select, &[Value::Integers(ids)]).await? {
-            let (id, old) = (found.get::<i64>(0)?, table.read(&found)?);
+            let id = found.get::<i64>(0)?;
+            let old = table.read(&found)?;
             // Check the cluster, because SQLite can reuse the ID of a deleted row for a row of another cluster.
             let new = if old.cluster == cluster { decoder.redact_stored(cluster, &old.row) } else { None };
             let Some(new) = new else { continue };

@@ -38,7 +38,9 @@ pub(super) async fn write(
     let engine = transaction.engine();
     let added = plan.outcomes.values().filter(|outcome| outcome.stored.is_none() && outcome.current.is_some());
     let mut new_ids = allocate_ids(transaction, added.count() as i64).await?.into_iter();
-    let (mut deletes, mut inserts, mut updates) = (Vec::new(), Vec::new(), Vec::new());
+    let mut deletes = Vec::new();
+    let mut inserts = Vec::new();
+    let mut updates = Vec::new();
     for (key, outcome) in &plan.outcomes {
         let id = outcome.stored.map(|existing| existing.id).or_else(|| outcome.current.and_then(|_| new_ids.next()));
         let Some(id) = id else { continue };
@@ -134,7 +136,8 @@ async fn write_history(
     // A replayed change may already have its version in the history, so conflicts are ignored.
     const TAIL: &str = "ON CONFLICT DO NOTHING RETURNING object_bytes";
     let target = format!("resource_history ({ENDED_COLUMNS}, {COLUMNS})");
-    let (mut stored, mut transient) = (Vec::new(), Vec::new());
+    let mut stored = Vec::new();
+    let mut transient = Vec::new();
     for (version, ended) in &plan.history {
         match *version {
             Version::Stored(existing) => stored.push([existing.id, ended.position.revision, ended.deleted.into()]),
@@ -171,7 +174,8 @@ async fn save_omitted_versions(
     context: Context<'_>,
     plan: &Plan<'_>,
 ) -> Result<(), Failure> {
-    let (mut stored, mut transient) = (Vec::new(), Vec::new());
+    let mut stored = Vec::new();
+    let mut transient = Vec::new();
     for version in &plan.omitted {
         match *version {
             Version::Stored(existing) => stored.push(existing.id),

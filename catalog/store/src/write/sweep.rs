@@ -106,7 +106,8 @@ impl Store {
             }
         }
         if !changes.is_empty() {
-            let (before, retention) = (ledger.rows, &*self.retention);
+            let before = ledger.rows;
+            let retention = &*self.retention;
             let context = Context { cluster, timeline: began.timeline, now_ms, retention };
             rows::write(self, &mut transaction, &mut ledger, context, &changes).await?;
             ledger.save(&mut transaction, cluster, None).await?;

@@ -34,7 +34,8 @@ impl Store {
         let mut parameters = Parameters::new(transaction.engine());
         let (selection, wanted) = match trim {
             Trim::Oldest { removed, before_ms, bytes } => {
-                let (removed, before) = (parameters.bind(removed), parameters.bind(before_ms));
+                let removed = parameters.bind(removed);
+                let before = parameters.bind(before_ms);
                 (format!("AND removed = {removed} AND ended_ms < {before} ORDER BY ended_ms, id"), bytes)
             }
             Trim::Resource(Some(GroupResource { group, resource })) => (
@@ -47,7 +48,8 @@ impl Store {
             "SELECT id, object_bytes, {ENDED_COLUMNS} FROM resource_history WHERE cluster = {} {selection} LIMIT {DELETE_ROWS_MAX}",
             parameters.bind(cluster)
         );
-        let (mut ids, mut freed) = (Vec::new(), 0);
+        let mut ids = Vec::new();
+        let mut freed = 0;
         for row in transaction.run(&sql, &parameters.values).await? {
             if freed >= wanted.min(DELETE_BYTES_MAX) {
                 break;

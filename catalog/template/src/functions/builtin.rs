@@ -58,7 +58,8 @@ fn check_format(format: &str, args: &[Value]) -> Result<()> {
     if format.len() > FORMAT_BYTES_MAX || format.matches('%').count() > VERBS_MAX {
         return Err("the format exceeds the limit of 64 KiB or 256 verbs");
     }
-    let (mut width, mut copies) = (0, 1);
+    let mut width = 0;
+    let mut copies = 1;
     for verb in format.split('%').skip(1) {
         let flags = verb.split(|c: char| !c.is_ascii_digit() && !"#+- .*[]".contains(c)).next().unwrap_or_default();
         let numbers = flags.split(|c: char| !c.is_ascii_digit()).filter(|digits| !digits.is_empty());

@@ -93,7 +93,8 @@ fn set(map: &Value, key: &str, value: &Value) -> Result<Value> {
 
 /// Returns the entries with these keys, and the others.
 fn partition(map: &Map, keys: &[Value]) -> Result<(Value, Value)> {
-    let (mut named, mut others) = (Map::new(), map.clone());
+    let mut named = Map::new();
+    let mut others = map.clone();
     for key in keys {
         named.extend(others.remove_entry(key.text()?));
     }

@@ -34,7 +34,8 @@ fn compile(pattern: &str, text: &str) -> Result<Regex> {
 
 /// Adapts a regex to Go's semantics, where classes such as `\d` match only ASCII and `\<` is a literal.
 fn with_ascii_classes(pattern: &str) -> String {
-    let (mut output, mut chars) = (String::new(), pattern.chars());
+    let mut output = String::new();
+    let mut chars = pattern.chars();
     while let Some(c) = chars.next() {
         match if c == '\\' { chars.next() } else { None } {
             Some('d') => output += "[0-9]",
@@ -56,7 +57,9 @@ fn replace(pattern: &str, text: &str, replacement: &str) -> Result<String> {
     if replacement.len() > PATTERN_BYTES_MAX {
         return Err("the replacement exceeds the limit of 1 KiB");
     }
-    let (mut output, mut end, references) = (String::new(), 0, replacement.matches('$').count());
+    let mut output = String::new();
+    let mut end = 0;
+    let references = replacement.matches('$').count();
     for captures in compile(pattern, text)?.captures_iter(text) {
         let found = captures.get_match();
         budget::check(output.len() + references * found.len())?;

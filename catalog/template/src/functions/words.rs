@@ -42,7 +42,9 @@ fn is_separator(c: char) -> bool {
 
 /// Converts to lower case, with a separator between words. A number starts a word if a lower-case letter follows it.
 fn to_delimited_lowercase(text: &str, separator: char) -> String {
-    let (mut output, mut before, mut word_has_number) = (String::new(), ' ', false);
+    let mut output = String::new();
+    let mut before = ' ';
+    let mut word_has_number = false;
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
         let rest = chars.as_str();
@@ -62,7 +64,10 @@ fn to_delimited_lowercase(text: &str, separator: char) -> String {
 }
 
 fn camel_case(text: &str) -> String {
-    let (mut output, mut before, mut has_word, mut is_acronym) = (String::new(), ' ', false, false);
+    let mut output = String::new();
+    let mut before = ' ';
+    let mut has_word = false;
+    let mut is_acronym = false;
     for c in text.chars() {
         let starts_word = is_separator(before) && !is_separator(c);
         if starts_word && std::mem::replace(&mut has_word, true) {
@@ -80,8 +85,10 @@ fn camel_case(text: &str) -> String {
 }
 
 fn wrap(width: i64, line_break: &str, text: &str, splits_words: bool) -> Result<String> {
-    let (width, line_break) = (width.max(1) as usize, if line_break.is_empty() { "\n" } else { line_break });
-    let (mut output, mut rest) = (String::new(), text);
+    let width = width.max(1) as usize;
+    let line_break = if line_break.is_empty() { "\n" } else { line_break };
+    let mut output = String::new();
+    let mut rest = text;
     while rest.len() > width {
         budget::check(output.len())?;
         if let Some(trimmed) = rest.strip_prefix(' ') {

@@ -111,7 +111,8 @@ impl Permission {
                     true => "at the cluster scope".to_owned(),
                     false => format!("in the namespace {}", quoted(namespace)),
                 };
-                let (path, group) = (quoted(path.trim_end_matches('/')), quoted(group));
+                let path = quoted(path.trim_end_matches('/'));
+                let group = quoted(group);
                 format!("{verb} resource {path}{name} in API group {group} {scope}")
             }
         };

@@ -112,7 +112,8 @@ impl<T: Clone> Reviewer<T> {
 
     /// Logs the cause. The response omits it, because the client may be unauthenticated.
     fn failure<R: Resource<DynamicType = ()>>(&self, cause: &str) -> Status {
-        let (kind, mut logged) = (R::kind(&()), self.failure_logged_at.lock().unwrap_or_else(PoisonError::into_inner));
+        let kind = R::kind(&());
+        let mut logged = self.failure_logged_at.lock().unwrap_or_else(PoisonError::into_inner);
         if logged.is_none_or(|time| time.elapsed() >= LOG_INTERVAL) {
             *logged = Some(Instant::now());
             warn!(error = ?cause, "cannot create a {kind}; check the API server and the role system:auth-delegator");

@@ -106,13 +106,15 @@ impl Trust {
     async fn follow_config_map(&self) {
         let Some(client) = &self.client else { return };
         let api = Api::<ConfigMap>::namespaced(client.clone(), NAMESPACE);
-        let (mut versions, mut failed) = (watch_object(api, CONFIG_MAP).default_backoff().boxed(), false);
+        let mut versions = watch_object(api, CONFIG_MAP).default_backoff().boxed();
+        let mut failed = false;
         while let Some(version) = versions.next().await {
             match version {
                 Ok(config_map) => {
                     let published =
                         ClusterAuthConfig::parse(&config_map.and_then(|found| found.data).unwrap_or_default());
-                    let (client_ca, front_proxy) = (published.clients.is_some(), published.front_proxy.is_some());
+                    let client_ca = published.clients.is_some();
+                    let front_proxy = published.front_proxy.is_some();
                     info!(client_ca, front_proxy, "read the ConfigMap {NAMESPACE}/{CONFIG_MAP}");
                     self.published.send_replace(Some(Arc::new(published)));
                     failed = false;

@@ -33,7 +33,8 @@ impl Caller {
     /// Turns the target's response into the caller's.
     pub fn respond(self, mut answer: Response) -> Result<Response> {
         let Caller { upgrade, permit } = self;
-        let (status, is_upgraded) = (answer.status(), answer.status() == StatusCode::SWITCHING_PROTOCOLS);
+        let status = answer.status();
+        let is_upgraded = answer.status() == StatusCode::SWITCHING_PROTOCOLS;
         let headers = headers::for_caller(answer.headers(), is_upgraded);
         let refuse = |message| Err(Status::new(StatusCode::BAD_GATEWAY, message));
         let body = match upgrade {
@@ -54,7 +55,8 @@ impl Caller {
             })),
         };
         let mut response = Response::new(body);
-        (*response.status_mut(), *response.headers_mut()) = (status, headers);
+        *response.status_mut() = status;
+        *response.headers_mut() = headers;
         Ok(response)
     }
 }

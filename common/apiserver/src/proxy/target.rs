@@ -51,7 +51,8 @@ impl Target {
     pub fn parse(url: &str) -> Option<Target> {
         let is_plain = url.len() <= URL_BYTES_MAX && !url.contains(['@', '?', '#']);
         let url = url.parse::<Uri>().ok().filter(|_| is_plain)?;
-        let (host, authority) = (url.host()?, url.authority()?.as_str());
+        let host = url.host()?;
+        let authority = url.authority()?.as_str();
         let default_port = match url.scheme_str()? {
             "https" => 443,
             "http" => 80,

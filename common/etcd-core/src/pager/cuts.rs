@@ -28,7 +28,8 @@ pub(super) fn cuts(range: &KeyRange, first: &[u8], parts: usize) -> Vec<Bytes> {
     // Drop the last byte, which was incremented to form the end of an earlier key's prefix.
     let earlier = &range.start[..range.start.len().saturating_sub(1)];
     let differs_at = earlier.iter().zip(first).take_while(|(a, b)| a == b).count();
-    let (mut cuts, mut guesses) = (Vec::new(), 0);
+    let mut cuts = Vec::new();
+    let mut guesses = 0;
     for at in (from..first.len()).take(DEPTH) {
         let (word, offset) = word_at(first, at);
         let digits = word.iter().filter(|byte| byte.is_ascii_digit()).count();

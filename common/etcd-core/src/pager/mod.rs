@@ -220,7 +220,8 @@ impl Pager {
         self.expected_keys += if is_new { count } else { 0 };
         if let (Some(rest), Some(last)) = (page.rest(range.clone()), page.kvs.last()) {
             range.end = rest.start.clone();
-            let (left, keys_max) = (count.saturating_sub(page.kvs.len() as u64), self.part_keys_max());
+            let left = count.saturating_sub(page.kvs.len() as u64);
+            let keys_max = self.part_keys_max();
             let mut rest = Part::counted(rest, left);
             rest.is_streamed = is_chunk || (is_new && self.should_stream(left));
             // A part that was already split needs twice as many keys to be split again, because the extra count
@@ -336,12 +337,14 @@ impl Pager {
         let takes_chunk = backlog.pages <= STREAM_BACKLOG_MAX;
         let lane = self.lanes.iter_mut().find(|lane| !lane.is_reading && (takes_chunk || !lane.rest.is_streamed))?;
         let PagerOptions { keys_only, revision, .. } = self.options;
-        let (limit, is_streamed) = (lane.limit.min(self.sizer.limit), lane.rest.is_streamed);
+        let limit = lane.limit.min(self.sizer.limit);
+        let is_streamed = lane.rest.is_streamed;
         // Estimate the page's load from its key count only if the value sizes are known and similar. Otherwise assume a
         // full page.
         let keys = lane.rest.keys().filter(|_| limit > PageSizer::INITIAL_LIMIT && lanes_max == self.options.lanes);
         let load = keys.map_or(LOAD_FULL, |keys| keys as usize * LOAD_FULL / limit as usize);
-        (lane.is_reading, lane.load_percent) = (true, load.clamp(LOAD_MIN, LOAD_FULL));
+        lane.is_reading = true;
+        lane.load_percent = load.clamp(LOAD_MIN, LOAD_FULL);
         let request = ReadRange { range: lane.rest.range.clone(), limit, keys_only, revision };
         Some((ReadId { id: lane.id, limit, is_streamed }, request))
     }
@@ -356,7 +359,8 @@ impl Pager {
 
     /// Starts the next part, if its size is known.
     fn open_lane(&mut self) {
-        let (is_ordered, keys_max) = (!self.ordered.is_empty(), self.part_keys_max() / PART_PAGES_MAX);
+        let is_ordered = !self.ordered.is_empty();
+        let keys_max = self.part_keys_max() / PART_PAGES_MAX;
         if let Some(rest) = self.ordered.pop_front().or_else(|| self.parts.take(keys_max)) {
             let limit = self.sizer.limit_at(&rest.last_seen_key);
             self.lanes.push(Lane::new(self.last_id, rest, is_ordered, limit));
@@ -369,7 +373,8 @@ impl Pager {
         }
         for lane in self.lanes.iter_mut().filter(|lane| lane.id == read.id) {
             // Lower this lane's own limit, because other lanes may raise the shared one again.
-            (lane.is_reading, lane.limit) = (false, (lane.limit / 4).max(1));
+            lane.is_reading = false;
+            lane.limit = (lane.limit / 4).max(1);
             lane.rest.is_streamed = false;
         }
     }

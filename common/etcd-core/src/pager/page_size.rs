@@ -172,11 +172,13 @@ impl LaneLimit {
     pub(super) fn record_latency(&mut self, took_ms: u64) {
         self.timely_pages = if took_ms > 2 * PAGE_MS { 0 } else { self.timely_pages + 1 };
         if self.timely_pages >= GOOD_PAGES && self.current < self.max {
-            (self.current, self.timely_pages) = (self.current + 1, 0);
+            self.current += 1;
+            self.timely_pages = 0;
         }
     }
 
     pub(super) fn timed_out(&mut self) {
-        (self.current, self.timely_pages) = ((self.current / 2).max(1), 0);
+        self.current = (self.current / 2).max(1);
+        self.timely_pages = 0;
     }
 }

@@ -144,7 +144,9 @@ impl Parts {
     /// Removes the first part, merged with adjacent ones up to `keys_max` keys. Returns `None` if there is no part, or
     /// while the sizes are still being probed.
     pub(super) fn take(&mut self, keys_max: u64) -> Option<Part> {
-        let (mut parts, mut sum, mut end) = (0, 0, self.by_start.keys().next()?);
+        let mut parts = 0;
+        let mut sum = 0;
+        let mut end = self.by_start.keys().next()?;
         for part in self.by_start.values() {
             match part.size {
                 _ if part.range.start != end => break,
@@ -152,7 +154,8 @@ impl Parts {
                 Size::ToProbe | Size::Probing if sum <= keys_max / 2 => return None,
                 _ => break,
             }
-            (parts, end) = (parts + 1, &part.range.end);
+            parts += 1;
+            end = &part.range.end;
         }
         let popped_parts = std::iter::from_fn(|| self.by_start.pop_first()).take(parts.max(1));
         popped_parts.map(|(_, part)| part).reduce(|all, next| Part {

@@ -49,7 +49,9 @@ proptest! {
         if streams {
             pager.use_streams();
         }
-        let (mut in_flight, mut seen, mut choices) = (Vec::new(), Vec::new(), choices.into_iter());
+        let mut in_flight = Vec::new();
+        let mut seen = Vec::new();
+        let mut choices = choices.into_iter();
         while !pager.is_finished() {
             in_flight.extend(std::iter::from_fn(|| pager.next_read(Backlog::default())));
             prop_assert!(!in_flight.is_empty(), "the pager is stuck");

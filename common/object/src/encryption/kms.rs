@@ -87,15 +87,19 @@ impl<'a> Envelope<'a> {
     }
 
     fn parse(provider: &str, message: &'a [u8]) -> Result<Envelope<'a>, WireError> {
-        let (mut encrypted, mut source): (&[u8], &[u8]) = (&[], &[]);
-        let (mut key_id, mut annotations, mut kind) = (String::new(), BTreeMap::new(), 0);
+        let mut encrypted: &[u8] = &[];
+        let mut source: &[u8] = &[];
+        let mut key_id = String::new();
+        let mut annotations = BTreeMap::new();
+        let mut kind = 0;
         for field in fields(message) {
             match field? {
                 (1, bytes) => encrypted = bytes.bytes()?,
                 (2, text) => key_id = str::from_utf8(text.bytes()?).map_err(|_| WireError)?.to_owned(),
                 (3, bytes) => source = bytes.bytes()?,
                 (4, entry) => {
-                    let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
+                    let mut key: &[u8] = &[];
+                    let mut value: &[u8] = &[];
                     for field in fields(entry.bytes()?) {
                         match field? {
                             (1, text) => key = text.bytes()?,

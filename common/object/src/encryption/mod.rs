@@ -212,7 +212,9 @@ impl Keyring {
     /// name with a colon is cut there.
     pub fn encrypted_by(value: &[u8]) -> Option<EncryptedBy> {
         let mut parts = value.strip_prefix(ENCRYPTED.as_bytes())?.splitn(4, |byte| *byte == b':');
-        let (provider, version, key) = (name(parts.next()?)?, name(parts.next()?)?, name(parts.next()?)?);
+        let provider = name(parts.next()?)?;
+        let version = name(parts.next()?)?;
+        let key = name(parts.next()?)?;
         parts.next()?;
         let provider = match (provider, version) {
             (provider, "v1") if provider != "kms" => provider.to_owned(),

@@ -357,7 +357,9 @@ fn plaintext_is_readable_if_identity_provider_is_configured() {
 /// Secrets have the write key `new` and the former key `old`. ConfigMaps have a different key that is also named `old`.
 #[test]
 fn key_use_reports_the_decrypting_key_and_the_write_keys() {
-    let (one, two, three) = ([1; 32], [2; 32], [3; 32]);
+    let one = [1; 32];
+    let two = [2; 32];
+    let three = [3; 32];
     let other_entry = format!(
         "- resources: [configmaps]\n  providers:\n  - identity: {{}}\n{}",
         provider("aescbc", &[("old", &three)])

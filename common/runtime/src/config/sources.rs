@@ -233,11 +233,14 @@ pub fn file_keys(command: &Command) -> BTreeSet<&str> {
 
 /// The program's command and the subcommands on the command line, and the matches of each.
 fn selected_commands<'a>(command: &'a Command, matches: &'a ArgMatches) -> (Vec<&'a Command>, Vec<&'a ArgMatches>) {
-    let (mut commands, mut all_matches) = (vec![command], vec![matches]);
-    let (mut command, mut matches) = (command, matches);
+    let mut commands = vec![command];
+    let mut all_matches = vec![matches];
+    let mut command = command;
+    let mut matches = matches;
     while let Some((name, submatches)) = matches.subcommand() {
         let Some(subcommand) = command.find_subcommand(name) else { break };
-        (command, matches) = (subcommand, submatches);
+        command = subcommand;
+        matches = submatches;
         commands.push(command);
         all_matches.push(matches);
     }

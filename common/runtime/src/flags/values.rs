@@ -125,7 +125,8 @@ mod tests {
 
         #[test]
         fn example_value_suggested_by_a_parse_error_is_itself_valid(text in "[0-9]{1,7}|\\PC{0,8}") {
-            let (parse, _) = (duration("1s", "1d"), bytes(&text));
+            let parse = duration("1s", "1d");
+            let _ = bytes(&text);
             if let Some((_, example)) = parse(&text).err().as_deref().and_then(|error| error.split_once("like ")) {
                 prop_assert!(parse(example).is_ok());
             }

@@ -154,7 +154,8 @@ fn prune(key: &str) -> String {
 /// Returns a command that updates an annotation, so that the object is synchronized again.
 fn annotate_command(object: ObjectKey<'_>) -> String {
     let namespace = object.namespace.map(|namespace| format!(" --namespace {}", quoted(namespace))).unwrap_or_default();
-    let (resource, name) = (quoted(&object.resource_name()), quoted(object.name));
+    let resource = quoted(&object.resource_name());
+    let name = quoted(object.name);
     format!(
         "kubectl --context PRIMARY annotate{namespace} {resource} {name} --overwrite etcd-sync/touched=\"$(date +%s)\""
     )

@@ -49,7 +49,8 @@ impl IncrementalComparison {
         for (key, _) in waiting.within(&chunk.range) {
             let contains_key =
                 |side: &[KeyValue]| side.binary_search_by(|kv| kv.key.cmp(key)).is_ok_and(|at| in_scope(&side[at]));
-            let (on_primary, is_live) = (contains_key(&chunk.lead), contains_key(&chunk.follow));
+            let on_primary = contains_key(&chunk.lead);
+            let is_live = contains_key(&chunk.follow);
             self.set(
                 key.clone(),
                 Some(ComparedKey { on_primary, is_live, has_deferred_value: true, verdict: KeyComparison::Same }),

@@ -194,7 +194,8 @@ impl Report {
                 // Neither waiting nor a restart repairs an oversized value, so the usual advice is shown only if the
                 // section has other keys too.
                 let too_large = list.first.iter().filter_map(|one| one.too_large);
-                let (largest, refused) = (too_large.clone().max(), too_large.count() as u64);
+                let largest = too_large.clone().max();
+                let refused = too_large.count() as u64;
                 let advice = Advice::for_section(section, self.replication()).filter(|_| list.count > refused);
                 if section == Section::Missed && list.count > 0 && !self.at.paused_kinds.is_empty() {
                     text.push_str(

@@ -6,7 +6,8 @@ use etcd_sync_core::scope::ScopeConfig;
 use super::*;
 
 fn kv(key: &str, value: &str) -> KeyValue {
-    let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::copy_from_slice(value.as_bytes()));
+    let key = Bytes::copy_from_slice(key.as_bytes());
+    let value = Bytes::copy_from_slice(value.as_bytes());
     KeyValue { key, value, create_revision: 1, mod_revision: 1, lease: 0 }
 }
 
@@ -178,7 +179,8 @@ fn keys_are_counted_by_resource() {
 fn keys_filtered_by_content_are_not_counted() {
     let scope = scope();
     let mut comparison = Comparison::new(false);
-    let (lead, follow) = (vec![kv("/registry/a/ns/x", "1")], vec![kv("/registry/a/ns/y", "1")]);
+    let lead = vec![kv("/registry/a/ns/x", "1")];
+    let follow = vec![kv("/registry/a/ns/y", "1")];
     let range = KeyRange::prefix(b"/registry/");
     let chunk = Chunk { range, lead, follow, lead_revision: 1, follow_revision: 1 };
     for suspect in comparison.chunk(chunk, &scope, |_| false, &Waiting::default()) {
@@ -290,7 +292,8 @@ fn advice_depends_on_the_replication_state() {
 
 #[test]
 fn deferred_keys_are_listed_separately_from_differences() {
-    let (scope, mut waiting) = (scope(), Waiting::default());
+    let scope = scope();
+    let mut waiting = Waiting::default();
     let volume = |name: &str, value: &str| kv(&format!("/registry/persistentvolumes/{name}"), value);
     for (name, value) in [("equal", "1"), ("other", "old"), ("gone", "1")] {
         let kv = volume(name, value);

@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn resource_names_in_the_report_match_the_defer_flag() {
-        let (profiles, mut outside) = (Profiles::new(&[], false), ExternalResources::default());
+        let profiles = Profiles::new(&[], false);
+        let mut outside = ExternalResources::default();
         for key in ["cronjobs/a/b", "cronjobs/a/c", "bootstrap.cluster.x-k8s.io/kubeadmconfigs/a/b", "secrets/a/b"] {
             outside.add_live_object(&profiles, &key.into(), &ObjectKey::parse(key.as_bytes()).unwrap(), b"");
         }

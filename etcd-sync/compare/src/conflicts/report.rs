@@ -80,7 +80,8 @@ impl ConflictCollector {
         standby_keys: &[&[u8]],
         detail: impl Into<String>,
     ) {
-        let (will_happen, what_to_do) = (kind.effect(), kind.remedy());
+        let will_happen = kind.effect();
+        let what_to_do = kind.remedy();
         let empty = Group { kind, count: 0, harmless: 0, will_happen, what_to_do, examples: Vec::new() };
         let group = self.groups.entry(kind).or_insert(empty);
         group.count += 1;

@@ -21,7 +21,8 @@ impl Fixture {
 
     fn add_key(&mut self, key: &str, action: KeyAction, primary: Option<&[u8]>, standby: Option<&[u8]>) {
         let header = |plain: Option<&[u8]>| plain.map(|plain| object::header(plain).unwrap());
-        let (primary_header, standby_header) = (header(primary), header(standby));
+        let primary_header = header(primary);
+        let standby_header = header(standby);
         let primary = primary.zip(primary_header.as_ref()).map(|(plain, header)| View { plain, header });
         let standby = standby.zip(standby_header.as_ref()).map(|(plain, header)| View { plain, header });
         let key = Bytes::from(format!("/registry/{key}"));

@@ -10,7 +10,10 @@ impl Uid {
         let mut digits = 0;
         for digit in text.bytes().filter(|byte| *byte != b'-').map(|byte| (byte as char).to_digit(16)) {
             match digit {
-                Some(digit) if digits < 32 => (bits, digits) = (bits << 4 | u128::from(digit), digits + 1),
+                Some(digit) if digits < 32 => {
+                    bits = bits << 4 | u128::from(digit);
+                    digits = digits + 1;
+                }
                 _ => return Uid(hash(text)),
             }
         }

@@ -64,7 +64,8 @@ impl Volumes {
 
     /// Records a claim's UID on each side.
     pub fn add_claim(&mut self, key: &Bytes, written: Option<&str>, standby: Option<&str>, standby_deleted: bool) {
-        let (written, standby) = (written.map(str::to_owned), standby.map(str::to_owned));
+        let written = written.map(str::to_owned);
+        let standby = standby.map(str::to_owned);
         self.claims.entry(key.clone(), || Claim { written, standby, standby_deleted });
     }
 

@@ -89,7 +89,8 @@ pub struct ScopeArgs {
 
 impl From<ScopeArgs> for ScopeConfig {
     fn from(args: ScopeArgs) -> Self {
-        let (mut excluded, mut included) = (args.exclude_namespace, args.include_namespace);
+        let mut excluded = args.exclude_namespace;
+        let mut included = args.include_namespace;
         if excluded.iter().any(|name| name == NONE) {
             excluded.retain(|name| name != NONE);
             let remains_excluded =

@@ -124,7 +124,8 @@ mod tests {
         let mut log = CommitLog::default();
         log.reserve(&keys(), 1);
         log.release(1, Some(10));
-        let (second, third) = (log.reserve(&keys(), 2), log.reserve(&keys(), 3));
+        let second = log.reserve(&keys(), 2);
+        let third = log.reserve(&keys(), 3);
         assert_eq!(loaded(&[stored(second, 15), stored(third, 12)]), [10, 15, 12]);
     }
 

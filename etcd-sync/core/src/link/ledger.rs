@@ -203,7 +203,8 @@ mod tests {
 
     #[test]
     fn addition_is_skipped_if_its_removal_is_queued() {
-        let (a, mut ledger) = (Bytes::from_static(b"a"), Ledger::default());
+        let a = Bytes::from_static(b"a");
+        let mut ledger = Ledger::default();
         ledger.add(a.clone(), 11, 0);
         ledger.remove(a.clone(), 15);
         let (patch, covered) = ledger.take(1, 20);

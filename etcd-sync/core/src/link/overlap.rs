@@ -109,7 +109,8 @@ mod tests {
 
     #[test]
     fn overlap_blocks_the_link_that_stored_its_scope_later() {
-        let (own, pods) = (record(&["/registry/"]), record(&["/registry/pods/"]));
+        let own = record(&["/registry/"]);
+        let pods = record(&["/registry/pods/"]);
         let find_overlap = |recorded: Option<Revision>, others: &[OtherLink]| {
             overlap(&own, recorded.map(|revision| kv(&own, revision)).as_ref(), others)
         };

@@ -297,8 +297,10 @@ mod tests {
 
     #[test]
     fn only_keys_created_without_a_marker_are_local() {
-        let (scope, keys) = (Scope::new(&ScopeConfig::default()).unwrap(), StateKeys::new("default"));
-        let (mut ledger, mut tracker) = (Ledger::default(), Tracker::new(10));
+        let scope = Scope::new(&ScopeConfig::default()).unwrap();
+        let keys = StateKeys::new("default");
+        let mut ledger = Ledger::default();
+        let mut tracker = Tracker::new(10);
         let mark = created("/etcd-sync/default/checkpoint", 11);
         tracker.observe(plain(&[created(A, 11)]), false, &scope, &keys, &mut ledger, 0);
         let found = tracker.observe(plain(&[mark, created(B, 12)]), true, &scope, &keys, &mut ledger, 0);
@@ -315,8 +317,10 @@ mod tests {
 
     #[test]
     fn keys_restored_by_a_command_are_reported_once() {
-        let (scope, keys) = (Scope::new(&ScopeConfig::default()).unwrap(), StateKeys::new("default"));
-        let (mut ledger, mut tracker) = (Ledger::default(), Tracker::new(10));
+        let scope = Scope::new(&ScopeConfig::default()).unwrap();
+        let keys = StateKeys::new("default");
+        let mut ledger = Ledger::default();
+        let mut tracker = Tracker::new(10);
         let Op::Put { key, value, .. } = mark(&keys) else { panic!("a mark is written") };
         let mark = Event::Put(KeyValue { key, value, create_revision: 5, mod_revision: 11, lease: 0 });
         assert_eq!(tracker.observe(plain(&[created(A, 11), mark]), true, &scope, &keys, &mut ledger, 0), []);

@@ -80,7 +80,8 @@ mod tests {
 
     #[test]
     fn repair_marker_matches_the_value_regardless_of_object_status() {
-        let (keys, profiles) = (StateKeys::new("default"), Profiles::new(&[], false));
+        let keys = StateKeys::new("default");
+        let profiles = Profiles::new(&[], false);
         let marker = |repaired: &[u8]| {
             let [_, Op::Put { value, .. }] = save_ops(&keys, &profiles, b"/a", Bytes::new(), repaired) else {
                 panic!("the marker is put")

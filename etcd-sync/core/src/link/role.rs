@@ -183,7 +183,8 @@ pub fn mark_primary_demoted(keys: &StateKeys, role: Option<&KeyValue>, token: &s
 /// Undoes [`mark_primary_demoted`] if the standby was not promoted. `had_role` is true if the previous role was
 /// [`Role::Primary`].
 pub fn clear_demoted(keys: &StateKeys, role: &KeyValue, had_role: bool) -> Txn {
-    let (key, value) = (keys.role.clone(), Bytes::from_static(ROLE_PRIMARY));
+    let key = keys.role.clone();
+    let value = Bytes::from_static(ROLE_PRIMARY);
     change(keys, Some(role), if had_role { Op::Put { key, value, lease: 0 } } else { Op::Delete { key } })
 }
 

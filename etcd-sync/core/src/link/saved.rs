@@ -96,7 +96,9 @@ impl StateKeys {
     /// The inverse of [`Self::saved_run_entry`], or `None` for any other key.
     pub fn saved_run_key(&self, entry: &Bytes) -> Option<(Origin, Bytes)> {
         let mut parts = entry.strip_prefix(&self.saved_runs_prefix()[..])?.splitn(3, |&byte| byte == b'/');
-        let (run, reason, key) = (parts.next()?, parts.next()?, parts.next()?);
+        let run = parts.next()?;
+        let reason = parts.next()?;
+        let key = parts.next()?;
         Some((Origin { run: printable(run), reason: Reason::from_name(reason) }, entry.slice_ref(key)))
     }
 }

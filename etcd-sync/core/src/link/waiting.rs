@@ -181,7 +181,8 @@ mod tests {
     }
 
     fn kv(key: &str, value: &str) -> KeyValue {
-        let (key, value) = (Bytes::from(key.to_owned()), Bytes::from(value.to_owned()));
+        let key = Bytes::from(key.to_owned());
+        let value = Bytes::from(value.to_owned());
         KeyValue { key, value, create_revision: 3, mod_revision: 5, lease: 0 }
     }
 
@@ -196,7 +197,8 @@ mod tests {
 
     #[test]
     fn volumes_and_unbound_claims_are_deferred() {
-        let (scope, keyring) = (scope(false), Keyring::none());
+        let scope = scope(false);
+        let keyring = Keyring::none();
         let waits = |kv: &KeyValue| value_waits(&scope, &keyring, kv);
         assert!(waits(&kv("/registry/persistentvolumes/a", "unreadable")));
         assert!(waits(&claim("", "")) && waits(&claim("pv", "")) && waits(&claim("", BOUND)));
@@ -216,7 +218,8 @@ mod tests {
     #[test]
     fn deferred_objects_and_their_dependents_wait() {
         let scope = Scope::new(&ScopeConfig { deferred: vec!["cronjobs.batch".into()], ..ScopeConfig::default() });
-        let (scope, kinds) = (scope.unwrap(), Kinds::default());
+        let scope = scope.unwrap();
+        let kinds = Kinds::default();
         assert!(value_waits(&scope, &Keyring::none(), &kv("/registry/cronjobs/apps/a", "unreadable")));
         assert!(!value_waits(&scope, &Keyring::none(), &kv("/registry/jobs/apps/a", "unreadable")));
         let job = |kinds_of_owners: &[&str]| {

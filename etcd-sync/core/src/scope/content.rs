@@ -245,7 +245,8 @@ pub fn is_filtered(scope: &Scope, kinds: &Kinds, keyring: &Keyring, kv: &KeyValu
 /// The owner references, plus the ServiceAccount of a token Secret, because the Secret is deleted without it.
 pub fn owners(header: &Header) -> Vec<Owner> {
     let mut owners = header.owners.clone();
-    let (name, uid) = (header.annotation(SERVICE_ACCOUNT.0), header.annotation(SERVICE_ACCOUNT.1));
+    let name = header.annotation(SERVICE_ACCOUNT.0);
+    let uid = header.annotation(SERVICE_ACCOUNT.1);
     if let (true, Some(name), Some(uid)) = (header.kind == "Secret", name, uid) {
         owners.push(Owner {
             api_version: "v1".into(),

@@ -12,7 +12,8 @@ use crate::object::object_key::namespace_of;
 pub(super) fn namespace_rules(included: &[String], policy: &Policy) -> Result<Vec<Rule>, ScopeError> {
     let mut rules = Vec::new();
     for name in sorted(included).into_iter().filter(|name| !EXCLUDED_NAMESPACES.contains(&name.as_str())) {
-        let (namespace, inside) = (format!("namespaces/{name}"), format!("configmaps/{name}/name"));
+        let namespace = format!("namespaces/{name}");
+        let inside = format!("configmaps/{name}/name");
         let texts = [
             policy.find(namespace.as_bytes(), |_| false).map(|_| format!("include namespaces name={name}")),
             policy

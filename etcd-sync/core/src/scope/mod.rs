@@ -293,7 +293,8 @@ impl Scope {
     /// One range that covers all of [`Scope::ranges`], for a watch. It may contain keys outside the prefixes.
     pub fn covering_range(&self) -> KeyRange {
         // Sorted and disjoint: the last range also ends last.
-        let (first, last) = (&self.ranges[0], &self.ranges[self.ranges.len() - 1]);
+        let first = &self.ranges[0];
+        let last = &self.ranges[self.ranges.len() - 1];
         KeyRange { start: first.start.clone(), end: last.end.clone() }
     }
 
@@ -349,7 +350,8 @@ fn rules(config: &ScopeConfig, prefixes: &[Prefix]) -> Result<Vec<Rule>, ScopeEr
 
 /// The default list, with the operator's additions and removals.
 fn excluded_namespaces(config: &ScopeConfig) -> Result<Vec<String>, ScopeError> {
-    let (excluded, included) = (&config.excluded_namespaces, &config.included_namespaces);
+    let excluded = &config.excluded_namespaces;
+    let included = &config.included_namespaces;
     if let Some(bad) = excluded.iter().chain(included).find(|name| !common_text::names::is_dns_label(name)) {
         return Err(ScopeError::BadNamespace(bad.clone()));
     }

@@ -196,7 +196,8 @@ impl Segment {
 /// Matches `text` against a pattern with `*` wildcards. Backtracks only to the last star, so the worst case is
 /// quadratic.
 pub(crate) fn glob_matches(glob: &[u8], text: &[u8]) -> bool {
-    let (mut at, mut position) = (0, 0);
+    let mut at = 0;
+    let mut position = 0;
     let mut star: Option<(usize, usize)> = None;
     while position < text.len() {
         if glob.get(at) == Some(&b'*') {

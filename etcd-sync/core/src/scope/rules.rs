@@ -267,7 +267,9 @@ fn objects<'a>(resource: &str, conditions: impl Iterator<Item = &'a str>) -> Res
         Some(group) => Resource::Group(group.to_owned()),
         None => Resource::One(directory_of(resource).ok_or_else(|| RuleError::BadResource(resource.to_owned()))?),
     };
-    let (mut namespace, mut name, mut content) = (None, None, Content::default());
+    let mut namespace = None;
+    let mut name = None;
+    let mut content = Content::default();
     for condition in conditions {
         let unexpected = || RuleError::BadCondition(condition.to_owned());
         let (part, pattern) = condition.split_once('=').ok_or_else(unexpected)?;

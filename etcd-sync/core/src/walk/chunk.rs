@@ -29,7 +29,8 @@ pub enum Joined {
 
 /// Merges the two sides of a chunk in key order.
 pub fn join(chunk: Chunk) -> impl Iterator<Item = Joined> {
-    let (mut lead, mut follow) = (chunk.lead.into_iter().peekable(), chunk.follow.into_iter().peekable());
+    let mut lead = chunk.lead.into_iter().peekable();
+    let mut follow = chunk.follow.into_iter().peekable();
     std::iter::from_fn(move || match (lead.peek(), follow.peek()) {
         (None, None) => None,
         (Some(_), None) => lead.next().map(Joined::Lead),

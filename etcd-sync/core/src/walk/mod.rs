@@ -144,7 +144,8 @@ impl Walk {
             return self.next_lead_read();
         };
         self.last_follow_id += 1;
-        let (id, limit) = (self.last_follow_id, self.follow_size.limit());
+        let id = self.last_follow_id;
+        let limit = self.follow_size.limit();
         lead.follow_read = Some(id);
         let WalkOptions { keys_only, follow_revision: revision, .. } = self.options;
         let request = ReadRange { range: lead.page.range.clone(), limit, keys_only, revision };
@@ -279,7 +280,8 @@ impl Walk {
 
     /// Continues at new revisions after a compaction. Buffered pages are read again.
     pub fn rebase(&mut self, lead_revision: Revision, follow_revision: Revision) {
-        (self.options.lead_revision, self.options.follow_revision) = (lead_revision, follow_revision);
+        self.options.lead_revision = lead_revision;
+        self.options.follow_revision = follow_revision;
         self.lead.restart_at(lead_revision, self.lead_pages.drain(..).map(|lead| lead.page));
     }
 

@@ -41,11 +41,14 @@ proptest! {
         lanes in 1usize..7,
         ordered_ranges in 0usize..4,
     ) {
-        let (lead, follow) = (model(&lead), model(&follow));
+        let lead = model(&lead);
+        let follow = model(&follow);
         let ranges = [KeyRange::prefix(b"/r/000"), KeyRange::prefix(b"/r/001"), KeyRange::prefix(b"/r/002")];
         let options = WalkOptions { prefetch, lanes, ordered_ranges, part_keys_max, ..WalkOptions::new(Side::Primary) };
         let mut walk = Walk::new(&ranges, options);
-        let (mut seen_lead, mut seen_follow, mut steps) = (Vec::new(), Vec::new(), 0);
+        let mut seen_lead = Vec::new();
+        let mut seen_follow = Vec::new();
+        let mut steps = 0;
         let mut requested = VecDeque::new();
         loop {
             while let Some((ticket, read)) = walk.next_read() {
@@ -112,7 +115,9 @@ struct SlowLink {
 
 /// Walks a model over a slow link. Returns the number of keys seen and the number of timeouts.
 fn walk_over(link: &SlowLink, walk: &mut Walk, model: &Model) -> (usize, usize) {
-    let (empty, mut seen, mut timeouts) = (Model::new(), 0, 0);
+    let empty = Model::new();
+    let mut seen = 0;
+    let mut timeouts = 0;
     while !walk.finished() {
         let mut in_flight = Vec::new();
         while let Some((ticket, read)) = walk.next_read() {
@@ -181,8 +186,10 @@ fn mixed_value_sizes_cause_few_oversized_pages() {
     let secret = |number: usize| {
         (format!("/r/secrets/{number:05}").into(), value.slice(..if number % 500 < 380 { 500 } else { value.len() }))
     };
-    let (model, mut walk): (Model, _) = ((0..15_000).map(secret).collect(), copy_walk(PageBudget::FULL));
-    let (mut received, mut refused) = (0, 0);
+    let model: Model = (0..15_000).map(secret).collect();
+    let mut walk = copy_walk(PageBudget::FULL);
+    let mut received = 0;
+    let mut refused = 0;
     while let Some((ticket, read)) = walk.next_read() {
         let page = serve(&model, &read, i64::MAX);
         if page.size_bytes() > 3 << 20 {
@@ -207,7 +214,8 @@ fn concurrency_drops_after_unexpectedly_large_pages() {
     };
     let model: Model = (0..30_400).map(secret).collect();
     let options = WalkOptions { lanes: LANES, page_bytes_max: PAGE_BYTES, ..WalkOptions::new(Side::Primary) };
-    let (mut walk, mut rounds) = (Walk::new(&[KeyRange::prefix(b"/r/")], options), Vec::<usize>::new());
+    let mut walk = Walk::new(&[KeyRange::prefix(b"/r/")], options);
+    let mut rounds = Vec::<usize>::new();
     while !walk.finished() {
         let mut in_flight = Vec::new();
         while let Some((ticket, read)) = walk.next_read() {
@@ -229,7 +237,8 @@ fn concurrency_drops_after_unexpectedly_large_pages() {
 /// The cost of copying these keys if all reads in flight complete together: keys that etcd counts, probes, pages and
 /// round trips.
 fn costs(keys: &[Bytes]) -> [usize; 4] {
-    let (mut walk, [mut counted, mut probes, mut pages, mut rounds, mut seen]) = (copy_walk(PageBudget::FULL), [0; 5]);
+    let mut walk = copy_walk(PageBudget::FULL);
+    let [mut counted, mut probes, mut pages, mut rounds, mut seen] = [0; 5];
     while !walk.finished() {
         let mut in_flight = Vec::new();
         while let Some((ticket, read)) = walk.next_read() {

@@ -42,7 +42,8 @@ impl PositionRecorder {
         let examined = examined.max(self.recorded);
         let success = vec![Op::Put { key: keys.repaired.clone(), value: examined.to_string().into(), lease: 0 }];
         standby.txn(Txn { compares: vec![is_standby(keys)], success, failure: vec![] }).await?;
-        (self.recorded, self.written_at) = (examined, Some(Instant::now()));
+        self.recorded = examined;
+        self.written_at = Some(Instant::now());
         Ok(())
     }
 }

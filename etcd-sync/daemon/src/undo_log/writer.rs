@@ -313,8 +313,8 @@ impl Writer {
             warn!("{warning}");
         }
         self.quota.add_growth(segment.as_ref().map_or(0, |segment| segment.info.bytes as i64));
-        let (txn, changed) =
-            (Txn { compares: self.guard(), ..Txn::default() }, "the role, the leader or the log has changed");
+        let txn = Txn { compares: self.guard(), ..Txn::default() };
+        let changed = "the role, the leader or the log has changed";
         let written = undo_log::commit(&self.standby, &log.keys, (head, log.stored.revision), segment.as_ref(), txn);
         let revision = written.await?.context(changed)?;
         head.on_stored(revision);

@@ -62,7 +62,8 @@ impl History<'_> {
         let read_record = async || Record::read(self.standby, self.keys).await.context("the standby cannot be read");
         let mut record = read_record().await?;
         let target = record.revision;
-        let (mut newest, mut advanced_at) = (0, Instant::now());
+        let mut newest = 0;
+        let mut advanced_at = Instant::now();
         loop {
             let Some(checkpoint) = record.checkpoint()? else { return Ok(false) };
             let is_examining = !record.candidates.is_empty()
@@ -77,7 +78,8 @@ impl History<'_> {
                 return Ok(true);
             }
             if recorded > newest {
-                (newest, advanced_at) = (recorded, Instant::now());
+                newest = recorded;
+                advanced_at = Instant::now();
             } else if advanced_at.elapsed() > LEADER_WAIT {
                 return Ok(false);
             }

@@ -85,7 +85,8 @@ impl<'a> History<'a> {
                 Past::Compacted => return Ok(first.map_or(FirstChange::Compacted(kind), FirstChange::At)),
                 Past::Read(Some(version)) => version,
                 Past::Read(None) if may_be_absent && at > 1 => {
-                    (next_change, was_absent) = (Some(at), true);
+                    next_change = Some(at);
+                    was_absent = true;
                     at -= 1;
                     continue;
                 }
@@ -100,7 +101,10 @@ impl<'a> History<'a> {
             }
             first = next_change;
             match self.is_link_write(version.mod_revision).await? {
-                Some(false) => (next_change, at) = (Some(version.mod_revision), version.mod_revision - 1),
+                Some(false) => {
+                    next_change = Some(version.mod_revision);
+                    at = version.mod_revision - 1;
+                }
                 Some(true) => return Ok(first.map_or(FirstChange::NotFound, FirstChange::At)),
                 None => return Ok(first.map_or(FirstChange::Compacted(kind), FirstChange::At)),
             }

@@ -83,7 +83,8 @@ impl<'a> ClusterReading<'a> {
             Some(record) => record,
             None => within(RECORD_TIMEOUT, Record::read(etcd, keys)).await?,
         };
-        let (role, checkpoint) = (Role::of_key(record.role.as_ref()), record.checkpoint().ok()?);
+        let role = Role::of_key(record.role.as_ref());
+        let checkpoint = record.checkpoint().ok()?;
         Some(ClusterReading { etcd, identity, role, record: Some(record), checkpoint })
     }
 

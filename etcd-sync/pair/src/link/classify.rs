@@ -129,7 +129,8 @@ impl<'a> KeyClassifier<'a> {
 
     /// Prepares the reads for keys that are in scope, or that may be orphans.
     pub(super) fn read<'k>(&self, keys: impl IntoIterator<Item = &'k Bytes>) -> Reads<'a> {
-        let (mut primary, mut standby) = (Vec::new(), Vec::new());
+        let mut primary = Vec::new();
+        let mut standby = Vec::new();
         for key in keys {
             let [on_primary, on_standby] = self.requests(key);
             primary.extend(on_primary.into_iter().flatten());
@@ -141,7 +142,9 @@ impl<'a> KeyClassifier<'a> {
     /// Classifies `key`, which must be the next of the keys that `reads` was prepared for.
     pub(super) async fn next(&self, reads: &mut Reads<'_>, key: &Bytes) -> Result<ComparedKey, Error> {
         let ValuesOfKey { primary, live, waiting, is_orphan } = self.take_values(reads, key).await?;
-        let (on_primary, is_live, waits) = (primary.is_some(), live.is_some(), waiting.is_some());
+        let on_primary = primary.is_some();
+        let is_live = live.is_some();
+        let waits = waiting.is_some();
         let orphan = is_orphan
             .then(|| KeyComparison::Differs(Difference::Surplus(SurplusReason::Orphan), ValueDetails::default()));
         let verdict = match self.scope.in_scope(key).then(|| self.classify(key, primary, waiting.or(live))) {
@@ -154,8 +157,8 @@ impl<'a> KeyClassifier<'a> {
 
     /// The requests to the primary and to the standby: for the key, its waiting entry, and its namespace if that was absent.
     fn requests(&self, key: &Bytes) -> [[Option<ReadRange>; 3]; 2] {
-        let (in_scope, namespace) =
-            (self.scope.in_scope(key), self.metadata.namespaces.missing_namespace_of(self.scope, key));
+        let in_scope = self.scope.in_scope(key);
+        let namespace = self.metadata.namespaces.missing_namespace_of(self.scope, key);
         let entry = (in_scope && self.metadata.waiting.contains(key)).then(|| self.pair.keys.waiting_entry(key));
         let requests = |is_wanted: bool, entry: Option<Bytes>, revision| {
             [
@@ -238,7 +241,8 @@ impl<'a> KeyClassifier<'a> {
                 false => Difference::Missed,
             };
         }
-        let (object, too_large) = (header.as_ref().map(Object::new), refused.map(|value| value.len() as u64));
+        let object = header.as_ref().map(Object::new);
+        let too_large = refused.map(|value| value.len() as u64);
         KeyComparison::Differs(found, ValueDetails { object, undecryptable, too_large })
     }
 

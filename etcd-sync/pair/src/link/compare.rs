@@ -168,7 +168,8 @@ impl ComparisonRun<'_> {
     ) -> Result<Option<Comparison>, CheckError> {
         let CompareOptions { scope, deep, pace, progress, .. } = *self.options;
         let mut comparison = Comparison::new(deep);
-        let (keys_only, mut found) = (!deep, PageBoundaries::default());
+        let keys_only = !deep;
+        let mut found = PageBoundaries::default();
         let mut walk = Walk::new(
             &boundaries.split(scope.ranges(), keys_only),
             WalkOptions {
@@ -240,7 +241,8 @@ impl ComparisonRun<'_> {
                 Basis::Head => is_checkpoint_unchanged && self.primary_changes.is_some(),
                 Basis::Checkpoint | Basis::Promotion => is_checkpoint_unchanged || !self.has_overflowed,
             };
-        (self.revisions, self.metadata) = (next, metadata);
+        self.revisions = next;
+        self.metadata = metadata;
         self.revision_pairs += 1;
         Ok(can_continue)
     }

@@ -89,7 +89,9 @@ mod tests {
     /// The number of rounds needed to find all `names`, if each directory has more keys than one page.
     fn rounds(names: impl Iterator<Item = String>) -> usize {
         let keys: BTreeSet<Bytes> = names.map(|name| Bytes::from(format!("/{name}/key"))).collect();
-        let (mut ranges, mut found, mut rounds) = (vec![KeyRange::prefix(b"/")], BTreeSet::new(), 0);
+        let mut ranges = vec![KeyRange::prefix(b"/")];
+        let mut found = BTreeSet::new();
+        let mut rounds = 0;
         while !ranges.is_empty() {
             for range in std::mem::take(&mut ranges) {
                 let Some(key) = keys.range(range.start.clone()..).next().filter(|key| range.contains(key)) else {

@@ -95,7 +95,8 @@ impl Follower {
             pair.primary.watch_ranges(scope.ranges(), received.primary + 1),
             pair.standby.watch_ranges_with_previous(&ranges, received.standby + 1)
         )?;
-        let (watches, received_at) = (Sides { primary, standby }, Instant::now());
+        let watches = Sides { primary, standby };
+        let received_at = Instant::now();
         let (changes, updates, to_recheck, definitions) = Default::default();
         Ok(Follower {
             pair,
@@ -117,7 +118,8 @@ impl Follower {
     /// Receives changes until `request` completes, or until the next [`Follower::advance`] is due (`None`). After an
     /// error, a full comparison is needed.
     pub async fn receive_until<T>(&mut self, request: impl Future<Output = T>) -> Result<Option<T>, FollowError> {
-        let (mut request, mut due) = (pin!(request), pin!(sleep(INTERVAL)));
+        let mut request = pin!(request);
+        let mut due = pin!(sleep(INTERVAL));
         loop {
             tokio::select! {
                 received = self.receive() => received?,
@@ -357,9 +359,11 @@ impl Follower {
         inconclusive_if(self.to_recheck.len() > RECHECK_KEYS_MAX, "too many keys differ")?;
         let keys = std::mem::take(&mut self.to_recheck);
         let Baseline { incremental, revisions, metadata, .. } = &mut self.base;
-        let (pair, scope) = (&self.pair, &self.scope);
+        let pair = &self.pair;
+        let scope = &self.scope;
         let classifier = &KeyClassifier { pair, scope, encryption, deep: true, pace: None, revisions, metadata };
-        let (mut reads, mut classified) = (classifier.read(&keys), Vec::new());
+        let mut reads = classifier.read(&keys);
+        let mut classified = Vec::new();
         for key in keys {
             let result = classifier.next(&mut reads, &key).await?;
             classified.push((key, result));

@@ -18,7 +18,8 @@ pub async fn find_compact_revision(
     checkpoint: Revision,
 ) -> Option<Revision> {
     // The compact revision itself can still be read, the one below it cannot.
-    let (mut below, mut above) = ((known - 1).clamp(0, checkpoint), checkpoint + 1);
+    let mut below = (known - 1).clamp(0, checkpoint);
+    let mut above = checkpoint + 1;
     // Usually the compact revision is unchanged, which one read confirms.
     if below + 1 < above && readable(primary, key.clone(), below + 1).await.ok()? {
         above = below + 1;

@@ -40,7 +40,8 @@ pub async fn unmatched_rules(etcd: &Etcd, scope: &Scope) -> Result<Vec<String>, 
 
 /// The subset of `indexes` whose rules take effect on a key in `range`.
 async fn matching(etcd: &Etcd, scope: &Scope, range: KeyRange, indexes: Vec<usize>) -> Result<Vec<usize>, Error> {
-    let (mut unmatched, mut keys) = (indexes.clone(), 0);
+    let mut unmatched = indexes.clone();
+    let mut keys = 0;
     let mut pages = etcd.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
     while !unmatched.is_empty()
         && let Some(page) = pages.next().await?

@@ -11,7 +11,8 @@ fn scope() -> Scope {
 }
 
 fn kv(name: &str, value: &'static str, revisions: (Revision, Revision)) -> KeyValue {
-    let (key, value) = (Bytes::from(format!("/registry/{name}")), Bytes::from_static(value.as_bytes()));
+    let key = Bytes::from(format!("/registry/{name}"));
+    let value = Bytes::from_static(value.as_bytes());
     KeyValue { key, value, create_revision: revisions.0, mod_revision: revisions.1, lease: 0 }
 }
 
@@ -42,7 +43,8 @@ fn new_classifier<'a>(scope: &'a Scope, keyring: &'a Keyring, replaced: Replaced
 
 #[test]
 fn only_synchronized_keys_count_as_deleted() {
-    let (scope, keyring) = (scope(), Keyring::default());
+    let scope = scope();
+    let keyring = Keyring::default();
     let classifier = new_classifier(&scope, &keyring, Replaced::All);
     let lost = |name: &str, revisions| classifier.classify(&kv(name, "v", revisions), None);
     assert_eq!(lost("configmaps/apps/a", (10, 10)), Some(Loss::Deleted));
@@ -60,7 +62,8 @@ fn only_synchronized_keys_count_as_deleted() {
 
 #[test]
 fn overwrite_by_newer_primary_value_is_not_counted_as_data_loss() {
-    let (scope, keyring) = (scope(), Keyring::default());
+    let scope = scope();
+    let keyring = Keyring::default();
     let at = |revision| checkpoint_at("c1", revision);
     for (topic, unedited_only) in [(Topic::Deletions, true), (Topic::Unproved, false)] {
         let replaced = Replaced::of(&request_for(topic), &at(153));
@@ -84,7 +87,8 @@ fn terminating_namespace_or_crd_counts_its_objects_as_lost() {
     const MARKED: &str =
         r#"{"kind":"Namespace","apiVersion":"v1","metadata":{"name":"n","deletionTimestamp":"2026-01-01T00:00:00Z"}}"#;
     const PLAIN: &str = r#"{"kind":"Namespace","apiVersion":"v1","metadata":{"name":"n"}}"#;
-    let (scope, keyring) = (scope(), Keyring::default());
+    let scope = scope();
+    let keyring = Keyring::default();
     let mut terminating = Terminating::default();
     for (name, value) in [
         ("namespaces/going", MARKED),

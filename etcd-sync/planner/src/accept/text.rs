@@ -190,7 +190,8 @@ impl Plan {
     pub fn json(&self) -> Value {
         let all = self.all_groups();
         let groups = all.iter().map(|(group, (Count { deleted, replaced }, reported))| {
-            let (resource, namespace) = (&group.resource, &group.namespace);
+            let resource = &group.resource;
+            let namespace = &group.namespace;
             json!({
                 "resource": resource, "namespace": namespace, "deleted": deleted, "replaced": replaced, "asked": reported,
             })

@@ -113,7 +113,8 @@ impl Source {
 impl Files {
     /// Collects the files of the mounts. Fails if a key is missing that a pod needs to start.
     pub fn new(sources: &[Source], contents: &BTreeMap<Object, Content>) -> Result<Files, Refusal> {
-        let (mut files, nothing) = (Files::default(), Content::new());
+        let mut files = Files::default();
+        let nothing = Content::new();
         for Source { object, folder, items, optional } in sources {
             let content = contents.get(object).unwrap_or(&nothing);
             let every = || content.keys().map(|key| (key.clone(), key.clone())).collect();
@@ -144,13 +145,15 @@ impl Files {
 
     /// Rewrites the paths in `settings` to point into `folder`. Omits a setting if the pod lacks its file.
     pub fn relocate_settings(&self, settings: Settings, folder: &str) -> (Settings, Vec<Omitted>) {
-        let (mut placed, mut omitted) = (Settings::new(), Vec::new());
+        let mut placed = Settings::new();
+        let mut omitted = Vec::new();
         for (key, values) in settings.into_iter().filter(|(key, _)| !POD_ONLY_SETTINGS.contains(&key.as_str())) {
             // The rules file is optional, so its absence is not reported.
             if key == "rules-file" && values.iter().all(|value| self.missing.contains_key(value)) {
                 continue;
             }
-            let (mut kept, before) = (Vec::new(), omitted.len());
+            let mut kept = Vec::new();
+            let before = omitted.len();
             for value in values.iter().flat_map(|value| value.split(',')).filter(|value| self.is_file(value)) {
                 if !self.present.contains_key(value) {
                     let reason = self.missing.get(value).cloned().unwrap_or_else(|| format!("the pod has no {value}"));

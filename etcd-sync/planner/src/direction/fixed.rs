@@ -10,7 +10,8 @@ use super::{ClusterRecord, OpenRun, Purpose, decide, follows};
 
 /// Returns the direction of a command, or `None` if it depends on a cluster that could not be read.
 pub fn without_follow_roles(clusters: &Sides<Option<ClusterRecord>>, purpose: Purpose) -> Option<Direction> {
-    let (primary, standby) = (clusters.primary.as_ref(), clusters.standby.as_ref());
+    let primary = clusters.primary.as_ref();
+    let standby = clusters.standby.as_ref();
     let may_reverse = match purpose {
         Purpose::Rejoin { .. } | Purpose::NextStandby => has_replaced(standby?, primary?),
         Purpose::Switchover => !is_switchover_target(standby?) && awaits_switch_back(primary?, standby?),

@@ -129,7 +129,8 @@ pub struct Roles {
 /// Decides the direction and stage of a link. An unreachable cluster is `None`.
 pub fn decide(clusters: &Sides<Option<ClusterRecord>>) -> Roles {
     let direction = direction(clusters.primary.as_ref(), clusters.standby.as_ref());
-    let (source, target) = (clusters.get(direction.source()).as_ref(), clusters.get(direction.target()).as_ref());
+    let source = clusters.get(direction.source()).as_ref();
+    let target = clusters.get(direction.target()).as_ref();
     let has_run = |cluster: Option<&ClusterRecord>| cluster.is_some_and(|cluster| cluster.open_run.is_some());
     let is_stranded = |side: &Side| {
         let is_demoted = clusters.get(*side).as_ref().is_some_and(|found| matches!(found.role, Role::Demoted { .. }));

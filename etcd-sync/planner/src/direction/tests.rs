@@ -39,7 +39,8 @@ fn every_record(id: &str, peer: &str) -> Vec<Option<ClusterRecord>> {
         for checkpoint in [None, followed(peer, 10), followed(peer, 30), followed("third", 30)] {
             for promotion in [None, promoted(1), promoted(2)] {
                 for open_run in [None, Some(OpenRun::Copy), Some(OpenRun::Other)] {
-                    let (role, checkpoint) = (role.clone(), checkpoint.clone());
+                    let role = role.clone();
+                    let checkpoint = checkpoint.clone();
                     all.push(Some(ClusterRecord { checkpoint, promotion, open_run, ..cluster(id, role) }));
                 }
             }
@@ -59,7 +60,8 @@ fn every_pair() -> impl Iterator<Item = Clusters> {
 fn synchronizer_starts_only_if_its_target_is_a_standby_or_a_new_cluster() {
     for clusters in every_pair() {
         let Some(direction) = decide(&clusters).for_synchronizer(None) else { continue };
-        let (source, target) = (clusters.get(direction.source()), clusters.get(direction.target()).as_ref().unwrap());
+        let source = clusters.get(direction.source());
+        let target = clusters.get(direction.target()).as_ref().unwrap();
         assert!(source.as_ref().is_none_or(|source| source.role != Role::Standby), "{clusters:?}");
         match (direction, &target.role) {
             (Configured, Role::None) => assert!(!is_promoted_on_link(source.as_ref().unwrap()), "{clusters:?}"),
@@ -117,7 +119,8 @@ fn each_rejoin_reverses_the_direction() {
     let new = cluster("a", Role::None);
     let b = promoted("b", "a", 10, 50, 1);
     let rejoining = ClusterRecord { open_run: Some(OpenRun::Copy), ..standby("a", "b") };
-    let (a, b_demoted) = (promoted("a", "b", 60, 90, 2), ClusterRecord { role: demoted(), ..b.clone() });
+    let a = promoted("a", "b", 60, 90, 2);
+    let b_demoted = ClusterRecord { role: demoted(), ..b.clone() };
     let rejoin = Purpose::Rejoin { switched_back: false };
     // The last column is the direction in which `rejoin` runs.
     for (primary, other, direction, stage, rejoin_direction) in [
@@ -177,7 +180,8 @@ fn incomplete_standby_is_not_taken_for_one_that_serves_users() {
 
 #[test]
 fn clock_skew_does_not_change_the_replication_direction() {
-    let (first, second) = (promoted("b", "a", 10, 50, 9_000), promoted("a", "b", 60, 90, 1_000));
+    let first = promoted("b", "a", 10, 50, 9_000);
+    let second = promoted("a", "b", 60, 90, 1_000);
     assert_eq!(roles(Some(&second), Some(&first)).direction, Reversed);
     assert_eq!(roles(Some(&first), Some(&second)).direction, Configured);
 }

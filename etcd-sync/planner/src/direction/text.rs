@@ -22,7 +22,8 @@ impl Roles {
 
     /// The reason why a synchronizer waits. `None` while the link replicates.
     pub fn pause_text(&self, endpoints: &Sides<String>) -> Option<String> {
-        let (source, target) = (endpoints.get(self.direction.source()), endpoints.get(self.direction.target()));
+        let source = endpoints.get(self.direction.source());
+        let target = endpoints.get(self.direction.target());
         let reason = match self.stage {
             Stage::Replicating => return None,
             Stage::SourceUnreachable => {

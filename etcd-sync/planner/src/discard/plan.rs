@@ -42,7 +42,8 @@ impl WritesSincePromotion {
     fn add(&mut self, key: &[u8], revision: Revision) {
         self.keys += 1;
         if revision > self.latest_revision {
-            (self.latest_key, self.latest_revision) = (Some(printable(key)), revision);
+            self.latest_key = Some(printable(key));
+            self.latest_revision = revision;
         }
     }
 }

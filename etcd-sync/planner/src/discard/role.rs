@@ -55,7 +55,8 @@ pub fn take_role(links: &[SavedLink], role: Option<&KeyValue>) -> Txn {
 
 /// Moves live objects to their waiting entries. It applies only if the role and the objects are unchanged.
 pub fn return_to_waiting(keys: &StateKeys, role: Option<&KeyValue>, live: &[KeyValue]) -> Txn {
-    let (mut compares, mut success) = (vec![role_unchanged(keys, role)], vec![mark(keys)]);
+    let mut compares = vec![role_unchanged(keys, role)];
+    let mut success = vec![mark(keys)];
     for KeyValue { key, value, mod_revision, .. } in live {
         compares.push(Compare::ModRevision { key: key.clone(), revision: *mod_revision });
         success.push(Op::Put { key: keys.waiting_entry(key), value: value.clone(), lease: 0 });

@@ -14,7 +14,9 @@ const B: u64 = 0xb2;
 const DIVERGENCE: Divergence = Divergence { revision: 50, offset: 0, promoted: 100 };
 
 fn promotion(over: u64, revision: Revision, at_ms: u64) -> Promotion {
-    let (format, run, primary) = (Promotion::FORMAT, "r1".to_owned(), cluster_id_text(over));
+    let format = Promotion::FORMAT;
+    let run = "r1".to_owned();
+    let primary = cluster_id_text(over);
     Promotion {
         format,
         run,
@@ -45,7 +47,8 @@ fn promoted() -> Cluster {
 }
 
 fn rejoining() -> Rejoining {
-    let (format, primary) = (Rejoining::FORMAT, cluster_id_text(A));
+    let format = Rejoining::FORMAT;
+    let primary = cluster_id_text(A);
     Rejoining { format, primary, from: 60, file: String::new(), saved: 0, at_ms: 1, done: false }
 }
 
@@ -61,7 +64,8 @@ fn plan(found: &[KeyClass]) -> Plan {
 
 #[test]
 fn cluster_to_discard_is_selected_by_endpoint_or_id() {
-    let (primary, standby) = (original(), promoted());
+    let primary = original();
+    let standby = promoted();
     let select_by_name = |name| select(name, Sides { primary: &primary, standby: &standby });
     for name in ["https://b1:2379", "b1:2379", "https://B1:2379/", "b2", "178"] {
         assert_eq!(select_by_name(Some(name)), Ok(Side::Standby), "{name}");
@@ -117,7 +121,8 @@ fn discard_needs_a_flag_if_primary_was_restored_and_is_refused_if_rebuilt() {
         classify_history(kept, &promotion(A, 100, 1), witness, &HistoryComparison::Unknown, has_recorded_keys)
     };
     let check = |history: &History, found: &[KeyClass], accept| check_kept(history, &plan(found).differences, accept);
-    let (shared, unrelated) = ([KeyClass::Same { later: false }], [KeyClass::OnlyOld, KeyClass::New]);
+    let shared = [KeyClass::Same { later: false }];
+    let unrelated = [KeyClass::OnlyOld, KeyClass::New];
     let same = history(&original(), None, true);
     assert_eq!(check(&same, &unrelated, false), Ok(()));
     assert!(matches!(check(&same, &[KeyClass::OnlyOld], true), Err(Refusal::KeptIsEmpty { .. })));
@@ -126,7 +131,8 @@ fn discard_needs_a_flag_if_primary_was_restored_and_is_refused_if_rebuilt() {
     assert_eq!(check(&unknown, &shared, false), Ok(()));
     assert!(matches!(check(&unknown, &unrelated, false), Err(Refusal::OtherHistory { .. })));
 
-    let (older, other_id) = (Cluster { revision: 99, ..original() }, Cluster { id: 0xc3, ..original() });
+    let older = Cluster { revision: 99, ..original() };
+    let other_id = Cluster { id: 0xc3, ..original() };
     for other in
         [history(&older, None, false), history(&other_id, None, false), history(&original(), Some(false), false)]
     {

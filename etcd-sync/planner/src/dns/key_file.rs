@@ -63,7 +63,8 @@ impl TsigKey {
         tokens.expect_word("the word key", |word| word.eq_ignore_ascii_case("key"))?;
         let name_text = tokens.expect_token("the key's name")?;
         tokens.expect_word("{", |word| word == "{")?;
-        let (mut algorithm, mut secret) = (None, None);
+        let mut algorithm = None;
+        let mut secret = None;
         loop {
             let field = tokens.expect_token("algorithm, secret or }")?;
             let field_slot = match field.to_ascii_lowercase().as_str() {

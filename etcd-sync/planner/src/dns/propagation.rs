@@ -161,7 +161,8 @@ pub(super) mod tests {
         let good = |kind| answer(kind, "g", &["10.0.0.2"], 5);
         let old = |kind| answer(kind, "o", &["10.0.0.1"], 5);
         let dead = |kind| failed(kind, "d", "no answer");
-        let (owner, cache) = (ServerKind::Authoritative, ServerKind::Resolver);
+        let owner = ServerKind::Authoritative;
+        let cache = ServerKind::Resolver;
         for (answers, expected) in [
             (vec![], Propagation::Incomplete),
             (vec![good(owner)], Propagation::Complete),

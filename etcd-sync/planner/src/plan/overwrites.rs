@@ -29,7 +29,8 @@ impl FirstSync {
             ));
         }
         if self.replaces_data() {
-            let (replaced, values) = (replaced.keys, count(*keys, "value"));
+            let replaced = replaced.keys;
+            let values = count(*keys, "value");
             sentences.push(format!("The first sync would replace {replaced} of the standby's {values}."));
             sentences.extend(not_new.map(|reason| format!("The standby does not look newly installed: {reason}.")));
             let next = match self.needs_approval {

@@ -36,7 +36,8 @@ fn summary(findings: &[Finding], palette: Palette) -> String {
         names.dedup();
         names
     };
-    let (failed, mut warned) = (names_at_level(Level::Fail), names_at_level(Level::Warn));
+    let failed = names_at_level(Level::Fail);
+    let mut warned = names_at_level(Level::Warn);
     warned.retain(|name| !failed.contains(name));
     let mut text = String::from("\n");
     match worst(findings) {

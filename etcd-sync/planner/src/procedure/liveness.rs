@@ -100,7 +100,8 @@ mod tests {
 
     #[test]
     fn combined_probes_report_the_strongest_evidence_that_the_primary_is_up() {
-        let (unknown, answers) = (|| Liveness::Unknown("refused".into()), || Liveness::Responding("x".into()));
+        let unknown = || Liveness::Unknown("refused".into());
+        let answers = || Liveness::Responding("x".into());
         let serving_result = || Liveness::Serving(Server::Api("https://10.0.0.1:6443".into()));
         assert_eq!(Liveness::strongest([]), Liveness::Unreachable);
         assert_eq!(Liveness::strongest([Liveness::Unreachable, answers(), Liveness::Unreachable]), answers());

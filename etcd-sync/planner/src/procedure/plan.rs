@@ -166,7 +166,8 @@ impl fmt::Display for Action {
                 None => write!(f, "make this cluster the standby of cluster {primary}"),
             },
             Self::Copy { deletions, overwrites, creations } => {
-                let (deleted, created) = (count(*deletions, "key"), count(*creations, "key"));
+                let deleted = count(*deletions, "key");
+                let created = count(*creations, "key");
                 write!(f, "delete {deleted}, replace {}, create {created}", count(*overwrites, "value"))
             }
             Self::ResumeCopy => write!(f, "copy the differences"),

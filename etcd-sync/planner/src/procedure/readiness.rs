@@ -26,9 +26,11 @@ pub fn readiness_text(command: Command, findings: &[Finding], accepted: &[String
 ///
 /// A failure of a check in `accepted` counts as a warning. Findings that only say that the primary is down are omitted.
 pub(super) fn findings_text(command: Command, findings: &[Finding], accepted: &[String], palette: Palette) -> String {
-    let (mut in_full, mut warnings) = (String::new(), String::new());
+    let mut in_full = String::new();
+    let mut warnings = String::new();
     for finding in findings.iter().filter(|finding| !finding.is_expected_in_failover) {
-        let (level, name) = (effective_level(finding, accepted), finding.check.name());
+        let level = effective_level(finding, accepted);
+        let name = finding.check.name();
         let label = if level == Level::Fail { "FAIL" } else { level.name() };
         let head = format!("{}  {name:13}  ", palette.paint(level.tone(), label));
         let is_in_full = command == Command::Switchover && level == Level::Warn;

@@ -347,7 +347,8 @@ impl Run {
 
     /// Records the start of a step, and keeps its note from an earlier attempt.
     pub fn begin(&mut self, step: Step, at_ms: u64) {
-        let (attempt, note) = (self.attempts.len().saturating_sub(1), self.note(step).cloned());
+        let attempt = self.attempts.len().saturating_sub(1);
+        let note = self.note(step).cloned();
         self.steps.push(StepRecord { step, attempt, begun_ms: at_ms, ended_ms: None, outcome: None, note });
     }
 
@@ -361,7 +362,8 @@ impl Run {
     /// Records the end of the running step.
     pub fn end(&mut self, outcome: Outcome, at_ms: u64) {
         if let Some(last) = self.steps.last_mut() {
-            (last.ended_ms, last.outcome) = (Some(at_ms), Some(outcome));
+            last.ended_ms = Some(at_ms);
+            last.outcome = Some(outcome);
         }
         if self.next().is_none() {
             self.state = State::Completed;

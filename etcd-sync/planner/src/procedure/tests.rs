@@ -318,7 +318,8 @@ fn commands_in_the_next_steps_can_be_pasted() {
 fn data_loss_estimate_uses_newer_primary_revision_seen_by_the_monitor() {
     let seen = |revision| PrimaryContact { revision, at_ms: 60_000, stalled: false };
     let describe = |on_record: Option<PrimaryContact>, compared| {
-        let (phase, applied_revision) = (Phase::Streaming, 1193);
+        let phase = Phase::Streaming;
+        let applied_revision = 1193;
         let mut loss = Loss {
             applied_revision,
             offset: 0,

@@ -125,7 +125,9 @@ impl Plan {
     /// Applies `selection` to the surplus keys.
     pub fn new(candidates: Vec<Candidate>, selection: &Selection, scope: &Scope, at: PlannedAt) -> Plan {
         let not_surplus = selection.unmatched_keys(&candidates);
-        let (mut selected, mut others, mut age_unknown) = (Vec::new(), Vec::new(), 0);
+        let mut selected = Vec::new();
+        let mut others = Vec::new();
+        let mut age_unknown = 0;
         for candidate in candidates {
             // Never delete a filtered key, unless its namespace was deleted.
             let is_prunable = scope.in_scope(&candidate.key) || candidate.reason == SurplusReason::Orphan;

@@ -21,7 +21,8 @@ const CLAIMS: &str = "persistentvolumeclaims/";
 /// Finds the side effects of deleting `selected`. `others` are the surplus keys that remain.
 pub(super) fn warnings(scope: &Scope, selected: &[Candidate], others: &[Candidate]) -> Vec<Warning> {
     let mut found: BTreeMap<WarningKind, Vec<(String, String)>> = BTreeMap::new();
-    let (mut owned, mut owned_left) = (HashMap::<&str, u64>::new(), HashMap::<&str, u64>::new());
+    let mut owned = HashMap::<&str, u64>::new();
+    let mut owned_left = HashMap::<&str, u64>::new();
     for (candidates, counts) in [(selected, &mut owned), (others, &mut owned_left)] {
         for metadata in candidates.iter().filter_map(|candidate| candidate.metadata.as_ref()) {
             metadata.owners.iter().for_each(|owner| *counts.entry(owner).or_default() += 1);
@@ -36,7 +37,8 @@ pub(super) fn warnings(scope: &Scope, selected: &[Candidate], others: &[Candidat
         let mut warn = |kind, detail: String| found.entry(kind).or_default().push((printable(key), detail));
         if let Some(metadata) = metadata {
             let count = |counts: &HashMap<&str, u64>| counts.get(&metadata.uid[..]).copied().unwrap_or(0);
-            let (with, without) = (count(&owned), count(&owned_left));
+            let with = count(&owned);
+            let without = count(&owned_left);
             if !metadata.uid.is_empty() && with + without > 0 {
                 warn(WarningKind::Owner, owns(with, without));
             }
@@ -111,8 +113,10 @@ fn origin(reason: SurplusReason) -> &'static str {
 impl Plan {
     /// Renders the plan with at most `limit` keys.
     pub fn text(&self, limit: usize) -> String {
-        let (count, surplus) = (self.selected.len(), self.at.surplus);
-        let (total, verb) = (common_text::count(surplus, "surplus key"), if count == 1 { "is" } else { "are" });
+        let count = self.selected.len();
+        let surplus = self.at.surplus;
+        let total = common_text::count(surplus, "surplus key");
+        let verb = if count == 1 { "is" } else { "are" };
         let mut text = format!("{count} of {total} of link {} {verb} selected", self.at.link);
         text.push_str(match count {
             0 => ".\n",

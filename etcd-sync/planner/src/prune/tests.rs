@@ -168,7 +168,8 @@ fn crds_claims_and_finalizers_cause_warnings() {
 
 #[test]
 fn delete_txn_has_fencing_and_revision_guards() {
-    let (keys, key) = (StateKeys::new("default"), Bytes::from_static(b"/registry/configmaps/apps/a"));
+    let keys = StateKeys::new("default");
+    let key = Bytes::from_static(b"/registry/configmaps/apps/a");
     let txn = deletion_txn(&keys, &key, 7);
     assert_eq!(txn.compares, [is_standby(&keys), Compare::ModRevision { key: key.clone(), revision: 7 }]);
     assert_eq!(txn.success, [Op::Delete { key: key.clone() }, Op::Delete { key: keys.local_entry(&key) }]);

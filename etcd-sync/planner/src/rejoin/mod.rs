@@ -222,7 +222,8 @@ impl Refusal {
 
 /// Decides where the rejoin starts, or refuses. `role_key` and `promotion_key` are only for messages.
 pub fn decide_start(facts: &Facts, role_key: &str, promotion_key: &str) -> Result<StartingPoint, Refusal> {
-    let (old, new) = (cluster_id_text(facts.old_cluster), cluster_id_text(facts.new_cluster));
+    let old = cluster_id_text(facts.old_cluster);
+    let new = cluster_id_text(facts.new_cluster);
     if old == new {
         return Err(Refusal::SameCluster { cluster: old });
     }

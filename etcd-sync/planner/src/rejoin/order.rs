@@ -91,7 +91,8 @@ mod tests {
 
     #[test]
     fn cluster_that_was_promoted_last_is_not_demoted_even_if_it_is_named() {
-        let (first, second) = (promoted(1, 10, 50), promoted(2, 60, 90));
+        let first = promoted(1, 10, 50);
+        let second = promoted(2, 60, 90);
         for is_loser_named in [false, true] {
             assert_eq!(order(first.clone(), second.clone()).check(is_loser_named), Ok(()));
             assert_eq!(order(second.clone(), first.clone()).check(is_loser_named), Err(Refusal::PromotedLast));

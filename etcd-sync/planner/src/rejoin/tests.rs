@@ -14,7 +14,8 @@ const OLD: u64 = 0xa1;
 const NEW: u64 = 0xb2;
 
 fn kv(value: &'static str, create_revision: Revision, mod_revision: Revision) -> KeyValue {
-    let (key, value) = (Bytes::from_static(b"/registry/configmaps/apps/a"), Bytes::from_static(value.as_bytes()));
+    let key = Bytes::from_static(b"/registry/configmaps/apps/a");
+    let value = Bytes::from_static(value.as_bytes());
     KeyValue { key, value, create_revision, mod_revision, lease: 0 }
 }
 
@@ -187,7 +188,8 @@ fn keys_are_classified_by_value_and_revision() {
 
 #[test]
 fn values_filtered_on_the_new_primary_are_not_compared() {
-    let (old, new) = (kv("a", 5, 101), kv("b", 5, 60));
+    let old = kv("a", 5, 101);
+    let new = kv("b", 5, 60);
     let pair =
         |old_filtered| Pair { old: Some(&old), new: Some(&new), old_filtered, new_filtered: true, new_is_local: false };
     assert_eq!(classify_key(pair(true), &DIVERGENCE), KeyClass::KeptLocal);
@@ -222,7 +224,8 @@ fn role_change_is_guarded_and_treats_existing_keys_as_synchronized() {
 
 fn plan() -> Plan {
     let mut plan = Plan::new("default", [cluster_id_text(OLD), cluster_id_text(NEW)], DIVERGENCE, promotion());
-    (plan.compared_revision, plan.now_ms) = (140, 11_522_000);
+    plan.compared_revision = 140;
+    plan.now_ms = 11_522_000;
     plan.endpoints = ["https://10.0.0.10:2379", "https://10.1.0.10:2379"].map(str::to_owned);
     let written = |change, replaced, both| KeyClass::Unreplicated { change, replaced, both };
     let mut add = |name: &str, found, revision, origin| {

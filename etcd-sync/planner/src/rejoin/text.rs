@@ -90,7 +90,8 @@ impl Plan {
 
     /// One row for each action on the keys. `source` names the cluster that is copied.
     pub(crate) fn counts_text(&self, source: &str, keep_reason: &str) -> String {
-        let (replace, keep) = (format!("to replace with the {source}'s value"), format!("to keep ({keep_reason})"));
+        let replace = format!("to replace with the {source}'s value");
+        let keep = format!("to keep ({keep_reason})");
         let rows = [
             (self.to_save(), "to save before anything is changed"),
             (self.deletions(), "to delete"),

@@ -206,7 +206,8 @@ impl ClusterPlan {
         found.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
         let planned_pods: BTreeSet<&str> =
             self.services.iter().flat_map(|service| &service.pods).map(|pod| pod.uid.as_str()).collect();
-        let (mut pods, mut left) = (Vec::new(), Vec::new());
+        let mut pods = Vec::new();
+        let mut left = Vec::new();
         for pod in found {
             match restartable_owner(&pod, &planned_pods) {
                 Ok(owner) => {
@@ -333,7 +334,8 @@ impl RestartCondition {
         let owned = |pod: &&Pod| pod.owner.as_ref().is_some_and(|owner| owner.uid == self.owner.uid);
         let others: Vec<&Pod> =
             now.iter().filter(owned).filter(|pod| !deleted(pod) && !pod.deleting && !pod.ended).collect();
-        let (pods, ready) = (others.len() as u64, others.iter().filter(|pod| pod.ready).count() as u64);
+        let pods = others.len() as u64;
+        let ready = others.iter().filter(|pod| pod.ready).count() as u64;
         let needed = self.ready.min(max_replicas);
         let missing = self.pods().min(max_replicas).saturating_sub(pods);
         if ready >= needed && missing == 0 {

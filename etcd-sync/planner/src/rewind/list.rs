@@ -74,7 +74,10 @@ impl Listing {
     fn push(&mut self, row: Row, limit: usize) {
         let sort = |row: &Row| (row.at_ms / 1_000, row.change, row.resource.clone(), row.namespace.clone());
         match self.changes.back_mut().filter(|last| sort(last) == sort(&row)) {
-            Some(last) => (last.count, last.last_revision) = (last.count + 1, row.last_revision),
+            Some(last) => {
+                last.count = last.count + 1;
+                last.last_revision = row.last_revision;
+            }
             None => self.changes.push_back(row),
         }
         if self.changes.len() > limit {

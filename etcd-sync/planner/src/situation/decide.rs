@@ -122,7 +122,8 @@ impl View<'_> {
 
     /// Advice for the cluster that was promoted last. Returns `None` if it is an ordinary primary for this link.
     fn as_promoted(self) -> Option<Advice> {
-        let (side, other) = (self.side, self.side.other());
+        let side = self.side;
+        let other = self.side.other();
         if let Some(run) = self.cluster.open_run {
             return Some(self.unfinished_after_promotion(run));
         }
@@ -178,7 +179,9 @@ impl View<'_> {
 
     /// Advice for a link into this cluster, while no run is open.
     fn replication(self) -> Advice {
-        let (side, other, cluster) = (self.side, self.side.other(), self.cluster);
+        let side = self.side;
+        let other = self.side.other();
+        let cluster = self.cluster;
         let Some(peer) = self.peer else { return self.primary_down() };
         if let ClusterRole::Demoted { is_abandoned } = peer.role {
             let step = if is_abandoned { Action::Abandon.on(side) } else { Task::FollowNewPrimary.on(other) };
@@ -210,7 +213,8 @@ impl View<'_> {
         if !matches!(self.cluster.role, ClusterRole::Demoted { is_abandoned: false }) {
             return None;
         }
-        let (side, other) = (self.side, self.side.other());
+        let side = self.side;
+        let other = self.side.other();
         let reclaim = choice(Premise::SuccessorLost(side), [Action::Reclaim.on(side)]);
         let Some(peer) = self.peer else {
             let recover = choice(Premise::Recoverable(other), [Task::Recover.on(other)]);
@@ -226,7 +230,8 @@ impl View<'_> {
 
     fn primary_down(self) -> Advice {
         let other = self.side.other();
-        let (situation, recover) = (Situation::PrimaryDown(other), [Task::Recover.on(other)]);
+        let situation = Situation::PrimaryDown(other);
+        let recover = [Task::Recover.on(other)];
         match self.failover(false) {
             Some(failover) => several(
                 situation,
@@ -239,8 +244,10 @@ impl View<'_> {
     /// Advice while no synchronizer runs. If users were switched to the standby by hand, starting one would revert
     /// their writes.
     fn stopped(self) -> Advice {
-        let (side, other) = (self.side, self.side.other());
-        let (situation, start) = (Situation::SynchronizerStopped(side), [Action::StartSynchronizer.on(side)]);
+        let side = self.side;
+        let other = self.side.other();
+        let situation = Situation::SynchronizerStopped(side);
+        let start = [Action::StartSynchronizer.on(side)];
         let peer_was_promoted = self.peer.is_some_and(|peer| matches!(peer.role, ClusterRole::Primary(_)));
         let has_own_writes = self.cluster.direct_writes != Some(DirectWrites::NONE);
         let take_over = match (self.cluster.checkpoint, side) {
@@ -263,7 +270,8 @@ impl View<'_> {
     }
 
     fn approval(self, topic: Topic) -> Advice {
-        let (side, other) = (self.side, self.side.other());
+        let side = self.side;
+        let other = self.side.other();
         let mut choices = vec![choice(Premise::Intended, [Action::Accept.on(side)])];
         if topic == Topic::Brake {
             choices.push(choice(Premise::MistakeOn(other), [Action::RestoreDeleted.on(side)]));
@@ -295,8 +303,10 @@ impl View<'_> {
     }
 
     fn unfinished_before_promotion(self, run: OpenRun) -> Advice {
-        let (side, other) = (self.side, self.side.other());
-        let (situation, abandon) = (Situation::UnfinishedRun(run.command), Action::Abandon.on(side));
+        let side = self.side;
+        let other = self.side.other();
+        let situation = Situation::UnfinishedRun(run.command);
+        let abandon = Action::Abandon.on(side);
         let resume = resume(run, side);
         match (run.command, self.peer) {
             _ if run.is_executing => only(situation, [resume]),
@@ -316,8 +326,10 @@ impl View<'_> {
     }
 
     fn unfinished_after_promotion(self, run: OpenRun) -> Advice {
-        let (side, other) = (self.side, self.side.other());
-        let (situation, resume) = (Situation::UnfinishedRun(run.command), resume(run, side));
+        let side = self.side;
+        let other = self.side.other();
+        let situation = Situation::UnfinishedRun(run.command);
+        let resume = resume(run, side);
         if run.is_executing || run.command == RunCommand::Unknown {
             return only(situation, [resume]);
         }

@@ -128,7 +128,8 @@ impl Installation {
     }
 
     pub(super) fn instruction(&self, step: Step) -> String {
-        let (this, other) = (self.endpoints.get(step.cluster), self.endpoints.get(step.cluster.other()));
+        let this = self.endpoints.get(step.cluster);
+        let other = self.endpoints.get(step.cluster.other());
         let text = match step.action {
             Action::Failover { despite_live_primary, during_resync, last_check } => {
                 let caveat = match last_check {

@@ -203,7 +203,8 @@ impl Status {
             rows.push(("Read back", read_back::summary(read, self.now_ms)));
         }
         if let Some(check) = &self.last_check {
-            let (missed, compared) = (count(check.missed.count, "key"), count(check.keys, "key"));
+            let missed = count(check.missed.count, "key");
+            let compared = count(check.keys, "key");
             rows.push((
                 "Last verdict",
                 format!("{missed} missed, {compared} compared {}", ago(self.now_ms, check.ended_ms)),

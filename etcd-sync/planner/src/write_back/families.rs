@@ -85,8 +85,10 @@ fn group_owners_with_dependents(
     }
     for &n in members {
         for &owner in item_at(n).owners.iter().filter_map(|owner| by_uid.get(&owner[..])) {
-            let (a, b) = (find_root(&family, n), find_root(&family, owner));
-            let (low, high) = (a.min(b), a.max(b));
+            let a = find_root(&family, n);
+            let b = find_root(&family, owner);
+            let low = a.min(b);
+            let high = a.max(b);
             family[high] = low;
         }
     }
@@ -95,7 +97,8 @@ fn group_owners_with_dependents(
     let mut all = Vec::new();
     for mut group in grouped.into_values() {
         group.sort_by_key(|&n| generation[n]);
-        let (mut batch, mut bytes) = (ItemBatch::new(), 0);
+        let mut batch = ItemBatch::new();
+        let mut bytes = 0;
         for n in group {
             let size = item_at(n).bytes;
             if !batch.is_empty() && (batch.len() >= BATCH_KEYS_MAX || bytes + size > BATCH_BYTES_MAX) {

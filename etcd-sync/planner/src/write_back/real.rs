@@ -14,7 +14,8 @@ const JOBS: [&[u8]; 2] = [b"jobs", b"cronjobs"];
 
 /// Whether an object stands for a resource outside the cluster. A Service that cannot be decrypted may.
 pub fn is_real(scope: &Scope, keyring: &Keyring, key: &[u8], value: &Bytes) -> bool {
-    let (directory, profiles) = (object::directory(scope, key), scope.profiles());
+    let directory = object::directory(scope, key);
+    let profiles = scope.profiles();
     match profiles.class(directory) {
         _ if directory == CLAIMS || directory == VOLUMES => true,
         _ if directory == SERVICES => keyring.decrypt(key, value).map_or(true, |plain| is_load_balancer(&plain)),

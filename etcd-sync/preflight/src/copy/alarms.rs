@@ -10,7 +10,8 @@ use crate::sources::members::{Member, Members};
 /// Fails if the standby has an alarm. On the primary it is only a warning: reads still work, and the alarm may be the
 /// reason for the switch.
 pub fn decide(members: &Members) -> Vec<Finding> {
-    let (alarms, of_primary) = (active_alarms(&members.standby), active_alarms(&members.primary));
+    let alarms = active_alarms(&members.standby);
+    let of_primary = active_alarms(&members.primary);
     let mut findings = Vec::new();
     if !of_primary.is_empty() {
         let evidence = format!("the primary's etcd has raised alarms ({})", of_primary.join(", "));

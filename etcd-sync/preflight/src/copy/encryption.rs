@@ -192,7 +192,8 @@ fn missing_proof_finding(input: &Input) -> Option<Finding> {
 
 fn without_config(input: &Input) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let (primary, standby) = (by_resource(&input.primary_samples), by_resource(&input.standby_samples));
+    let primary = by_resource(&input.primary_samples);
+    let standby = by_resource(&input.standby_samples);
     let none = KeysInUse::default();
     let fix = "set --encryption-config to the EncryptionConfiguration of the API servers";
     let mut unproved_resources = Vec::new();

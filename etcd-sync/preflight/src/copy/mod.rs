@@ -106,7 +106,8 @@ pub async fn compatibility(options: &SwitchOptions<'_>, pair: &Pair, etcds: &Etc
         Err(reason) => return without_standby(reason, purpose),
     };
     let clients = Clients::new(options.config, pair, options.encryption, is_first_sync);
-    let (allow_unproved, has_primary) = (options.readiness.allow_unproved_encryption, etcds.primary.is_ok());
+    let allow_unproved = options.readiness.allow_unproved_encryption;
+    let has_primary = etcds.primary.is_ok();
     let context = CopyContext::new(clients, allow_unproved, has_primary, options.check_timeout());
     let mut findings = run_checks(&context).await;
 
@@ -116,7 +117,8 @@ pub async fn compatibility(options: &SwitchOptions<'_>, pair: &Pair, etcds: &Etc
         primary: is_unknown || !has_primary || prefixes.iter().any(|prefix| prefix.primary),
         standby: is_unknown || prefixes.iter().any(|prefix| prefix.standby),
     };
-    let (samples, served) = (context.samples().await.primary.clone(), context.served().await);
+    let samples = context.samples().await.primary.clone();
+    let served = context.served().await;
     let lacks_status = context.members().await.standby.is_empty() && !pair.standby.denies_status();
 
     let mut unfinished = context.reads.failures().unfinished;

@@ -42,7 +42,9 @@ pub fn decide(input: &Input) -> Vec<Finding> {
     let (primary, standby) = match (in_use(&input.primary_members), in_use(&input.standby_members)) {
         (Some(primary), Some(standby)) => (primary, standby),
         (None, Some(standby)) if input.waiting_bytes > 0 && standby + input.waiting_bytes > quota => {
-            let (used, waiting, quota) = (size(standby), size(input.waiting_bytes), size(quota));
+            let used = size(standby);
+            let waiting = size(input.waiting_bytes);
+            let quota = size(quota);
             let usage = format!(
                 "the promotion would exceed the standby's quota, and its etcd would refuse all writes. It uses \
                  {used} of {quota}, and the waiting objects need {waiting} more"

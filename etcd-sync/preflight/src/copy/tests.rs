@@ -96,7 +96,8 @@ fn empty_inputs_pass_every_check() {
 #[test]
 fn encryption_config_passes_only_if_the_standby_uses_its_keys() {
     let clear = || with_decryption(Decrypts::Yes, plain());
-    let (old, new) = (|| decrypted(secret("old"), 1, 0), || decrypted(secret("new"), 0, 0));
+    let old = || decrypted(secret("old"), 1, 0);
+    let new = || decrypted(secret("new"), 0, 0);
     for (primary, standby, level, part) in [
         (vec![clear()], vec![], Level::Pass, "none of 1"),
         (vec![clear()], vec![new()], Level::Pass, "can read unencrypted values"),
@@ -294,7 +295,8 @@ fn service_networks_are_reported_only_if_they_differ() {
 
 #[test]
 fn version_skew_and_unserved_versions_warn() {
-    let (old, new) = (Some(&["v1", "apps/v1"][..]), Some(&["v1", "apps/v1", "apps/v2"][..]));
+    let old = Some(&["v1", "apps/v1"][..]);
+    let new = Some(&["v1", "apps/v1", "apps/v2"][..]);
     let failed = || ApiFact::Failed { why: "refused".into(), fix: "check the token".into() };
     let stored = [("secrets", "v1"), ("deployments", "apps/v2")];
     assert_eq!(versions(ApiFact::NotConfigured, ApiFact::NotConfigured, &stored).1, "not checked");

@@ -53,7 +53,8 @@ pub async fn read(
         (Err(why), _) => format!("the primary does not answer: {why}"),
         (_, Err(why)) => format!("the standby does not answer: {why}"),
         (Ok(_), Ok(_)) => {
-            let (search, limit) = (Search::start(context, pair).await, context.readiness.timeout);
+            let search = Search::start(context, pair).await;
+            let limit = context.readiness.timeout;
             let inspect = |chunk: &Chunk| search.add(chunk);
             match compare(pair, &context.config.scope, context.encryption, limit, &inspect).await {
                 Ok((report, base)) => {
@@ -126,7 +127,8 @@ async fn compare(
         pace: None,
         progress: &|_, _| {},
     };
-    let (mut boundaries, mismatched) = (PageBoundaries::default(), BTreeSet::new());
+    let mut boundaries = PageBoundaries::default();
+    let mismatched = BTreeSet::new();
     match tokio::time::timeout(limit, pair.compare_and_inspect(&options, &mut boundaries, &mismatched, inspect)).await {
         Ok(compared) => compared.map_err(|error| error.to_string()),
         Err(_) => Err(format!("the comparison did not finish within {limit:?}; use a longer --timeout")),
@@ -140,7 +142,8 @@ pub async fn fetch_last_comparison(monitor: &Monitor) -> Result<Comparison, Stri
 /// Requests `/check?last=1`.
 async fn query_monitor(monitor: &Monitor) -> Result<Comparison> {
     // The API server client is reused, because the monitor also needs only a URL and an optional token.
-    let (url, token_file) = (monitor.url.clone(), monitor.token_file.clone());
+    let url = monitor.url.clone();
+    let token_file = monitor.token_file.clone();
     let client = common_kube::client(&ApiServer { url, token_file, cacert: None, flag: Some("monitor"), proxy: None })?;
     let request = Request::get("/check?last=1&format=json").body(Body::empty())?;
     let response = client.send(request).await.with_context(|| format!("ask {}", monitor.url))?;

@@ -122,7 +122,8 @@ pub async fn responding_server(config: &Config, pair: &Pair, other_api_server: O
 /// The platform's web console, which shares the API server's VIP.
 fn web_console(servers: &[Server]) -> Option<Server> {
     let api_server = servers.iter().find(|server| !server.is_etcd && server.port != 443)?;
-    let (host, proxy) = (api_server.host.clone(), api_server.proxy.clone());
+    let host = api_server.host.clone();
+    let proxy = api_server.proxy.clone();
     let label = format!("the primary's page at {host}");
     Some(Server {
         label,
@@ -219,11 +220,13 @@ async fn inspect(server: &Server) -> Inspection {
 
 /// Reads the `Date` header, which even error responses have (RFC 9110, 6.6.1). etcd's client port also serves HTTP.
 async fn measure_clock_offset(server: &Server, mut stream: impl AsyncRead + AsyncWrite + Unpin) -> Option<ClockFact> {
-    let (sent_at, began) = (SystemTime::now(), Instant::now());
+    let sent_at = SystemTime::now();
+    let began = Instant::now();
     let query = async {
         let request = format!("GET /version HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", server.host);
         stream.write_all(request.as_bytes()).await?;
-        let (mut head, mut limited) = (Vec::new(), stream.take(HEAD_BYTES_MAX));
+        let mut head = Vec::new();
+        let mut limited = stream.take(HEAD_BYTES_MAX);
         while !head.windows(4).any(|end| end == b"\r\n\r\n") {
             if limited.read_buf(&mut head).await? == 0 {
                 break;

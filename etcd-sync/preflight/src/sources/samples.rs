@@ -65,7 +65,8 @@ pub async fn read(clients: Clients<'_>) -> Result<Sides<Vec<Sample>>, Error> {
 /// Like [`read`], but uses the standby's copies instead of the primary's values.
 pub async fn read_without_primary(clients: Clients<'_>) -> Result<Sides<Vec<Sample>>, Error> {
     let Clients { standby, scope, encryption, .. } = clients;
-    let (mut copies, mut own) = (Vec::new(), Vec::new());
+    let mut copies = Vec::new();
+    let mut own = Vec::new();
     for prefix in scope.kubernetes_prefixes() {
         let (in_scope, out_of_scope) = tokio::try_join!(
             link::sample(standby, prefix, scope, SampleTarget::InScope),

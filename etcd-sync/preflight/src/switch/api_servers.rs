@@ -47,7 +47,8 @@ pub async fn gather(SwitchContext { clusters, .. }: &SwitchContext<'_>) -> Sides
 
 pub fn decide(facts: &Facts, api_servers: Sides<ApiServerFact>) -> Vec<Finding> {
     let check = Check::ApiServers;
-    let (mut findings, mut ready) = (Vec::new(), Vec::new());
+    let mut findings = Vec::new();
+    let mut ready = Vec::new();
     for (side, fact) in api_servers.each() {
         // A primary that is down is assumed to hold Kubernetes data, unless its standby is a plain etcd.
         let kubernetes = *facts.kubernetes.get(side) && !(facts.is_plain && facts.primary.is_err());
@@ -120,7 +121,8 @@ async fn query_readiness(cluster: &ClientResult, flag: &'static str) -> ApiServe
             return ApiServerFact::Unusable { why: error.to_string(), fix: UNUSABLE_REMEDY.to_owned() };
         }
     };
-    let (client, access) = (cluster.client(), cluster.access());
+    let client = cluster.client();
+    let access = cluster.access();
     let url = access.url().to_owned();
     let failed = |error: anyhow::Error| {
         let fix = remedy(access, &error);

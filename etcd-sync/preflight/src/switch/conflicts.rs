@@ -57,7 +57,9 @@ fn findings_for_report(ConflictsFact { report, is_from_copies }: &ConflictsFact,
 
 /// The findings of one level, with at most `named_max` examples.
 fn findings_for_group(group: &Group, level: Level, named_max: usize) -> Vec<Finding> {
-    let (label, name, is_harmless) = (group.kind.label(), group.kind.name(), level == Level::Pass);
+    let label = group.kind.label();
+    let name = group.kind.name();
+    let is_harmless = level == Level::Pass;
     let finding = |warning, evidence: String, fix: &str| match is_harmless {
         true => Finding::pass(Check::Conflicts, evidence),
         false => Finding::warn(Check::Conflicts, warning, evidence, as_remedy(fix)),
@@ -107,7 +109,8 @@ mod tests {
             detail: "7".into(),
             is_harmless: kind.is_harmless(),
         };
-        let (will_happen, what_to_do) = (kind.effect(), kind.remedy());
+        let will_happen = kind.effect();
+        let what_to_do = kind.remedy();
         let harmless = if kind.is_harmless() { count } else { 0 };
         let group =
             Group { kind, count, harmless, will_happen, what_to_do, examples: keys.iter().map(example).collect() };

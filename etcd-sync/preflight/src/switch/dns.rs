@@ -122,7 +122,8 @@ fn query_failure(dns: &DnsFact, answer: &Answer, why: &str, blocking: Level) -> 
 
 fn validate_records(dns: &DnsFact, answer: &Answer, records: &Records, blocking: Level) -> Vec<Finding> {
     let check = Check::Dns;
-    let (by, name) = (format!("according to {} {}", server_kind(answer), answer.server), &dns.target.name);
+    let by = format!("according to {} {}", server_kind(answer), answer.server);
+    let name = &dns.target.name;
     let addresses = &match answer.kind {
         ServerKind::Authoritative => records.addresses.clone(),
         ServerKind::Resolver => without_synthesized(&records.addresses, &dns.from),
@@ -136,7 +137,8 @@ fn validate_records(dns: &DnsFact, answer: &Answer, records: &Records, blocking:
     }
     let mut findings = Vec::new();
     let all_in = |known: &BTreeSet<IpAddr>| addresses.is_subset(known);
-    let (at_primary, at_standby) = (all_in(&dns.from), all_in(&dns.target.addresses));
+    let at_primary = all_in(&dns.from);
+    let at_standby = all_in(&dns.target.addresses);
     if at_standby && !at_primary {
         let evidence = format!("{name} already points at the standby ({}), {by}", list(addresses));
         let warning =

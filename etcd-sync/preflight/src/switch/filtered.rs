@@ -35,7 +35,8 @@ const DIRECTORIES_MAX: usize = 10;
 const DIRECTORIES_SEARCHED: usize = 200;
 
 pub async fn gather(context: &SwitchContext<'_>) -> Result<FilteredFact, String> {
-    let (etcds, pair) = (context.etcds().await, &context.pair);
+    let etcds = context.etcds().await;
+    let pair = &context.pair;
     let SwitchOptions { config, encryption, readiness, .. } = context.options;
     etcds.primary.as_ref().map_err(|_| "the primary does not answer")?;
     etcds.standby.as_ref().map_err(|_| "the standby does not answer")?;

@@ -30,7 +30,8 @@ pub struct HistoryFact {
 }
 
 pub async fn gather(context: &SwitchContext<'_>) -> Option<HistoryFact> {
-    let (etcds, pair) = (context.etcds().await, &context.pair);
+    let etcds = context.etcds().await;
+    let pair = &context.pair;
     let scope = &context.options.config.scope;
     etcds.primary.as_ref().ok()?;
     let mut checkpoint = etcds.streaming()?.revision;
@@ -98,7 +99,8 @@ pub fn decide(facts: &Facts, history: Option<HistoryFact>) -> Vec<Finding> {
 
 /// Samples the primary's revision to estimate its write rate.
 async fn measure_write_rate(pair: &Pair) -> Lag {
-    let (mut lag, began) = (Lag::default(), Instant::now());
+    let mut lag = Lag::default();
+    let began = Instant::now();
     for reading in 0..WRITE_RATE_SAMPLES {
         if reading > 0 {
             tokio::time::sleep(WRITE_RATE_INTERVAL).await;

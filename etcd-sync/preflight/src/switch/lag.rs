@@ -15,8 +15,10 @@ const LAG_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Waits up to `--max-lag` for the standby to reach the revision that the primary had at the start.
 pub async fn gather(context: &SwitchContext<'_>) -> Option<LagFact> {
-    let (etcds, pair) = (context.etcds().await, &context.pair);
-    let (primary, standby) = (etcds.primary.as_ref().ok()?, etcds.standby.as_ref().ok()?);
+    let etcds = context.etcds().await;
+    let pair = &context.pair;
+    let primary = etcds.primary.as_ref().ok()?;
+    let standby = etcds.standby.as_ref().ok()?;
     let checkpoint = etcds.streaming()?;
     let revisions = u64::try_from(primary.revision - checkpoint.revision).unwrap_or(0);
     let began = Instant::now();
@@ -86,7 +88,8 @@ pub fn decide(facts: &Facts) -> Vec<Finding> {
 fn last_known(facts: &Facts, standby: &StandbyFact) -> String {
     let mut text = String::new();
     if let Some(checkpoint) = facts.checkpoint() {
-        let (revision, age) = (checkpoint.revision, ago(facts.now_ms, checkpoint.at_ms));
+        let revision = checkpoint.revision;
+        let age = ago(facts.now_ms, checkpoint.at_ms);
         let applied = match (checkpoint.phase, revision, checkpoint.offset) {
             (Phase::Streaming, _, 0) => format!("The standby has all changes up to revision {revision}"),
             (Phase::Streaming, _, offset) => {

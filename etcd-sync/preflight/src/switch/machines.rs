@@ -54,7 +54,9 @@ pub struct Machine {
 }
 
 pub async fn gather(context: &SwitchContext<'_>) -> Sides<MachinesFact> {
-    let (clusters, pair, config) = (&context.clusters, &context.pair, context.options.config);
+    let clusters = &context.clusters;
+    let pair = &context.pair;
+    let config = context.options.config;
     let (mut primary, mut standby) = tokio::join!(
         read_machines(&clusters.primary, PRIMARY_FLAG, &pair.primary, &config.scope),
         read_machines(&clusters.standby, STANDBY_FLAG, &pair.standby, &config.scope),
@@ -74,7 +76,8 @@ pub async fn gather(context: &SwitchContext<'_>) -> Sides<MachinesFact> {
 
 pub fn decide(facts: &Facts, machines: Sides<MachinesFact>) -> Vec<Finding> {
     let check = Check::Machines;
-    let (mut findings, mut running) = (Vec::new(), 0);
+    let mut findings = Vec::new();
+    let mut running = 0;
     for (side, fact) in machines.each() {
         match fact {
             MachinesFact::None | MachinesFact::NoApiServer { stored: Some(0), .. } => {}

@@ -18,7 +18,8 @@ const MEMBERS_LIMIT: Duration = Duration::from_secs(20);
 
 /// Compares the members' hashes in each cluster. Skips the primary before a failover.
 pub async fn gather(context: &SwitchContext<'_>) -> Sides<Agreement> {
-    let (etcds, pair) = (context.etcds().await, &context.pair);
+    let etcds = context.etcds().await;
+    let pair = &context.pair;
     let primary = async {
         match (&etcds.primary, context.purpose) {
             (Ok(_), Purpose::Standalone | Purpose::Switchover | Purpose::Drill) => agreement(&pair.primary).await,
@@ -39,7 +40,8 @@ pub async fn gather(context: &SwitchContext<'_>) -> Sides<Agreement> {
 /// Reports members with differing data. The synchronizer would copy from only one, and clients would get inconsistent
 /// answers.
 pub fn decide(facts: &Facts, members: Sides<Agreement>) -> Vec<Finding> {
-    let (mut findings, mut good) = (Vec::new(), Vec::new());
+    let mut findings = Vec::new();
+    let mut good = Vec::new();
     for (side, agreement) in members.each() {
         match agreement {
             Agreement::Disagree { .. } => {

@@ -11,7 +11,8 @@ use crate::sources::prefixes::is_plain_pair;
 
 /// Whether this is a plain etcd pair.
 pub async fn is_plain(context: &SwitchContext<'_>) -> Result<bool, String> {
-    let (etcds, pair) = (context.etcds().await, &context.pair);
+    let etcds = context.etcds().await;
+    let pair = &context.pair;
     let scope = &context.options.config.scope;
     let ask = || is_plain_pair(&pair.standby, scope);
     etcds.standby.as_ref()?;

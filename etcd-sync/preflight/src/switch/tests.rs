@@ -53,7 +53,8 @@ struct Scenario {
 }
 
 fn decide_all(case: &Scenario) -> Vec<Finding> {
-    let (facts, case) = (&case.facts, case.clone());
+    let facts = &case.facts;
+    let case = case.clone();
     [
         comparison::decide(facts),
         synchronizer::decide(facts),
@@ -323,7 +324,8 @@ fn failed_comparison_falls_back_to_the_monitors_result() {
         let contact = PrimaryContact { revision: 9, at_ms: NOW_S as u64 * 1_000 - 165_000, stalled: false };
         let case = |last| {
             with(|case| {
-                (case.facts.compared, case.facts.purpose) = (failed_comparison(last), purpose);
+                case.facts.compared = failed_comparison(last);
+                case.facts.purpose = purpose;
                 case.facts.standby.as_mut().unwrap().primary_contact = Some(contact.clone());
             })
         };
@@ -397,7 +399,8 @@ fn unreachable_primary_fails_except_before_a_failover() {
         with(|case| {
             case.facts.purpose = purpose;
             case.facts.primary = Err("no answer within 5s".into());
-            (case.facts.lag, case.history) = (None, None);
+            case.facts.lag = None;
+            case.history = None;
             let seen = PrimaryContact { revision: 48_220, at_ms: NOW_S as u64 * 1_000 - 60_000, stalled: false };
             case.facts.standby.as_mut().unwrap().primary_contact = Some(seen);
         })
@@ -587,7 +590,8 @@ fn machine_that_is_not_running_fails_the_check() {
 fn domain_that_points_at_neither_cluster_fails() {
     let answers = |answers: Vec<Answer>| with(|case| case.dns.as_mut().unwrap().answers = answers);
     let check = Check::Dns;
-    let (owner, resolver) = (ServerKind::Authoritative, ServerKind::Resolver);
+    let owner = ServerKind::Authoritative;
+    let resolver = ServerKind::Resolver;
     let unrelated_answers = answers(vec![answer(owner, "10.9.9.9", 60)]);
     assert_found(
         &unrelated_answers,

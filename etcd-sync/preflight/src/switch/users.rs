@@ -16,7 +16,8 @@ const NAMED_MAX: usize = 10;
 const OWN_ROLES: &str = "etcd-sync";
 
 pub async fn gather(context: &SwitchContext<'_>) -> Sides<Result<Accounts, String>> {
-    let (etcds, pair) = (context.etcds().await, &context.pair);
+    let etcds = context.etcds().await;
+    let pair = &context.pair;
     let read = async |etcd: &Etcd, answers: bool| {
         let side = etcd.labels().cluster;
         if !answers {

@@ -120,7 +120,9 @@ proptest! {
         ops in 1usize..8,
         bytes in 1usize..300,
     ) {
-        let (mut batcher, mut expected, mut revision) = (Batcher::resume(1, 0), BTreeMap::new(), 2);
+        let mut batcher = Batcher::resume(1, 0);
+        let mut expected = BTreeMap::new();
+        let mut revision = 2;
         let mut in_revision = std::collections::HashSet::new();
         for (step, (name, is_put, gap)) in changes.iter().enumerate() {
             // etcd never changes a key twice in one revision

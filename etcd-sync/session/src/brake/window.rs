@@ -166,7 +166,8 @@ impl Window {
         while let Some((at_ms, key)) = self.order.front()
             && (at_ms + WINDOW_MS <= now_ms || self.order.len() > ENTRIES_MAX)
         {
-            let (at_ms, key) = (*at_ms, key.clone());
+            let at_ms = *at_ms;
+            let key = key.clone();
             self.order.pop_front();
             if self.entries.get(&key).is_some_and(|entry| entry.at_ms == at_ms) {
                 self.forget(&key, scope);
@@ -264,7 +265,8 @@ impl Window {
             }
         }
         keys.sort_unstable();
-        let (mut losses, mut gone) = (Losses::default(), 0);
+        let mut losses = Losses::default();
+        let mut gone = 0;
         for (key, revision) in keys {
             if revision >= from {
                 losses.add_deletion(scope, key);

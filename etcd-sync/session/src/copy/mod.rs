@@ -306,7 +306,8 @@ impl Copying {
     }
 
     fn enqueue_waiting(&mut self, kv: &KeyValue, live: LiveAction) {
-        let (key, value) = (Bytes::copy_from_slice(&kv.key), Bytes::copy_from_slice(&kv.value));
+        let key = Bytes::copy_from_slice(&kv.key);
+        let value = Bytes::copy_from_slice(&kv.value);
         self.outbox.enqueue(vec![Write::Wait { key, value, live }]);
     }
 

@@ -115,7 +115,9 @@ impl Copying {
         if self.owners.has_pending() {
             return;
         }
-        let (ctx, kinds, out) = (&shared.ctx, &shared.schema.kinds, &mut shared.out);
+        let ctx = &shared.ctx;
+        let kinds = &shared.schema.kinds;
+        let out = &mut shared.out;
         let mut families = Vec::new();
         while self.families.bytes() > target_bytes {
             let has_room = self.families.bytes() <= target_bytes + target_bytes / 2;
@@ -195,7 +197,8 @@ impl Copying {
         let Sides { primary: Some(kv), standby } = std::mem::take(&mut read.found) else { return Ok(()) };
         let equal = standby.as_ref().is_some_and(|standby| standby.value == kv.value);
         let ValueAction::Write(Some(header)) = shared.classifier().classify_value(&kv)? else { return Ok(()) };
-        (read.handled_revision, read.uid) = (kv.mod_revision, header.uid.clone());
+        read.handled_revision = kv.mod_revision;
+        read.uid = header.uid.clone();
         if !equal {
             shared.loss_guard().on_overwrite(&kv, standby.as_ref())?;
             shared.loss_guard().on_waiting_replaced(&kv)?;

@@ -114,7 +114,8 @@ impl Outbox {
     ) -> (Vec<Op>, Puts) {
         let limits = copy_limits(ctx);
         let mut puts = Puts { sent_ms: ctx.now.ms, writes: Vec::with_capacity(ops_max), ..Puts::default() };
-        let (mut ops, mut bytes) = (Vec::with_capacity(ops_max + 1), 0);
+        let mut ops = Vec::with_capacity(ops_max + 1);
+        let mut bytes = 0;
         while let Some(Queued::Group(next)) = self.queue.front_mut() {
             let cost = |write: &Write| standby.ops_max(write) + losses.save_cost(write.key()).0;
             let size = |write: &Write| write.size_bytes() + losses.save_cost(write.key()).1;

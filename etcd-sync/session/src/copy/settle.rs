@@ -40,7 +40,8 @@ impl Copying {
         if finished && caught_up && self.complete && self.is_watching {
             // The queue carries over to the sweep, which skips keys that a queued change writes.
             self.queue_pending(shared)?;
-            let (written, equal) = (self.outbox.written(), shared.out.stats.equal);
+            let written = self.outbox.written();
+            let equal = shared.out.stats.equal;
             shared.out.note(Note::Copied { written, equal });
             return Ok(Some(NextStage::Sweep(std::mem::take(&mut self.findings))));
         }
@@ -91,7 +92,8 @@ impl Copying {
         let (kept, complete) = self.pending.take();
         let has_kept_keys = !kept.is_empty();
         for event in kept {
-            let (revision, decision) = (event.revision(), decide(&scope, &event));
+            let revision = event.revision();
+            let decision = decide(&scope, &event);
             // The event's page was already read, and does not contain this change.
             let is_newer = !self.walk.is_pending(event.key()) && self.pages.has_page_older_than(&event);
             if is_key_in_scope(decision) {

@@ -31,7 +31,8 @@ impl DeletionRepair {
         let owned: HashSet<Bytes> =
             keys.iter().filter(|(_, found)| found.is_owned()).map(|(key, _)| key.clone()).collect();
         let Missing { members, headers, mut recreated, mut waiting, mut puts } = self.missing(repair, keys);
-        let (mut deletes, mut putting) = (Vec::new(), HashSet::new());
+        let mut deletes = Vec::new();
+        let mut putting = HashSet::new();
         for member in owners_first(members) {
             let Member { key, value, owners, .. } = member;
             let owner_keys =
@@ -177,7 +178,9 @@ struct Missing {
 /// Cuts steps into transactions.
 fn transactions(steps: Vec<Step>, limits: BatchLimits) -> Vec<Vec<Step>> {
     let keys_max = (limits.ops / OPS_PER_KEY_MAX).min(limits.keys_compared()).max(1);
-    let (mut txns, mut txn, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut txns = Vec::new();
+    let mut txn = Vec::new();
+    let mut bytes = 0;
     for step in steps {
         let size = step.write.size_bytes();
         if !txn.is_empty() && (txn.len() >= keys_max || bytes + size > limits.bytes) {

@@ -87,7 +87,8 @@ impl Round {
             return Ok(());
         }
         // Clear the result of an earlier read. `on_primary_value` sets the fields again if the value may be written.
-        (found.values.primary, found.waits) = (None, None);
+        found.values.primary = None;
+        found.waits = None;
         kv.map_or(Ok(()), |kv| self.on_primary_value(classifier, key, kv))
     }
 
@@ -113,7 +114,8 @@ impl Round {
             // The owners do not fit into this round, so the key waits for a later one.
             self.keys.remove(&key);
         } else if let Some(found) = self.keys.get_mut(&key) {
-            (found.values.primary, found.header) = (Some(kv), header);
+            found.values.primary = Some(kv);
+            found.header = header;
         }
         Ok(())
     }

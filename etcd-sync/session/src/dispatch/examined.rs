@@ -18,7 +18,8 @@ impl Session {
     /// Like [`Self::watched_revision`], but also `None` while a change up to that revision is missing from the stored
     /// ledgers.
     pub fn examined_revision(&self) -> Option<Revision> {
-        let (standby, pipeline) = (&self.shared.standby, &self.shared.pipeline);
+        let standby = &self.shared.standby;
+        let pipeline = &self.shared.pipeline;
         let keys = &self.shared.ctx.fence.keys;
         let is_entry = |op: &Op| op.key().starts_with(&keys.local_prefix) || op.key().starts_with(&keys.edited_prefix);
         let writes_entries = |commit: &PendingCommit| match commit {

@@ -58,7 +58,8 @@ impl Session {
                     (_, Purpose::RepairEdits | Purpose::SaveAndRepair) => shared.repair().on_repair_committed(&writes),
                     _ => {}
                 }
-                (shared.standby.checkpoint, shared.standby.checkpoint_value) = (checkpoint, Some(value));
+                shared.standby.checkpoint = checkpoint;
+                shared.standby.checkpoint_value = Some(value);
                 self.on_checkpoint_moved();
             }
         }
@@ -191,7 +192,8 @@ impl Session {
         }
         shared.standby.repairs.remove(write.key());
         // Record the key as edited, because any copy on the standby is now outdated.
-        let (key, bytes) = (write.key().clone(), write.data_bytes() - write.key().len());
+        let key = write.key().clone();
+        let bytes = write.data_bytes() - write.key().len();
         let too_large = TooLarge { value_bytes: bytes as u64 };
         if shared.standby.too_large.insert(key.clone(), too_large) != Some(too_large) {
             shared.standby.edited.upsert_edited(key.clone(), 0);

@@ -40,12 +40,14 @@ impl RepairHandler<'_> {
         let limits = self.ctx.config.limits;
         // A key may take two operations: its write and its ledger entry.
         let keys_max = TXN_KEYS_MAX.min(limits.ops / 2).min(limits.keys_compared()).max(1);
-        let (mut changes, mut bytes) = (Changes { purpose: Purpose::RepairEdits, ..Changes::default() }, 0);
+        let mut changes = Changes { purpose: Purpose::RepairEdits, ..Changes::default() };
+        let mut bytes = 0;
         while let Some((due_ms, key)) = self.standby.repairs.order.first().cloned()
             && due_ms <= self.ctx.now.ms
             && changes.writes.len() < keys_max
         {
-            let (reading, confirmed) = (self.standby.repairs.reads_in_flight, self.standby.repairs.confirmed);
+            let reading = self.standby.repairs.reads_in_flight;
+            let confirmed = self.standby.repairs.confirmed;
             let Some(damaged) = self.standby.repairs.keys.get_mut(&key) else { break };
             let Some(value) = damaged.wanted.clone() else {
                 if reading >= READS_MAX {
@@ -101,7 +103,8 @@ impl RepairHandler<'_> {
             let Some(damaged) = self.standby.repairs.keys.get(key).filter(|_| self.standby.changes_live(write)) else {
                 continue;
             };
-            let (changed_at, touch) = (damaged.changed_at, damaged.damage.touch);
+            let changed_at = damaged.changed_at;
+            let touch = damaged.damage.touch;
             // The same transaction updated the ledger entry.
             if damaged.was_edited {
                 self.standby.edited.on_entry_written(key);
@@ -167,7 +170,8 @@ impl RepairHandler<'_> {
         // The read cannot fail: one value always fits into a response, and the newest revision is never compacted.
         *sides.get_mut(side) = Some(result.ok().and_then(|page| page.kvs.into_iter().next()));
         let Sides { primary: Some(primary), standby: Some(standby) } = sides else { return Ok(false) };
-        let (primary, standby) = (primary.take(), standby.take());
+        let primary = primary.take();
+        let standby = standby.take();
         self.standby.repairs.reads_in_flight -= 1;
         self.standby.repairs.delay(key, self.ctx.now.ms + READ_AGAIN_MS, State::Waiting);
         let Some(standby) = standby else {

@@ -50,7 +50,8 @@ impl RepairHandler<'_> {
         {
             return None;
         }
-        (repairs.saved, damaged.state) = (total, State::Sent(changed_at));
+        repairs.saved = total;
+        damaged.state = State::Sent(changed_at);
         let keys = &self.ctx.fence.keys;
         Some(Changes {
             ops: save_ops(keys, self.ctx.scope.profiles(), key, found, &wanted).into(),
@@ -66,7 +67,8 @@ impl RepairHandler<'_> {
 
     /// Makes the unconfirmed edits due if the probe has timed out.
     pub(super) fn check_probe_timeout(&mut self) {
-        let (repairs, now_ms) = (&mut self.standby.repairs, self.ctx.now.ms);
+        let repairs = &mut self.standby.repairs;
+        let now_ms = self.ctx.now.ms;
         if let Some(probe) =
             repairs.probe.as_mut().filter(|probe| !probe.is_late && now_ms >= probe.sent_ms + PROBE_TIMEOUT_MS)
         {

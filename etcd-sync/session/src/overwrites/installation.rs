@@ -147,8 +147,8 @@ impl InstallationEvidence {
     /// object was created independently on both clusters.
     pub(crate) fn evaluate(&self) -> Option<(i64, Option<NotNew>)> {
         let until = self.standby.installed_until().filter(|_| self.has_same_name_objects())?;
-        let (late, exceeds) =
-            (self.standby.changed_after_installation(), |count, percent| self.standby.exceeds(count, percent));
+        let late = self.standby.changed_after_installation();
+        let exceeds = |count, percent| self.standby.exceeds(count, percent);
         let own_namespaces = self.unmatched_by_namespace.values().filter(|namespace| namespace.is_own);
         let in_own_namespaces: u64 = own_namespaces.map(|namespace| namespace.objects).sum();
         let has_own_objects = exceeds(self.unmatched, UNMATCHED_PERCENT_MAX)

@@ -74,7 +74,8 @@ impl Overwrites {
 
     /// Whether `more` values may be replaced and saved. The saved ones count too, so that a restart does not renew the limit.
     pub(crate) fn allows(&self, guard: DeletionGuard, saved: (u64, u64), more: ValueCount) -> bool {
-        let (keys, bytes) = (saved.0 + more.keys, saved.1 + more.bytes);
+        let keys = saved.0 + more.keys;
+        let bytes = saved.1 + more.bytes;
         guard.allows(keys, self.keys) && keys <= SAVED_KEYS_MAX && bytes <= SAVED_BYTES_MAX && !more.has_oversized
     }
 

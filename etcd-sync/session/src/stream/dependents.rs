@@ -128,7 +128,8 @@ impl SurplusDependents {
         if let Some((key, suspect)) = due {
             suspect.pause_ms = (suspect.pause_ms * 2).min(PAUSE_MAX_MS);
             suspect.due_ms = now_ms + suspect.pause_ms;
-            let (suspect, found) = (key.clone(), Sides::default());
+            let suspect = key.clone();
+            let found = Sides::default();
             out.read_key(ctx, Side::Standby, suspect.clone(), ReadFor::Dependent(None));
             self.family = Some(Family { suspect, owner: String::new(), found, reads_due: 1 });
         }

@@ -99,14 +99,17 @@ impl Streaming {
         keys_counted: bool,
     ) -> Self {
         let mut streaming = Streaming::new(shared, counted);
-        let (revision, offset) = (shared.standby.checkpoint.revision, shared.standby.checkpoint.offset);
-        let (until, changes_min) = (shared.feed.primary_revision, shared.ctx.config.backlog_min);
+        let revision = shared.standby.checkpoint.revision;
+        let offset = shared.standby.checkpoint.offset;
+        let until = shared.feed.primary_revision;
+        let changes_min = shared.ctx.config.backlog_min;
         streaming.backlog = Some(Backlog::new(shared.feed.catch_up, revision, until, changes_min, keys_counted));
         shared.out.stats.received_revision = shared.standby.checkpoint.applied();
         let from = match (offset, &shared.standby.checkpoint.witness) {
             (0, Some(witness)) if witness_recognized => {
                 // Watch from the witness. Any event in scope between it and the checkpoint was never applied here.
-                (streaming.resumed_at, streaming.witness_is_last) = (revision, witness.last);
+                streaming.resumed_at = revision;
+                streaming.witness_is_last = witness.last;
                 witness.revision + 1
             }
             (0, _) => revision + 1,
@@ -174,7 +177,8 @@ impl Streaming {
         let committed = shared.pipeline.last_commit_revision;
         self.brake.on_events_begin(&shared.ctx);
         for event in events {
-            let (revision, decision) = (event.revision(), decide(&scope, &event));
+            let revision = event.revision();
+            let decision = decide(&scope, &event);
             if revision <= self.resumed_at {
                 if decision == Decision::InScope {
                     self.on_redelivered_event(&event)?;
@@ -246,7 +250,8 @@ impl Streaming {
         self.dependents.on_standby_events(&shared.ctx, events);
         let committed = shared.pipeline.last_commit_revision;
         let previous = previous.into_iter().chain(std::iter::repeat(None));
-        let (scope, ledger) = (&shared.ctx.scope, &mut shared.standby.ledger);
+        let scope = &shared.ctx.scope;
+        let ledger = &mut shared.standby.ledger;
         for change in self.tracker.observe(events.iter().zip(previous), complete, scope, keys, ledger, committed) {
             self.on_foreign(&mut shared.repair(), change)?;
         }
@@ -255,7 +260,8 @@ impl Streaming {
         }
         let keys = &shared.ctx.fence.keys;
         // A new replica triggers an audit, because operators restart a pod to force a full comparison.
-        let (prefix, own) = (&keys.leader_prefix, &shared.ctx.fence.leader_key);
+        let prefix = &keys.leader_prefix;
+        let own = &shared.ctx.fence.leader_key;
         let joined = |event: &Event| matches!(event, Event::Put(kv) if kv.key.starts_with(prefix) && kv.create_revision == kv.mod_revision);
         for event in events.iter().filter(|event| joined(event) && event.key() != own) {
             shared.schema.skew.format = shared.schema.skew.format.min(format::read_by(event.key()));
@@ -295,7 +301,8 @@ impl Streaming {
     /// Handles an event in scope between the witness and the checkpoint. It was never applied here, so the history may
     /// differ.
     fn on_redelivered_event(&self, event: &Event) -> Result<(), Ended> {
-        let (revision, key) = (event.revision(), printable(event.key()));
+        let revision = event.revision();
+        let key = printable(event.key());
         match (self.witness_is_last, event) {
             (true, _) => {
                 let evidence = Evidence::UnappliedChange { key, revision };

@@ -206,7 +206,8 @@ impl NameConflicts {
     }
 
     pub(crate) fn on_applied(&mut self) {
-        (self.sent, self.is_clearing) = (None, false);
+        self.sent = None;
+        self.is_clearing = false;
         self.guarded.clear();
     }
 }

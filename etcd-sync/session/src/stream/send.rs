@@ -131,7 +131,8 @@ impl Streaming {
     /// Periodically advances the checkpoint while there is no data to write.
     fn try_move_checkpoint(&mut self, shared: &mut Shared) {
         let idle_ms = shared.ctx.now.ms - shared.pipeline.last_commit_ms.min(shared.ctx.now.ms);
-        let (received, seen) = (shared.out.stats.received_revision, self.tracker.seen());
+        let received = shared.out.stats.received_revision;
+        let seen = self.tracker.seen();
         let primary_moved = received > shared.standby.checkpoint.revision
             && shared.ctx.now.ms - self.moved_ms >= shared.ctx.config.checkpoint_interval_ms;
         // Ignore the synchronizer's own last write, or an idle pair would write forever.

@@ -66,7 +66,8 @@ fn keep_as_local(shared: &mut Shared, lookup: OriginLookup) {
 pub(super) fn read_history(ctx: &Context, out: &mut Output, read: HistoryRead) {
     let request = match &read {
         HistoryRead::Marks(revision) => {
-            let (checkpoint, copied) = (ctx.fence.keys.checkpoint.clone(), ctx.fence.keys.copied.clone());
+            let checkpoint = ctx.fence.keys.checkpoint.clone();
+            let copied = ctx.fence.keys.copied.clone();
             let (first, last) = if checkpoint < copied { (checkpoint, copied) } else { (copied, checkpoint) };
             let range = KeyRange { start: first, end: successor(&last) };
             ReadRange { range, limit: 0, keys_only: true, revision: *revision }

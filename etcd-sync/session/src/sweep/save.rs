@@ -37,7 +37,8 @@ impl Sweeping {
             if is_txn_full && !changes.ops.is_empty() {
                 break;
             }
-            let (revision, value) = (kv.mod_revision, kv.value.clone());
+            let revision = kv.mod_revision;
+            let value = kv.value.clone();
             let object = shared.ctx.object_key(&key);
             shared.loss_guard().guard_deletion(&object)?;
             shared.loss_guard().count_saved(&value)?;

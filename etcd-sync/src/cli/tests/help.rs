@@ -74,7 +74,8 @@ fn commands_are_grouped_and_internal_ones_are_hidden() {
         let text = help("etcd-sync", flag);
         assert!(text.contains("\n\nDisaster recovery commands:\n  failover "), "{text}");
         for command in Cli::command().get_subcommands() {
-            let (name, summary) = (command.get_name(), command.get_about().unwrap().to_string());
+            let name = command.get_name();
+            let summary = command.get_about().unwrap().to_string();
             let lines = text.lines().filter(|line| line.starts_with(&format!("  {name} ")) && line.ends_with(&summary));
             assert_eq!(lines.count(), usize::from(!INTERNAL.contains(&name)), "{name}:\n{text}");
         }

@@ -195,13 +195,15 @@ impl Command<'_> {
     /// Stores the approval, unless the request or the cluster's role has changed.
     async fn store_approval(&self, pending: &PendingRequest, approval: &Approval) -> Result<()> {
         let Pair { standby, keys, .. } = &self.pair;
-        let (mut revision, mut has_role) = (pending.mod_revision, pending.record.role.is_some());
+        let mut revision = pending.mod_revision;
+        let mut has_role = pending.record.role.is_some();
         for _ in 0..TRIES {
             let error = match standby.txn(approval_txn(keys, has_role, revision, encode_approval(approval))).await {
                 Ok(reply) => match txn_outcome(&reply, &pending.request, decode_request).or_else(refuse)? {
                     TxnOutcome::Stored => return Ok(()),
                     TxnOutcome::RequestedAgain { revision: again, has_role: now } => {
-                        (revision, has_role) = (again, now);
+                        revision = again;
+                        has_role = now;
                         continue;
                     }
                 },

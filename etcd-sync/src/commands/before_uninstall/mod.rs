@@ -72,7 +72,8 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
         return Ok(HookResult::Allowed);
     }
     // Load the encryption configuration before anything changes, because the activation needs it.
-    let (pair, encryption) = (Pair::new(config)?, config.encryption()?);
+    let pair = Pair::new(config)?;
+    let encryption = config.encryption()?;
     if task == Task::Promote {
         if let Some(copied) = copy_autoscalers(&pair, &config.scope, &encryption).await? {
             print(&format!(
@@ -112,7 +113,9 @@ pub fn allow_unchecked(reason: &str) -> Outcome {
 }
 
 async fn read_state(config: &Config) -> Result<WaitingState> {
-    let (standby, keys, began) = (config.standby.etcd()?, StateKeys::new(&config.link), Instant::now());
+    let standby = config.standby.etcd()?;
+    let keys = StateKeys::new(&config.link);
+    let began = Instant::now();
     let all = ReadRange { range: KeyRange::prefix(&keys.waiting_prefix), limit: 1, keys_only: true, revision: 0 };
     let read = || async { Ok((Record::read(&standby, &keys).await?, standby.read(all.clone()).await?.count)) };
     let (record, objects) = read
@@ -163,7 +166,8 @@ async fn promote(config: &Config, pair: &Pair, waiting: &WaitingState, silent_fo
 
 /// Estimates the data loss from the standby's records alone.
 async fn estimate_data_loss(config: &Config, pair: &Pair, position: Loss) -> Result<Account> {
-    let (mut account, encryption) = (Account::at(position), config.encryption()?);
+    let mut account = Account::at(position);
+    let encryption = config.encryption()?;
     let mut state = link_state(pair, &config.link, &mut account).await;
     let mut scanner = Scanner::new(History {
         standby: &pair.standby,

@@ -67,7 +67,8 @@ async fn renew(mut config: Config, options: &BootstrapArgs, link: Option<&Link>)
 
 /// Runs the preflight. Refuses a configuration that would stop a running link or pause a copy.
 async fn check(config: &Config, options: &BootstrapArgs) -> Result<()> {
-    let (pair, encryption) = (Pair::new(config)?, config.encryption()?);
+    let pair = Pair::new(config)?;
+    let encryption = config.encryption()?;
     let record = record(config).await?;
     let link = link_of(&record)?;
     if link.is_new()
@@ -118,7 +119,8 @@ async fn check_address(config: &Config, pair: &Pair) -> Result<()> {
 }
 
 async fn record(config: &Config) -> Result<Record> {
-    let (standby, keys) = (config.standby.etcd()?, StateKeys::new(&config.link));
+    let standby = config.standby.etcd()?;
+    let keys = StateKeys::new(&config.link);
     Record::read(&standby, &keys).await.context("the standby's etcd cannot be read")
 }
 

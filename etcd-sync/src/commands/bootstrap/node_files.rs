@@ -64,7 +64,8 @@ async fn standby_secret(config: &Config, options: &BootstrapArgs, secret: &str) 
 
 /// Copies this node's encryption configuration into a Secret. Returns whether etcd-sync manages that Secret.
 async fn encryption_secret(config: &Config, options: &BootstrapArgs, secret: &str) -> Result<bool> {
-    let (key, flag) = ("encryption-provider.conf", "--encryption-config");
+    let key = "encryption-provider.conf";
+    let flag = "--encryption-config";
     match config.encryption_config.as_deref() {
         Some(file) => {
             let content = read(secret, vec![(key, Some(file), flag)])?;

@@ -118,7 +118,8 @@ impl Pod {
             put(&folder.join(path), content)?;
         }
         // Write the configuration last, so that the old one stays in effect until all files exist.
-        let (config, text) = (folder.join("config.yaml"), yaml(settings, &self.namespace));
+        let config = folder.join("config.yaml");
+        let text = yaml(settings, &self.namespace);
         let (backup, mut dropped) = back_up_settings(&config, &text, settings)?;
         dropped.retain(|key| !omitted.iter().any(|one| one.key == *key));
         put(&config, text.as_bytes())?;

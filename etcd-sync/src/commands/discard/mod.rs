@@ -86,7 +86,8 @@ struct Discard<'a> {
 
 impl Discard<'_> {
     async fn begin(&self, divergence: Divergence, report: &mut DiscardReport) -> Result<Outcome> {
-        let (options, pair) = (&self.options.shared, &self.shared.pair);
+        let options = &self.options.shared;
+        let pair = &self.shared.pair;
         let plan = Box::pin(self.plan(divergence)).await?;
         report.plan = Some(plan.clone());
         let (mut place, now) = self.shared.save_destination();

@@ -70,7 +70,8 @@ impl Observed {
             None => (promotion, revision),
         });
         let rejoining = rejoin.and_then(|kv| Rejoining::decode(&kv.value).ok());
-        let (id, revision) = (identity.cluster_id, identity.revision);
+        let id = identity.cluster_id;
+        let revision = identity.revision;
         Ok(Observed { cluster: Cluster { endpoints, id, revision, role, promotion, checkpoint, rejoining }, record })
     }
 }
@@ -78,7 +79,8 @@ impl Observed {
 impl State {
     /// Decides where the command starts, or refuses.
     pub async fn load(shared: &Rejoin<'_>, discarded: Observed, kept: Observed) -> Result<State> {
-        let (Observed { cluster: discarded, record }, kept) = (discarded, kept.cluster);
+        let Observed { cluster: discarded, record } = discarded;
+        let kept = kept.cluster;
         let runs = runs::all(&shared.pair).await?;
         let checkpoint = discarded.checkpoint.as_ref();
         let start = decide(Facts {
@@ -88,7 +90,8 @@ impl State {
             same_scope: checkpoint.is_none_or(|checkpoint| shared.config.scope.matches(&checkpoint.scope)),
         })
         .or_else(refuse)?;
-        let (mut history, mut local) = (History::Unknown, None);
+        let mut history = History::Unknown;
+        let mut local = None;
         if let (StartingPoint::Diverged(_), Some((promotion, promoted_at))) = (&start, &discarded.promotion) {
             history = kept_history(shared, &record, &kept, promotion).await.context("the primary cannot be read")?;
             let ledger = local_keys(&shared.pair.standby, &shared.pair.keys).await;
@@ -130,12 +133,13 @@ async fn kept_history(shared: &Rejoin<'_>, record: &Record, kept: &Cluster, prom
         Some(witness) => verify_witness(primary, &witness).await?,
         None => None,
     };
-    let (mut verdict, mut has_recorded_keys) = (HistoryComparison::Unknown, false);
+    let mut verdict = HistoryComparison::Unknown;
+    let mut has_recorded_keys = false;
     if let Some(recorded) = record.history().ok().flatten().filter(|recorded| recorded.primary == promotion.primary) {
         let sightings = read_recorded_keys(primary, &recorded).await?;
         let (changed, created) = unchanged_keys(&recorded, &sightings);
-        (verdict, has_recorded_keys) =
-            (history::compare_with_record(&recorded, &sightings), changed.len() + created.len() > 0);
+        verdict = history::compare_with_record(&recorded, &sightings);
+        has_recorded_keys = changed.len() + created.len() > 0;
     }
     Ok(classify_history(kept, promotion, witness, &verdict, has_recorded_keys))
 }

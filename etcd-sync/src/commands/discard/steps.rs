@@ -88,13 +88,15 @@ impl<'a> DiscardSteps<'a> {
     /// Compares again, because both clusters may have changed since the plan, and saves the differences.
     async fn save(&mut self) -> Result<Outcome> {
         let Start { plan, now } = self.start.as_ref().context("this run is already past the save step")?;
-        let (state, planned) = (&self.state.rejoin_state, &plan.differences);
+        let state = &self.state.rejoin_state;
+        let planned = &plan.differences;
         let mut builder = PlanBuilder::new(self.shared, state, planned.divergence).await?;
         let count = |key: &_| builder.add(key);
         let saved =
             self.shared.save(state, planned.divergence, &self.place, now.clone(), planned.to_save(), count).await?;
         let done = &mut self.copy.done;
-        (done.file, done.saved) = (saved.file.clone(), saved.keys);
+        done.file = saved.file.clone();
+        done.saved = saved.keys;
         let PlanBuilder { plan, to_wait, .. } = builder;
         if let Err(refusal) =
             check_kept(&self.state.history, &plan.differences, self.shared.options.accept_other_history)
@@ -122,7 +124,8 @@ impl<'a> DiscardSteps<'a> {
 
     async fn take_role(&mut self, journal: &mut Journal) -> Result<Outcome> {
         let Prepared { saved, deletions, .. } = self.prepared.take().context("the values were not saved yet")?;
-        let (Rejoin { config, pair, .. }, state) = (self.shared, &self.state.rejoin_state);
+        let Rejoin { config, pair, .. } = self.shared;
+        let state = &self.state.rejoin_state;
         let (_, promoted_at) = self.state.discarded.promotion.as_ref().context("the promotion is not recorded")?;
         self.check_kept_role().await?;
         let rejoining = saved.record(state);

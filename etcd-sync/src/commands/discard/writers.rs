@@ -33,7 +33,8 @@ pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardConfig) -> Result
 
 /// Runs the command that stops the writers, if there is one, and waits until the cluster receives no writes.
 pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &str) -> Result<Outcome> {
-    let (command, limit) = (options.stop_command.as_deref(), options.writers_timeout);
+    let command = options.stop_command.as_deref();
+    let limit = options.writers_timeout;
     if let Some(command) = command
         && let Err(error) =
             shell::run(command, "stop-discarded-command", &[], &[("ETCD_SYNC_RUN", run.to_owned())], limit).await
@@ -41,7 +42,8 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &st
         let command = redacted_command(command);
         return Ok(Outcome::Failed(format!("{command} {error}. Fix it, or stop the writers by hand")));
     }
-    let (scope, api) = (&shared.config.scope, shared.config.api_servers.standby.as_ref());
+    let scope = &shared.config.scope;
+    let api = shared.config.api_servers.standby.as_ref();
     let prefixes: Vec<&str> = scope.kubernetes_prefixes().collect();
     let is_reported = std::cell::Cell::new(false);
     let report = |last: &str| {

@@ -47,7 +47,8 @@ pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
         let planned = steps::plan(&context, command, None).into_iter();
         planned.map(|planned| format!("{}: {}", planned.step.name(), planned.action)).collect()
     };
-    let (plan, failover_plan) = (steps(Command::Switchover), steps(Command::Failover));
+    let plan = steps(Command::Switchover);
+    let failover_plan = steps(Command::Failover);
     let drill = Drill { link: config.link.clone(), by: procedure.by.clone(), at_ms, parts, plan, failover_plan };
     let result = write_files(&drill, &options).map(|()| Outcome::success_if(drill.ready()));
     Ok(Ending::new(drill, result))

@@ -105,7 +105,9 @@ impl Guards<'_> {
             (checkpoint, loss, Some(workloads).filter(|_| !run.accepted.live_primary))
         };
         if let Some(Rewound { target, .. }) = rewound {
-            (loss.applied_revision, loss.offset, loss.applied_ms) = (target.revision, 0, target.at_ms);
+            loss.applied_revision = target.revision;
+            loss.offset = 0;
+            loss.applied_ms = target.at_ms;
             loss.is_rewound = true;
         }
         let no_keys = HashSet::new();
@@ -162,7 +164,8 @@ impl Guards<'_> {
     async fn confirm_primary_down(&self, run: &mut Run) -> Result<(FinalPosition, WorkloadReachability)> {
         let Guards { context, flags, .. } = self;
         let Context { config, pair, .. } = context;
-        let (words, procedure) = (flags.despite_live_primary.as_deref(), context.procedure);
+        let words = flags.despite_live_primary.as_deref();
+        let procedure = context.procedure;
         let probe = PrimaryProbe::new(config, pair).await?;
         let probed = probe.once().await;
         let serving_evidence = probed.clone().evidence(false).filter(Alive::serves);
@@ -171,7 +174,8 @@ impl Guards<'_> {
         let ((alive, position), workloads) = tokio::try_join!(probe.watch(probed, flags.outage.silent_for), workloads)?;
         let confirmation = decide::check_primary_down(alive.as_ref(), words, procedure.confirm.yes).or_else(refuse)?;
         let Some(alive) = alive else { return Ok((position, workloads)) };
-        (run.accepted.live_primary, run.accepted.serves_nothing) = (alive.serves(), !alive.serves());
+        run.accepted.live_primary = alive.serves();
+        run.accepted.serves_nothing = !alive.serves();
         if confirmation == decide::Confirmation::Needed {
             if procedure.confirm.dry_run {
                 show(&wrap(
@@ -223,7 +227,8 @@ impl Guards<'_> {
         settled: &HashSet<String>,
         run: &mut Run,
     ) -> Result<()> {
-        let (flags, procedure) = (self.flags, self.context.procedure);
+        let flags = self.flags;
+        let procedure = self.context.procedure;
         let comparison = decide::last_comparison(&preflight.facts.compared);
         let (mut missed, mut missed_keys) =
             comparison.map_or((0, vec![]), |comparison| (comparison.missed, comparison.missed_keys.clone()));
@@ -239,7 +244,8 @@ impl Guards<'_> {
         if missed == 0 {
             return Ok(());
         }
-        (run.accepted.missed, run.accepted.missed_keys) = (missed, missed_keys.clone());
+        run.accepted.missed = missed;
+        run.accepted.missed_keys = missed_keys.clone();
         if flags.accept_missing == Some(missed) {
             return Ok(());
         }

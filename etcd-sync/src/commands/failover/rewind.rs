@@ -93,7 +93,8 @@ async fn check(
         None => undo_log::load(context.config, &context.pair).await?,
     };
     let Planned { plan, earlier, .. } = steps.plan(context, log).await?;
-    let (target, accepted) = (steps.target.moment, steps.target.destroyed_max);
+    let target = steps.target.moment;
+    let accepted = steps.target.destroyed_max;
     if accepted > 0 && accepted != plan.real.len() as u64 {
         return refuse(Refusal::OtherDestroyed { accepted, real: plan.real.len() as u64 });
     }

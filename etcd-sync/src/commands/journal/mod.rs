@@ -149,7 +149,8 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
     };
     // The run cannot promote after this write, because its next journal update fails.
     journal.abandon().await?;
-    let (run, record) = (journal.run().clone(), Record::read(&pair.standby, &pair.keys).await?);
+    let run = journal.run().clone();
+    let record = Record::read(&pair.standby, &pair.keys).await?;
     let promoted_by = record.promotion().ok().flatten().map(|promotion| promotion.run);
     let mut message = format!("Run {} was abandoned.\n", run.id);
     let mut append = |text: &str| message += &wrap(text, "", "");

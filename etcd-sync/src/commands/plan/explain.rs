@@ -15,7 +15,8 @@ use crate::output::{Ending, Outcome, Report};
 const CRDS_PAGE: i64 = 20;
 
 pub async fn run(config: &Config, keys: &[String]) -> Result<Ending> {
-    let (primary, encryption) = (Pair::new(config)?.primary, config.encryption()?);
+    let primary = Pair::new(config)?.primary;
+    let encryption = config.encryption()?;
     let kinds = kinds(config, &primary, &encryption).await.context("the primary cannot be read")?;
     let mut explanations = Vec::new();
     for key in keys {

@@ -46,7 +46,8 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     }
     let record = Record::read(&pair.standby, &pair.keys).await?;
     let checkpoint = record.checkpoint()?;
-    let (role, promotion) = (Role::of_key(record.role.as_ref()), record.promotion().ok().flatten());
+    let role = Role::of_key(record.role.as_ref());
+    let promotion = record.promotion().ok().flatten();
     let start = start::preview(&pair, &config.scope).await?;
     let refusal = decide_start(&start, &config.scope.fingerprint()).err();
     let mut overwrites = match refusal {

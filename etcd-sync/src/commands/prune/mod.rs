@@ -136,7 +136,8 @@ async fn read_candidates(
         Some((from_printable(&finding.key)?, reason))
     };
     let (keys, reasons): (Vec<_>, Vec<_>) = report.surplus.first.iter().filter_map(key_and_reason).unzip();
-    let (mut values, mut candidates) = (pair.standby.get_many(keys, 0), Vec::new());
+    let mut values = pair.standby.get_many(keys, 0);
+    let mut candidates = Vec::new();
     for reason in reasons {
         let Some(kv) = values.try_next().await.context("the surplus keys cannot be read")?.flatten() else { continue };
         if scope.decide_kv(&kv) != Decision::InScope && reason != SurplusReason::Orphan {
@@ -243,7 +244,8 @@ async fn delete(pair: &Pair, scope: &Scope, key: &Bytes, mod_revision: Revision)
     if on_primary(&pair.primary, scope, namespace.as_ref().unwrap_or(key)).await? {
         return Ok(PruneResult::OnPrimary);
     }
-    let (mut tries, mut sent) = (1, false);
+    let mut tries = 1;
+    let mut sent = false;
     loop {
         let error = match pair.standby.txn(deletion_txn(&pair.keys, key, mod_revision)).await {
             Ok(reply) => {

@@ -142,7 +142,8 @@ impl Rejoin<'_> {
             if report.complete() {
                 return Ok(FinalComparison::Complete { revision, compared: report.compared });
             }
-            let (missed, mismatched) = (report.missed.count, report.mismatched.count + report.unproved);
+            let missed = report.missed.count;
+            let mismatched = report.mismatched.count + report.unproved;
             if tries == COMPARISONS_MAX {
                 return Ok(FinalComparison::Differs { revision, missed, mismatched });
             }

@@ -133,7 +133,8 @@ impl Rejoin<'_> {
         let mut file = SavedFileWriter::create(&place.path, &head)?;
         // Start the watch before the first page, so that no later write is missed.
         let recorder = self.record_writes(&place.path, &state.clusters[0], from + 1);
-        let (mut kept_local_keys, mut keys) = (Vec::new(), 0);
+        let mut kept_local_keys = Vec::new();
+        let mut keys = 0;
         let walked = self.walk(state, &classifier, async |classified| {
             classified.iter().for_each(&mut observe);
             let origins = self.origins(&classified, divergence).await?;
@@ -174,7 +175,8 @@ impl Rejoin<'_> {
     }
 
     async fn load_classifier(&self, state: &RejoinState, divergence: Divergence) -> Result<Classifier> {
-        let (mut old_kinds, mut new_kinds) = (Kinds::default(), Kinds::default());
+        let mut old_kinds = Kinds::default();
+        let mut new_kinds = Kinds::default();
         self.pages(&self.config.scope.ranges_below(CRDS), async |chunk| {
             let load_crd_kinds = |kvs: &[KeyValue], kinds: &mut Kinds| {
                 let open = kvs.iter().filter_map(|kv| self.encryption.keyring.decrypt(&kv.key, &kv.value).ok());
@@ -227,7 +229,8 @@ impl Rejoin<'_> {
         let mut found = self.pair.primary.get_many(keys, 0);
         for kv in waiting {
             if found.try_next().await?.flatten().is_none_or(|new| new.value != kv.value) {
-                let (key, revision) = (kv.key.clone(), kv.mod_revision);
+                let key = kv.key.clone();
+                let revision = kv.mod_revision;
                 never_activated.push(ClassifiedKey {
                     class: KeyClass::NeverActivated,
                     key,

@@ -43,7 +43,9 @@ pub struct RejoinState {
 impl Rejoin<'_> {
     /// Reads the records of both clusters, and decides where to start. May fail with a [`Refusal`].
     pub async fn load_state(&self) -> Result<RejoinState> {
-        let (old, new, keys) = (&self.pair.standby, &self.pair.primary, &self.pair.keys);
+        let old = &self.pair.standby;
+        let new = &self.pair.primary;
+        let keys = &self.pair.keys;
         let new_identity = new.identity().await.context("the new primary cannot be read")?;
         let new_record = Record::read(new, keys).await.context("the new primary's record cannot be read")?;
         let old_identity = old.identity().await.context("the old primary cannot be read")?;
@@ -123,7 +125,9 @@ impl Rejoin<'_> {
 
     /// Whether the old primary has nothing to synchronize. A new control plane has keys, but they are filtered.
     async fn is_empty(&self) -> Result<bool> {
-        let (scope, keyring, kinds) = (&self.config.scope, &self.encryption.keyring, Kinds::default());
+        let scope = &self.config.scope;
+        let keyring = &self.encryption.keyring;
+        let kinds = Kinds::default();
         let is_data = |kv: &KeyValue| {
             scope.decide_kv(kv) == Decision::InScope && !content::is_filtered(scope, &kinds, keyring, kv)
         };

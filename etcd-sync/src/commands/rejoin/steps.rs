@@ -83,7 +83,8 @@ impl<'a> RejoinSteps<'a> {
     /// Continues after the role change. `recorder` has watched the cluster since its values were saved.
     pub fn role_changed(&mut self, rejoining: Rejoining, recorder: WriteRecorder) {
         self.done.role_changed = true;
-        (self.rejoining, self.recorder) = (Some(rejoining), Some(recorder));
+        self.rejoining = Some(rejoining);
+        self.recorder = Some(recorder);
     }
 
     async fn save(&mut self) -> Result<Ended> {
@@ -109,7 +110,8 @@ impl<'a> RejoinSteps<'a> {
     }
 
     async fn converge(&mut self, journal: &mut Journal) -> Result<Ended> {
-        let (rejoin, stop) = (self.rejoin, self.stop);
+        let rejoin = self.rejoin;
+        let stop = self.stop;
         let rejoining = self.rejoining.as_ref().context("the role was not changed yet")?;
         let recorder = match self.recorder.take() {
             Some(recorder) => recorder,
@@ -142,8 +144,9 @@ impl<'a> RejoinSteps<'a> {
             done.later_file =
                 Some(persisted.map_or_else(|_| file.display().to_string(), |location| location.name().to_owned()));
         }
-        (done.later_saved, done.later_deleted, done.compacted_range) =
-            (late_writes.written, late_writes.deleted, late_writes.compacted_range);
+        done.later_saved = late_writes.written;
+        done.later_deleted = late_writes.deleted;
+        done.compacted_range = late_writes.compacted_range;
         if converged.is_err() && done.later_file.is_some() {
             journal.note(json!({ "laterSavedIn": done.later_file, "laterSaved": done.later_saved })).await?;
         }
@@ -184,7 +187,8 @@ impl Steps for RejoinSteps<'_> {
     }
 
     async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<Ended> {
-        let (stop, run) = (self.stop, journal.run().id.clone());
+        let stop = self.stop;
+        let run = journal.run().id.clone();
         match (step, &self.from) {
             (Step::FindDivergence, EntryPoint::Plan { plan, .. }) => Ok(plan.divergence_outcome()),
             (Step::Save, _) => unless_interrupted(stop, Box::pin(self.save())).await,

@@ -33,7 +33,8 @@ impl Rejoin<'_> {
         if let Some(leader) = record.candidates.into_iter().next() {
             return refuse(Refusal::StillSynchronized { holder: leader.holder });
         }
-        let (revision, at_ms) = (checkpoint.revision, checkpoint.at_ms);
+        let revision = checkpoint.revision;
+        let at_ms = checkpoint.at_ms;
         Ok(Some(ManualSwitch { endpoints: self.config.primary.endpoints().join(", "), revision, at_ms }))
     }
 

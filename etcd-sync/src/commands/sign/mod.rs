@@ -16,7 +16,8 @@ use crate::output::{Outcome, print};
 /// Prints the client certificate, followed by the CA certificate.
 pub fn run(args: &SignArgs) -> Result<Outcome> {
     let read = |file: &Path| common_runtime::pem::read(file).with_context(|| format!("cannot read {}", file.display()));
-    let (ca, key) = (read(&args.ca_cert)?, Zeroizing::new(read(&args.ca_key)?));
+    let ca = read(&args.ca_cert)?;
+    let key = Zeroizing::new(read(&args.ca_key)?);
     print(&format!("{}{ca}", sign(&args.public_key, &ca, &key, SystemTime::now())?));
     Ok(Outcome::Success)
 }

@@ -38,7 +38,9 @@ pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending
         direction::check_not_reclaimed(&context.pair, &prepared.run.id).await?;
     }
     let is_promoted = steps::is_promoted(&context, &prepared.run).await?;
-    let (mut findings, mut streaming, mut incremental) = (None, BTreeSet::new(), IncrementalComparison::default());
+    let mut findings = None;
+    let mut streaming = BTreeSet::new();
+    let mut incremental = IncrementalComparison::default();
     if !is_promoted {
         facts::check_api_server(&context).await?;
         facts::check_role(&context).await?;

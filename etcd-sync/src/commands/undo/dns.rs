@@ -28,7 +28,8 @@ pub async fn restore_dns(mut config: DnsConfig, run: Option<&Run>) -> DnsRestore
             target.name
         ));
     };
-    let (name, addresses) = (target.name.clone(), list(&previous));
+    let name = target.name.clone();
+    let addresses = list(&previous);
     target.addresses = previous;
     let switched = async {
         let dns = Dns::new(&config)?.context("--domain is not set")?;

@@ -53,10 +53,12 @@ async fn undo(
     UndoConfig { confirm: options, dns, .. }: UndoConfig,
     report: &mut UndoReport,
 ) -> Result<Outcome> {
-    let (pair, encryption) = (Pair::new(&config)?, config.encryption()?);
+    let pair = Pair::new(&config)?;
+    let encryption = config.encryption()?;
     let Pair { standby, keys, .. } = &pair;
     let record = read_record(&config, &pair).await?;
-    let (role, found) = (record.role.as_ref(), record.checkpoint.as_ref());
+    let role = record.role.as_ref();
+    let found = record.checkpoint.as_ref();
     let (Role::Primary, Some(role), Some(promotion), Some(found)) =
         (Role::of_key(role), role, &record.promotion, found)
     else {
@@ -64,8 +66,8 @@ async fn undo(
             other_role(role.map(|role| &role.value[..])).unwrap_or_else(|| "standby".into()),
         ));
     };
-    let (promoted_by, checkpoint) =
-        (record.promotion()?.context("the record is missing")?, record.checkpoint()?.context("the record is missing")?);
+    let promoted_by = record.promotion()?.context("the record is missing")?;
+    let checkpoint = record.checkpoint()?.context("the record is missing")?;
     if old_primary(&pair, &promoted_by.primary).await? == Role::Primary && is_superseded(&pair, &record).await? {
         return refuse(Refusal::Superseded);
     }
@@ -111,7 +113,8 @@ async fn undo(
             Box::pin(check_data(&config, options)).await?;
         }
         let migrated = if migrate(standby).await? { stored_roles(standby, 0).await? } else { Default::default() };
-        let (role, promotion) = (migrated.role().unwrap_or(role), migrated.promotion().unwrap_or(promotion));
+        let role = migrated.role().unwrap_or(role);
+        let promotion = migrated.promotion().unwrap_or(promotion);
         let saved = history.save(&written).await?;
         // Read the old primary's role again, because it may have changed during the prompt.
         let old_role = old_primary(&pair, &promoted_by.primary).await?;

@@ -28,7 +28,8 @@ const FAILURES_MAX: usize = 5;
 
 /// Shows the record, and removes it after a confirmation. Exits with code 1 if refused or not confirmed.
 pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
-    let (standby, link) = (config.standby.etcd()?, options.name);
+    let standby = config.standby.etcd()?;
+    let link = options.name;
     let keys = StateKeys::new(&link);
     let range = KeyRange::prefix(&keys.root);
     let known = links(&standby).await.context("the links of this cluster cannot be read")?;

@@ -69,7 +69,8 @@ pub fn records(name: &Name, families: &[Family], answers: &[Message]) -> Result<
 
 /// Follows the CNAME chain, and returns the canonical name and the shortest TTL.
 fn follow_cnames(name: &Name, answer: &Message, records: &mut Records) -> (Name, u32) {
-    let (mut owner, mut ttl_s) = (name.clone(), u32::MAX);
+    let mut owner = name.clone();
+    let mut ttl_s = u32::MAX;
     // Limit the iterations, so that a CNAME loop ends.
     for _ in 0..answer.answers.len() {
         let alias = answer.answers.iter().find_map(|record| match &record.data {
@@ -80,7 +81,8 @@ fn follow_cnames(name: &Name, answer: &Message, records: &mut Records) -> (Name,
         if owner == *name {
             records.alias = Some(name_text(&alias));
         }
-        (owner, ttl_s) = (alias, ttl_s.min(alias_ttl_s));
+        owner = alias;
+        ttl_s = ttl_s.min(alias_ttl_s);
     }
     (owner, ttl_s)
 }

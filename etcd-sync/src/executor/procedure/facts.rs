@@ -91,8 +91,10 @@ pub struct FinalPosition {
 pub async fn await_final_position(pair: &Pair) -> Result<FinalPosition> {
     let began = Instant::now();
     let (first, mut checkpoint) = record_with_checkpoint(pair).await?;
-    let (mut record, contact) = (first.clone(), first.primary_contact.clone());
-    let (mut unchanged_since, mut receiving) = (Instant::now(), false);
+    let mut record = first.clone();
+    let contact = first.primary_contact.clone();
+    let mut unchanged_since = Instant::now();
+    let mut receiving = false;
     // Detect contact with the primary by a change of the contact record. Its timestamp comes from another host's clock,
     // so its age is unreliable. Without a leader, there is nothing to wait for.
     while !receiving
@@ -122,7 +124,9 @@ pub async fn record_with_checkpoint(pair: &Pair) -> Result<(Record, Checkpoint)>
 /// namespace are in `deleted`. Also returns the number of values that cannot be decrypted.
 pub async fn find_orphans(context: &Context<'_>, deleted: &HashSet<Bytes>) -> Result<(Vec<Box<str>>, u64)> {
     let Context { pair, scope, encryption, .. } = context;
-    let (mut orphans, mut unreadable, mut contained) = (Orphans::default(), 0, Vec::new());
+    let mut orphans = Orphans::default();
+    let mut unreadable = 0;
+    let mut contained = Vec::new();
     let is_contained = |key: &Bytes| {
         let Some((prefix, relative)) = scope.split(key) else { return false };
         let container = namespace_of(relative).map(|name| [prefix.as_bytes(), NAMESPACES.as_bytes(), name].concat());
@@ -131,7 +135,8 @@ pub async fn find_orphans(context: &Context<'_>, deleted: &HashSet<Bytes>) -> Re
     // Read at one revision, so that owners and dependents are consistent.
     let revision = pair.standby.identity().await.context("the standby cannot be read")?.revision;
     for prefix in scope.kubernetes_prefixes() {
-        let (mut range, mut limit) = (KeyRange::prefix(prefix.as_bytes()), PAGE);
+        let mut range = KeyRange::prefix(prefix.as_bytes());
+        let mut limit = PAGE;
         loop {
             let request = ReadRange { range: range.clone(), limit, keys_only: false, revision };
             let page = match pair.standby.read(request).await {

@@ -66,7 +66,8 @@ pub async fn await_idle(
         let mut watch = etcd.watch_ranges(ranges, from + 1).await?;
         let began = Instant::now();
         // The watch has delivered everything up to `seen`. `head` is the revision at the end of the idle time.
-        let (mut seen, mut head) = (from, None);
+        let mut seen = from;
+        let mut head = None;
         let written = loop {
             // Use the short idle time only if a command stopped the writers, and the API server is down or has no
             // lease. An unreachable API server alone is not enough, because the cluster may have others.

@@ -68,8 +68,10 @@ impl Default for IncrementalComparison {
 
 impl Task {
     fn spawn(context: &Context<'_>, base: Baseline) -> Task {
-        let (pair, scope) = (context.pair.clone(), Arc::clone(&context.config.scope));
-        let (encryption, limit) = (context.encryption.clone(), ADVANCE_TIMEOUT.min(context.procedure.timeout));
+        let pair = context.pair.clone();
+        let scope = Arc::clone(&context.config.scope);
+        let encryption = context.encryption.clone();
+        let limit = ADVANCE_TIMEOUT.min(context.procedure.timeout);
         let (finish, mut requested) = oneshot::channel();
         let follow = async move {
             let mut follower = Follower::begin(pair, scope, base, now_ms()).await?;

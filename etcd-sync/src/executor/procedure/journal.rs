@@ -51,13 +51,17 @@ impl Journal {
             );
         };
         let run = records::run(&entry.value)?;
-        let (etcd, keys, folder) = (etcd.clone(), keys.clone(), folder.map(Path::to_owned));
+        let etcd = etcd.clone();
+        let keys = keys.clone();
+        let folder = folder.map(Path::to_owned);
         Ok(Some(Journal { etcd, keys, folder, run, mod_revision: entry.mod_revision }))
     }
 
     /// Stores a new run. Fails if another run is open.
     pub async fn begin(etcd: &Etcd, keys: &StateKeys, folder: Option<&Path>, run: Run) -> Result<Journal> {
-        let (etcd, keys, folder) = (etcd.clone(), keys.clone(), folder.map(Path::to_owned));
+        let etcd = etcd.clone();
+        let keys = keys.clone();
+        let folder = folder.map(Path::to_owned);
         let mut journal = Journal { etcd, keys, folder, run, mod_revision: 0 };
         journal.save().await?;
         Ok(journal)
@@ -112,7 +116,8 @@ impl Journal {
 
     async fn save(&mut self) -> Result<()> {
         self.copy();
-        let (key, value) = (self.keys.journal_entry(&self.run.id), plans::encode(&self.run));
+        let key = self.keys.journal_entry(&self.run.id);
+        let value = plans::encode(&self.run);
         let open_run = self.keys.open_run.clone();
         let id = self.run.id.clone().into_bytes().into();
         let mut compares = vec![Compare::ModRevision { key: key.clone(), revision: self.mod_revision }];

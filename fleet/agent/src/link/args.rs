@@ -59,7 +59,8 @@ impl Args {
     }
 
     pub(super) fn monitor(&self) -> Option<Monitor<'_>> {
-        let (token_file, ca_file) = (self.monitor_token_file.as_deref(), self.monitor_ca_file.as_deref());
+        let token_file = self.monitor_token_file.as_deref();
+        let ca_file = self.monitor_ca_file.as_deref();
         Some(Monitor { url: self.monitor.as_deref()?, token_file, ca_file })
     }
 }

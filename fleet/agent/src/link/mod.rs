@@ -22,7 +22,8 @@ pub async fn run(args: Args, session: Session) -> Result<()> {
     let Some(monitor) = args.monitor() else { return std::future::pending().await };
     let mut spec =
         LinkSpec { link: None, primary: Some(args.primary_name.clone()), standby: Some(args.standby_name.clone()) };
-    let (mut read_failure, mut write_failure) = (None, None);
+    let mut read_failure = None;
+    let mut write_failure = None;
     // Write the labels once per session, because they may have changed.
     let mut is_labelled = false;
     let mut ticks = interval(args.monitor_interval);

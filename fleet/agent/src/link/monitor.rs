@@ -42,7 +42,8 @@ impl Monitor<'_> {
 
     /// An HTTP client without credentials.
     pub fn client(&self) -> Result<Client> {
-        let (url, cacert) = (self.url.to_owned(), self.ca_file.map(Path::to_owned));
+        let url = self.url.to_owned();
+        let cacert = self.ca_file.map(Path::to_owned);
         common_kube::client(&ApiServer { url, cacert, token_file: None, flag: None, proxy: None })
             .context("cannot create the monitor's client: check --monitor-ca-file")
     }

@@ -52,8 +52,11 @@ impl<'a> Connection<'a> {
         let publish_failure = |log: &StateLog| {
             failures.send_if_modified(|shared| replace(shared, log.current_error().map(str::to_owned)) != *shared);
         };
-        let (mut log, mut storage_log) = (StateLog::default(), StateLog::default());
-        let (mut saved, mut open, mut retry) = (self.credentials.clone(), None, None);
+        let mut log = StateLog::default();
+        let mut storage_log = StateLog::default();
+        let mut saved = self.credentials.clone();
+        let mut open = None;
+        let mut retry = None;
         loop {
             let started = Instant::now();
             // After a switchover, the old site still responds. Reconnect after every two heartbeats, so that the
@@ -76,10 +79,8 @@ impl<'a> Connection<'a> {
             };
             log.log_failure(&failure);
             publish_failure(&log);
-            let (kind, max) = (
-                discriminant(&failure),
-                if matches!(failure, Failure::Refused(_)) { RETRY_REFUSED } else { RETRY_UNREACHABLE },
-            );
+            let kind = discriminant(&failure);
+            let max = if matches!(failure, Failure::Refused(_)) { RETRY_REFUSED } else { RETRY_UNREACHABLE };
             retry = retry.filter(|(earlier, _)| *earlier == kind);
             let (_, backoff) = retry.get_or_insert_with(|| (kind, Backoff::exponential(RETRY_FIRST, max)));
             sleep(backoff.next_pause().min(max)).await;
@@ -166,7 +167,8 @@ impl<'a> Connection<'a> {
         if grant.token != self.credentials.token {
             info!("received a new token");
         }
-        (self.credentials.token, self.credentials.namespace) = (grant.token, grant.namespace);
+        self.credentials.token = grant.token;
+        self.credentials.namespace = grant.namespace;
     }
 
     async fn report_with_stored_token(&mut self) -> Result<Client, Failure> {

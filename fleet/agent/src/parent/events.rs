@@ -33,7 +33,8 @@ pub async fn publish_failures(
     let mut log = StateLog::default();
     while !matches!(timeout(REPEAT_INTERVAL, failures.changed()).await, Ok(Err(_))) {
         let Some(note) = failures.borrow_and_update().clone() else { continue };
-        let (reason, action) = ("NotConnected".to_owned(), "Connect".to_owned());
+        let reason = "NotConnected".to_owned();
+        let action = "Connect".to_owned();
         let event = Event { type_: EventType::Warning, reason, note: Some(note), action, secondary: None };
         let publishing = publish_event(child.client(), "etcd-sync-agent", &lease, event);
         if log.record(child.request("publish an Event", publishing).await).is_none() {

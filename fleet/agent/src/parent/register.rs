@@ -24,7 +24,8 @@ pub async fn obtain_registration(
     spec: RequestSpec,
 ) -> Result<ApprovedRegistration, Failure> {
     let api = Api::<ClusterRegistrationRequest>::all(client);
-    let (id, key) = (&identity.cluster_id, identity.keys.public().fingerprint());
+    let id = &identity.cluster_id;
+    let key = identity.keys.public().fingerprint();
     let mut found = Vec::new();
     for name in request_names(id, &key) {
         let Some(request) = call("read the request", api.get_opt(&name)).await.map_err(with_advice)? else { continue };

@@ -47,7 +47,8 @@ impl Reporter {
         latest: watch::Receiver<Option<ManagedClusterStatus>>,
         api_server: String,
     ) -> Reporter {
-        let (args, sessions) = (args.clone(), watch::Sender::new(None));
+        let args = args.clone();
+        let sessions = watch::Sender::new(None);
         Reporter { args, latest, written_at: None, api_server, sessions, current: None, refusals: Arc::default() }
     }
 
@@ -91,8 +92,8 @@ impl Reporter {
         lease.spec.lease_duration_seconds =
             Some((3 * self.args.cluster_heartbeat_frequency).as_secs_f64().ceil() as i32);
         lease.spec.renew_time = Some(MicroTime(Timestamp::now()));
-        let (leases, params) =
-            (Api::<Lease>::namespaced(client.clone(), namespace), PatchParams::apply(names::FIELD_MANAGER).force());
+        let leases = Api::<Lease>::namespaced(client.clone(), namespace);
+        let params = PatchParams::apply(names::FIELD_MANAGER).force();
         let lease = call("renew the Lease", leases.patch(names::AGENT_LEASE, &params, &Patch::Apply(lease))).await?;
 
         self.publish_session(
@@ -122,12 +123,14 @@ impl Reporter {
             clients,
             refusals: self.refusals.clone(),
         }));
-        (self.current, self.written_at) = (Some((site, sender)), None);
+        self.current = Some((site, sender));
+        self.written_at = None;
     }
 
     async fn write_status(&mut self, api: &Api<ManagedCluster>, mut cluster: ManagedCluster) -> Result<(), Failure> {
         let Some(mut status) = self.latest.borrow_and_update().clone() else { return Ok(()) };
-        let (now, stored) = (Time(Timestamp::now()), cluster.status.clone().unwrap_or_default());
+        let now = Time(Timestamp::now());
+        let stored = cluster.status.clone().unwrap_or_default();
         for ready in &mut status.conditions {
             let unchanged_condition = cluster.ready().filter(|stored| stored.status == ready.status);
             ready.last_transition_time =

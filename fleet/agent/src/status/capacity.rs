@@ -43,7 +43,8 @@ impl FreeCapacity {
 
 /// The allocatable resources of a node, or `None` if it is not ready, cordoned or tainted.
 pub fn schedulable(node: &Node) -> Option<Resources> {
-    let (spec, status) = (node.spec.clone().unwrap_or_default(), node.status.as_ref()?);
+    let spec = node.spec.clone().unwrap_or_default();
+    let status = node.status.as_ref()?;
     let is_ready = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
     let is_tainted = spec.taints.iter().flatten().any(|taint| taint.effect != "PreferNoSchedule");
     let allocatable = status.allocatable.iter().flatten().map(|(name, quantity)| (name, &quantity.0));
@@ -52,7 +53,9 @@ pub fn schedulable(node: &Node) -> Option<Resources> {
 
 /// Subtracts the requests of the pods on these nodes, and of those that wait for a node.
 async fn subtract_pods(child: &Cluster, nodes: SchedulableNodes) -> Result<Resources, Error> {
-    let (api, mut token, mut free) = (Api::<Tolerant<Pod>>::all(child.client()), None, Resources::default());
+    let api = Api::<Tolerant<Pod>>::all(child.client());
+    let mut token = None;
+    let mut free = Resources::default();
     nodes.values().for_each(|allocatable| free.add(allocatable));
     loop {
         let params = page_params(token).limit(PODS_PER_PAGE).fields("status.phase!=Succeeded,status.phase!=Failed");

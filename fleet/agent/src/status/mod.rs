@@ -55,7 +55,8 @@ pub async fn collect(
     child: &Cluster,
     latest: watch::Sender<Option<ManagedClusterStatus>>,
 ) {
-    let (client, mut log) = (child.client(), StateLog::default());
+    let client = child.client();
+    let mut log = StateLog::default();
     let mut capacity = capacity::FreeCapacity::default();
     loop {
         let (version, healthz, livez, readyz, nodes, cluster_cidr, service_cidr) = tokio::join!(

@@ -20,9 +20,11 @@ struct Resources(BTreeMap<String, Vec<String>>);
 /// Returns a status that has only the fields about nodes, and the nodes that accept pods.
 pub async fn status(child: &Cluster) -> Result<(ManagedClusterStatus, SchedulableNodes), Error> {
     let mut usable = SchedulableNodes::new();
-    let (api, mut token) = (Api::<Tolerant<Node>>::all(child.client()), None);
-    let (mut counts, mut capacity, mut allocatable) =
-        (NodeStatistics::default(), Resources::default(), Resources::default());
+    let api = Api::<Tolerant<Node>>::all(child.client());
+    let mut token = None;
+    let mut counts = NodeStatistics::default();
+    let mut capacity = Resources::default();
+    let mut allocatable = Resources::default();
     loop {
         let page = child.request("list the nodes", api.list(&page_params(token))).await?;
         for node in page.items {
@@ -43,7 +45,9 @@ pub async fn status(child: &Cluster) -> Result<(ManagedClusterStatus, Schedulabl
         }
         token = continue_token(page.metadata.continue_);
         if token.is_none() {
-            let (node_statistics, capacity, allocatable) = (Some(counts), capacity.sum(), allocatable.sum());
+            let node_statistics = Some(counts);
+            let capacity = capacity.sum();
+            let allocatable = allocatable.sum();
             return Ok((
                 ManagedClusterStatus { node_statistics, capacity, allocatable, ..ManagedClusterStatus::default() },
                 usable,

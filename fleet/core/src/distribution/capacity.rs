@@ -24,7 +24,8 @@ impl Resources {
 
     /// The amounts that the Kubernetes scheduler reserves for a pod with this spec.
     pub fn of_pod(spec: &Value) -> Resources {
-        let (mut running, mut startup_peak) = (Resources::default(), Resources::default());
+        let mut running = Resources::default();
+        let mut startup_peak = Resources::default();
         for container in items(&spec["initContainers"]) {
             let mut with_sidecars = running.clone();
             with_sidecars.add(&Resources::of_container(container));

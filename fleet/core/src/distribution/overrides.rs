@@ -37,7 +37,8 @@ pub enum OverrideError {
 pub fn apply(document: &Value, change: &Override) -> Result<Value, OverrideError> {
     let is_values = change.r#type == OverrideType::Helm && !change.override_chart;
     let dialect = if is_values { Dialect::Helm } else { Dialect::Patch };
-    let (mut result, value) = (document.clone(), parse("the value", &change.value, dialect)?);
+    let mut result = document.clone();
+    let value = parse("the value", &change.value, dialect)?;
     match change.r#type {
         OverrideType::Unknown => return Err(OverrideError::Type),
         _ if value.is_null() => {}
@@ -67,7 +68,8 @@ fn merge_values(old: &mut Value, new: Value) {
 fn patch(document: &mut Value, value: Value) -> Result<(), OverrideError> {
     let operations: Vec<PatchOperation> = serde_json::from_value(value).map_err(|_| OverrideError::NotAPatch)?;
     // Check only the kind, because an earlier override can change `apiVersion`.
-    let (is_secret, mut written_bytes) = (document["kind"] == "Secret", 0);
+    let is_secret = document["kind"] == "Secret";
+    let mut written_bytes = 0;
     for (index, operation) in operations.into_iter().enumerate() {
         if is_secret && exposes_secret_data(&operation) {
             return Err(OverrideError::RevealsSecret(index + 1));

@@ -112,7 +112,8 @@ mod tests {
         let mut overview = Overview::default();
         let origin = json!({"subscription": {"name": "app"}, "uid": "", "generation": 1, "clusterUid": "", "base": ""});
         for index in 0..3 * MAX_ROWS {
-            let (namespace, annotations) = (index.to_string(), [(ORIGIN_ANNOTATION.into(), origin.to_string())].into());
+            let namespace = index.to_string();
+            let annotations = [(ORIGIN_ANNOTATION.into(), origin.to_string())].into();
             overview.add_cluster(namespace.clone(), namespace.clone(), index == 7);
             let state = if index == 2999 { Readiness::Failed } else { Readiness::Ready };
             let metadata = Metadata { namespace, annotations, ..Metadata::default() };

@@ -52,7 +52,9 @@ impl MonitorState {
             newest(self.results.iter().filter(|result| result.deep && result.mismatched.is_some()));
         let mismatched = last_value_comparison.and_then(|result| result.mismatched);
         if let Some(last) = last {
-            (status.missed, status.surplus, status.waiting) = (Some(last.missed), Some(last.surplus), last.waiting);
+            status.missed = Some(last.missed);
+            status.surplus = Some(last.surplus);
+            status.waiting = last.waiting;
             // A keys-only comparison reports zero mismatches without reading the values. In that case, use the count of
             // the last comparison that read them.
             status.mismatched = Some(last.mismatched).filter(|&count| last.deep || count > 0).or(mismatched);

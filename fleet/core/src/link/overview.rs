@@ -107,7 +107,8 @@ impl Row {
             (Some(cluster), _) if cluster.silent => (State::Silent, "the agent sends no heartbeats".to_owned()),
             _ => classify(&report.status, now_ms),
         };
-        let (namespace, name) = (namespace.to_owned(), name.to_owned());
+        let namespace = namespace.to_owned();
+        let name = name.to_owned();
         Row { namespace, name, cluster: cluster.cloned(), health: state.health(), state, reason, report }
     }
 

@@ -130,8 +130,8 @@ mod tests {
 
     #[test]
     fn max_clusters_limit_denies_new_clusters_but_not_registered_ones() {
-        let (new, facts) =
-            (first(Phase::New), |clusters| RegistrationState { clusters, ..RegistrationState::default() });
+        let new = first(Phase::New);
+        let facts = |clusters| RegistrationState { clusters, ..RegistrationState::default() };
         assert_eq!(decide(&new, &facts(1_999), &AUTO), REGISTER);
         assert_eq!(decide(&new, &facts(2_000), &AUTO), Decision::Deny(Denial::TooManyClusters(2_000)));
         assert_eq!(
@@ -142,7 +142,8 @@ mod tests {
 
     #[test]
     fn pending_request_limit_denies_only_new_registrations_that_need_approval() {
-        let (new, facts) = (first(Phase::New), |pending| RegistrationState { pending, ..RegistrationState::default() });
+        let new = first(Phase::New);
+        let facts = |pending| RegistrationState { pending, ..RegistrationState::default() };
         assert_eq!(decide(&new, &facts(499), &MANUAL), WAIT);
         assert_eq!(decide(&new, &facts(500), &MANUAL), Decision::Deny(Denial::TooManyPending(500)));
         assert_eq!(decide(&first(Phase::Pending), &facts(500), &MANUAL), WAIT);
@@ -163,7 +164,8 @@ mod tests {
 
     #[test]
     fn reusing_a_namespace_requires_the_same_key_or_an_approval() {
-        let (new, approved) = (first(Phase::New), Request { approval: Some("a".into()), ..first(Phase::Pending) });
+        let new = first(Phase::New);
+        let approved = Request { approval: Some("a".into()), ..first(Phase::Pending) };
         assert!(owns_namespace(&new, Some(ID), Some("a")) && owns_namespace(&approved, Some(ID), Some("b")));
         assert!(!owns_namespace(&new, Some(ID), Some("b")) && !owns_namespace(&approved, None, Some("a")));
     }

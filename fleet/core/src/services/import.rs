@@ -61,7 +61,9 @@ pub fn plan<'a>(
 ) -> (Derived, Vec<(&'a Object<Declaration>, Readiness)>) {
     let mut imports = Vec::from_iter(imports);
     imports.sort_by_key(|import| (&import.metadata.creation_timestamp, &import.metadata.name));
-    let (mut wanted, mut conditions, mut claimed_names) = (Derived::default(), Vec::new(), BTreeSet::new());
+    let mut wanted = Derived::default();
+    let mut conditions = Vec::new();
+    let mut claimed_names = BTreeSet::new();
     let mut claim = |service: &Object<Service>| {
         claimed_names.insert((service.metadata.namespace.clone(), service.metadata.name.clone()))
     };
@@ -98,7 +100,8 @@ pub fn plan<'a>(
 /// Builds the Service for a ServiceImport. The API server's defaults are filled in, so that it compares equal to the
 /// stored Service.
 fn derive_service(import: &Object<Declaration>) -> Result<Object<Service>, String> {
-    let ((namespace, name), mut spec) = (import.metadata.exported_service(), import.body.spec.clone());
+    let (namespace, name) = import.metadata.exported_service();
+    let mut spec = import.body.spec.clone();
     if !is_dns_label(namespace) || !is_dns_label(name) {
         return Err(format!("name the exported Service in the labels {NAMESPACE_LABEL} and {NAME_LABEL}"));
     } else if namespace.len() > NAMESPACE_MAX {
@@ -120,8 +123,8 @@ fn derive_service(import: &Object<Declaration>) -> Result<Object<Service>, Strin
         spec.session_affinity_config.as_ref().and_then(|config| config["clientIP"]["timeoutSeconds"].as_i64());
     spec.session_affinity_config =
         is_sticky.then(|| json!({"clientIP": {"timeoutSeconds": timeout.unwrap_or(10_800)}}));
-    let (name, labels) =
-        (format!("derived-{namespace}-{}", hash(name, 10)), [(IMPORT_LABEL, import.metadata.uid.as_str())]);
+    let name = format!("derived-{namespace}-{}", hash(name, 10));
+    let labels = [(IMPORT_LABEL, import.metadata.uid.as_str())];
     Ok(Object { metadata: Metadata::new(&import.metadata.namespace, name, &labels), body: Service { spec } })
 }
 
@@ -132,7 +135,9 @@ fn derive_slices(
     stored: &Derived,
     wanted: &mut Vec<Object<Endpoints>>,
 ) -> Readiness {
-    let ((namespace, name), first, mut problem) = (service.metadata.key(), wanted.len(), None);
+    let (namespace, name) = service.metadata.key();
+    let first = wanted.len();
+    let mut problem = None;
     let is_imported = |port: &Port| {
         service.body.spec.ports.iter().any(|own| (&own.name, &own.protocol) == (&port.name, &port.protocol))
     };

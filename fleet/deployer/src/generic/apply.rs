@@ -34,7 +34,8 @@ pub(super) struct CheckedObjects {
 /// Resolves the API paths of `objects`, which are sorted by stage. A new object that cannot be read is marked as
 /// failed, because tracking it would block its removal.
 pub(super) async fn check(child: &Child, tracked: &[Feed], objects: Vec<Value>) -> Result<CheckedObjects> {
-    let (feeds, unanswered) = (Vec::from_iter(objects.iter().map(Feed::of)), UnansweredRequests::default());
+    let feeds = Vec::from_iter(objects.iter().map(Feed::of));
+    let unanswered = UnansweredRequests::default();
     let mut versions = BTreeMap::new();
     let mut items: Vec<Item> = Vec::new();
     for (feed, listed) in feeds.iter().cloned().zip(objects) {
@@ -135,7 +136,8 @@ async fn apply(context: &Context<'_>, item: &mut Item, unanswered: &UnansweredRe
 async fn await_kinds(child: &Child, items: &mut [Item], unanswered: &UnansweredRequests) -> Result<()> {
     let mut kinds = BTreeMap::new();
     for item in items.iter_mut().filter(|item| item.path.is_none() && item.failure.is_none()) {
-        let (feed, kind) = (&item.feed, (item.feed.api_version.clone(), item.feed.kind.clone()));
+        let feed = &item.feed;
+        let kind = (item.feed.api_version.clone(), item.feed.kind.clone());
         if !kinds.contains_key(&kind) {
             let discover = || Resources::discover(child, std::slice::from_ref(feed));
             let is_served = || async { discover().await?.path(feed) };

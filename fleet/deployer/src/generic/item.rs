@@ -52,7 +52,9 @@ impl Item {
     }
 
     async fn attempt(&mut self, context: &Context<'_>, path: &str, is_exact: bool) -> Result<()> {
-        let (child, feed, now) = (context.child, &self.feed, Timestamp::now());
+        let child = context.child;
+        let feed = &self.feed;
+        let now = Timestamp::now();
         let live = child.get(&format!("read {feed}"), path).await?.unwrap_or_default();
         let is_being_deleted = live["metadata"]["deletionTimestamp"].is_string();
         if (live.is_null() || is_being_deleted)
@@ -74,7 +76,8 @@ impl Item {
         } else {
             autoscalers::find(child, &self.listed, &live).await
         };
-        let (mut object, job) = (desired(&self.listed, &live, autoscaler), jobs::record(&self.listed, &live, now));
+        let mut object = desired(&self.listed, &live, autoscaler);
+        let job = jobs::record(&self.listed, &live, now);
         context.owners.annotate(&mut object, &self.listed, &live).await?;
         write(child, &format!("apply {feed}"), path, object, live, is_exact).await?;
         self.job = job;

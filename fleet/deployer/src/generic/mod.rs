@@ -25,7 +25,8 @@ use crate::removal::replacements;
 /// Deploys or uninstalls a Description, and reports the outcome.
 pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, name: &str) -> Result<()> {
     let Some(mut description) = parent.get::<Description>(name).await?.filter(is_generic) else { return Ok(()) };
-    let (generation, is_uninstall) = (description.metadata.generation.unwrap_or_default(), description.spec.uninstall);
+    let generation = description.metadata.generation.unwrap_or_default();
+    let is_uninstall = description.spec.uninstall;
     let goal = if is_uninstall { DescriptionPhase::Uninstalled } else { DescriptionPhase::Success };
     let result = async { deploy(parent, &child?, &mut description).await }.await;
 
@@ -33,14 +34,22 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, name: &str)
     let mut new = old.clone();
     new.observed_generation = generation;
     match &result {
-        Ok(tracked) => (new.phase, new.reason, new.manifest_statuses) = (Some(goal), String::new(), tracked.clone()),
+        Ok(tracked) => {
+            new.reason = String::new();
+            new.phase = Some(goal);
+            new.manifest_statuses = tracked.clone();
+        }
         Err(Error::Postponed) => return Err(Error::Postponed),
         Err(Error::Deferred(reason)) => {
             let phase = if is_uninstall { DescriptionPhase::Uninstalling } else { DescriptionPhase::Installing };
-            (new.phase, new.reason) = (Some(phase), printable(reason));
+            new.phase = Some(phase);
+            new.reason = printable(reason);
         }
         Err(Error::Unavailable(_)) if new == old && old.phase == Some(goal) => {}
-        Err(error) => (new.phase, new.reason) = (Some(DescriptionPhase::Failure), printable(&error.to_string())),
+        Err(error) => {
+            new.phase = Some(DescriptionPhase::Failure);
+            new.reason = printable(&error.to_string());
+        }
     }
     new.is_temporary = new.phase == Some(DescriptionPhase::Failure) && result.as_ref().is_err_and(Error::is_temporary);
     if new != old {

@@ -54,7 +54,8 @@ impl<'a> Owners<'a> {
     async fn is_shared(&self, other: &str, listed: &Value) -> Result<bool> {
         // Validate the name, because it comes from the child and becomes a part of a request path in the parent.
         let is_name = NameRule::any_case("-.").alphanumeric_start().matches(other);
-        let (mut objects_by_description, feed) = (self.others.lock().await, Feed::of(listed));
+        let mut objects_by_description = self.others.lock().await;
+        let feed = Feed::of(listed);
         if is_name && !objects_by_description.contains_key(other) {
             let description = self.parent.get::<Description>(other).await?.filter(|it| !it.spec.uninstall);
             if description.as_ref().is_some_and(|it| it.is_malformed) {

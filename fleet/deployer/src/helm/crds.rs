@@ -41,7 +41,8 @@ impl Crds {
     ///
     /// Helm 4 itself would overwrite CRDs that another release has installed, even with older versions.
     pub async fn install(&self, child: &Child, spec: &HelmReleaseSpec) -> Result<bool> {
-        let (feeds, mut existing) = (self.references(), Vec::new());
+        let feeds = self.references();
+        let mut existing = Vec::new();
         let resources = Resources::discover(child, &feeds).await?;
         let path = |feed: &Feed| match resources.path_in_release(feed, &spec.options.target_namespace) {
             Some(path) => Ok(path),
@@ -77,7 +78,10 @@ impl Crds {
 
 /// Reads `CHART/crds`, `CHART/charts/SUBCHART/crds` and so on.
 fn read(output: &Path) -> io::Result<Vec<String>> {
-    let (mut charts, mut paths, mut texts, mut bytes) = (entries(output)?, Vec::new(), Vec::new(), 0);
+    let mut charts = entries(output)?;
+    let mut paths = Vec::new();
+    let mut texts = Vec::new();
+    let mut bytes = 0;
     while let Some(chart) = charts.pop() {
         charts.extend(entries(&chart.join("charts"))?);
         paths.extend(entries(&chart.join("crds"))?);
@@ -106,7 +110,8 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 fn served_kinds(crd: &Value) -> Vec<Feed> {
-    let (spec, text) = (&crd["spec"], |value: &Value| value.as_str().unwrap_or_default().to_owned());
+    let spec = &crd["spec"];
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     Vec::from_iter(items(&spec["versions"]).filter(|version| version["served"] == true).map(|version| Feed {
         api_version: format!("{}/{}", text(&spec["group"]), text(&version["name"])),
         kind: text(&spec["names"]["kind"]),

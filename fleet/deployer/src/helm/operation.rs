@@ -112,7 +112,8 @@ impl<'a> Operation<'a> {
 
     /// Downloads the chart, installs or replaces its CRDs, and tests an upgrade with a dry run.
     async fn prepare(&mut self, history: &History, login: Option<Login>) -> Result<Prepared> {
-        let (options, is_first_install) = (&self.spec.options, history.last_good().is_none());
+        let options = &self.spec.options;
+        let is_first_install = history.last_good().is_none();
         let invalid_values_error = || Error::Failed("spec.overrides must be a JSON object".into());
         self.workspace.write(".values", &values(self.spec).ok_or_else(invalid_values_error)?)?;
         self.workspace.pull(options, login).await?;
@@ -158,7 +159,8 @@ impl<'a> Operation<'a> {
     }
 
     async fn install(&self, history: &History, prepared: Prepared) -> Result<()> {
-        let (options, mut flags) = (&self.spec.options, self.deploy_flags(&prepared));
+        let options = &self.spec.options;
+        let mut flags = self.deploy_flags(&prepared);
         // Let Helm create the Namespace only if it is missing. Helm would apply an empty Namespace over an existing
         // one, and so remove the labels that another release has set.
         let path = format!("/api/v1/namespaces/{}", options.target_namespace);
@@ -211,8 +213,8 @@ impl<'a> Operation<'a> {
     async fn roll_back(&self) -> Result<Option<u32>> {
         let history = self.storage.repaired_history().await?;
         let (Some(number), Some(failed)) = (history.rollback_target(), history.0.last()) else { return Ok(None) };
-        let (step, target) =
-            (Step::Undo { since: failed.created.clone() }, self.storage.required_contents(number).await?);
+        let step = Step::Undo { since: failed.created.clone() };
+        let target = self.storage.required_contents(number).await?;
         Box::pin(self.deletions(failed.number).await?.before_change(step, Some(&target))).await?;
         let mut flags = self.flags();
         flags.extend(self.force_flags().chain(enabled([("--no-hooks", self.spec.options.disable_hooks)])));
@@ -232,7 +234,8 @@ impl<'a> Operation<'a> {
     }
 
     fn deploy_flags(&self, prepared: &Prepared) -> Vec<String> {
-        let (options, mut flags) = (&self.spec.options, self.flags());
+        let options = &self.spec.options;
+        let mut flags = self.flags();
         flags.extend(self.force_flags());
         flags.push("--values=.values".into());
         let labels =

@@ -93,7 +93,8 @@ impl Workspace<'_> {
 
     /// Prepares the access to a valid chart, and returns the flags and the operand that select it.
     pub async fn source(&mut self, spec: &HelmChartSpec, login: Option<Login>) -> Result<(Vec<String>, String)> {
-        let (repo, mut flags) = (spec.repo.trim_end_matches('/'), vec![format!("--version={}", spec.version)]);
+        let repo = spec.repo.trim_end_matches('/');
+        let mut flags = vec![format!("--version={}", spec.version)];
         let pair = login.as_ref().map(|login| format!("{}:{}", login.username, login.password));
         self.redacted_values.push(json!(pair));
         let operand = if let Some(address) = repo.strip_prefix("oci://") {
@@ -143,7 +144,8 @@ impl Workspace<'_> {
             self.command().args(command.split(' ')).args(flags).arg("--").args(operands).spawn().map_err(|error| {
                 Error::Failed(format!("cannot run helm: {error}; use the image etcd-sync-fleet, or set --helm-path"))
             })?;
-        let (stdout, stderr) = (process.stdout.take(), process.stderr.take());
+        let stdout = process.stdout.take();
+        let stderr = process.stderr.take();
         let completion =
             async { tokio::try_join!(read(stdout, MAX_STDOUT_BYTES), read(stderr, MAX_STDERR_BYTES), process.wait()) };
         let result = timeout(self.limit, completion).await;
@@ -173,7 +175,8 @@ impl Workspace<'_> {
     }
 
     fn command(&self) -> Command {
-        let (mut command, folder) = (Command::new(&self.helm.program), self.folder.path());
+        let mut command = Command::new(&self.helm.program);
+        let folder = self.folder.path();
         let inherited =
             std::env::vars_os().filter(|(name, _)| INHERITED_ENV_VARS.iter().any(|it| name.eq_ignore_ascii_case(it)));
         // No valid chart name begins with a dot, so Helm cannot mistake one of these files for a chart.

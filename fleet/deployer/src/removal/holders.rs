@@ -29,7 +29,8 @@ impl Holders {
         child: &Child,
         uid: Option<&str>,
     ) -> Result<(Option<ObjectMeta>, Vec<Holder>)> {
-        let (mut own_metadata, mut others) = (None, Vec::new());
+        let mut own_metadata = None;
+        let mut others = Vec::new();
         for description in parent.list::<Description>().await? {
             if description.metadata.uid.as_deref() == uid {
                 own_metadata = Some(description.metadata);
@@ -57,7 +58,8 @@ impl Holders {
 
 /// Builds the holder of a generic Description. If the spec is malformed, all tracked objects count as wanted.
 pub(crate) fn of_description(description: &Description) -> Holder {
-    let (mut holder, spec) = (empty_holder(description), &description.spec);
+    let mut holder = empty_holder(description);
+    let spec = &description.spec;
     let mut is_malformed = description.is_malformed || spec.deployer.is_none();
     for raw in spec.raw.iter().filter(|_| !spec.uninstall) {
         match raw.parse() {
@@ -79,7 +81,8 @@ pub(crate) fn of_description(description: &Description) -> Holder {
 
 /// The holder of a release, without objects.
 pub(crate) fn of_release(release: &HelmRelease) -> Holder {
-    let (namespace, name) = (release.spec.options.target_namespace.clone(), release.spec.release_name.clone());
+    let namespace = release.spec.options.target_namespace.clone();
+    let name = release.spec.release_name.clone();
     let state = if release.spec.uninstall { State::Uninstalling } else { State::Wanted };
     Holder { release: Some(Reference { namespace, name }), state, ..empty_holder(release) }
 }
@@ -122,8 +125,10 @@ async fn read_release(parent: &Parent, child: &Child, release: &HelmRelease) -> 
 
 /// Adds the objects of Helm's stored revisions to `holder`, and returns whether the list of wanted objects is complete.
 async fn add_objects(parent: &Parent, child: &Child, release: &HelmRelease, holder: &mut Holder) -> Result<bool> {
-    let (spec, storage) = (&release.spec, Storage::new(child, &release.spec));
-    let (namespace, history) = (&spec.options.target_namespace, storage.history().await?);
+    let spec = &release.spec;
+    let storage = Storage::new(child, &release.spec);
+    let namespace = &spec.options.target_namespace;
+    let history = storage.history().await?;
     if spec.uninstall && history.is_foreign(&parent.namespace) {
         return Ok(true);
     }

@@ -26,7 +26,8 @@ pub(super) async fn namespace(child: &Child, name: &str) -> Result<Option<Vec<Li
     let versions = ["v1"].into_iter().chain(items(&groups["groups"]).flat_map(versions));
     let Some(mut kinds) = kinds(child, Vec::from_iter(versions)).await? else { return Ok(None) };
     kinds.retain(|kind| kind.is_namespaced && kind.plural != "events");
-    let (scope, mut objects) = (format!("/namespaces/{name}"), Vec::new());
+    let scope = format!("/namespaces/{name}");
+    let mut objects = Vec::new();
     for kinds in kinds.chunks(8) {
         for listed in all(Vec::from_iter(kinds.iter().map(|kind| kind.list(child, &scope)))).await? {
             match listed.filter(|listed| objects.len() + listed.len() <= MAX_TRACKED) {
@@ -99,7 +100,8 @@ fn versions(group: &Value) -> impl Iterator<Item = &str> {
 
 /// Discovers the kinds that can be listed and deleted, each in the first of `versions` that serves it.
 async fn kinds(child: &Child, versions: Vec<&str>) -> Result<Option<Vec<ServedKind>>> {
-    let (mut kinds, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut kinds = Vec::new();
+    let mut seen = BTreeSet::new();
     for (index, version) in versions.into_iter().enumerate() {
         let id = Feed { api_version: version.into(), kind: "Any".into(), name: "any".into(), ..Feed::default() };
         if index.max(kinds.len()) > MAX_KINDS || resources::validate(&id).is_err() {
@@ -130,8 +132,10 @@ async fn pages<T>(
     needs_full_objects: bool,
     convert: impl Fn(&Value) -> T,
 ) -> Result<Option<Vec<T>>> {
-    let (what, mut objects) = ("list the objects that a deletion affects", Vec::new());
-    let (mut size, mut token) = (PAGE_SIZES[0], String::new());
+    let what = "list the objects that a deletion affects";
+    let mut objects = Vec::new();
+    let mut size = PAGE_SIZES[0];
+    let mut token = String::new();
     for _ in 0..MAX_PAGES {
         let path = format!("{path}limit={size}&continue={}", utf8_percent_encode(&token, NON_ALPHANUMERIC));
         let page = match needs_full_objects {

@@ -58,7 +58,8 @@ impl<'a, K: Kind> Remover<'a, K> {
         others.retain(|other| other.release.is_none() || other.release != remover.release);
         let namespace = self.parent.namespace.clone();
         let mut removal = Removal { namespace, step, remover, others, finalizing: Vec::new() };
-        let (mut dependents, mut candidates) = (Dependents::new(self.child), Vec::new());
+        let mut dependents = Dependents::new(self.child);
+        let mut candidates = Vec::new();
         removal.finalizing = dependents.finalizing(&removal).await?;
         for object in &found {
             candidates.push(Candidate { live: object.live.clone(), dependents: dependents.of(object).await? });

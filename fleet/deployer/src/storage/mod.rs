@@ -70,7 +70,8 @@ impl<'a> Storage<'a> {
 
     /// Replaces the status of a revision, its manifest, or both.
     pub async fn edit(&self, number: u32, status: Option<&str>, manifest: Option<&str>) -> Result<()> {
-        let (what, path) = ("change a revision", self.path(number));
+        let what = "change a revision";
+        let path = self.path(number);
         let secret =
             self.child.get(what, &path).await?.and_then(|secret| edit_revision_secret(secret, status, manifest));
         self.child.replace(what, &path, &secret.ok_or_else(|| self.unreadable_revision_error(number))?).await
@@ -89,7 +90,8 @@ impl<'a> Storage<'a> {
     }
 
     fn unreadable_revision_error(&self, number: u32) -> Error {
-        let (limit, path) = (MAX_REVISION_BYTES >> 20, self.path(number));
+        let limit = MAX_REVISION_BYTES >> 20;
+        let path = self.path(number);
         Error::Failed(format!("cannot read a revision: it is malformed or exceeds {limit} MiB; delete {path}"))
     }
 

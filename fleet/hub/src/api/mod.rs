@@ -80,7 +80,8 @@ async fn handle_and_log(
     Extension(peer): Extension<Peer>,
     request: Request,
 ) -> Response {
-    let (method, uri) = (request.method().clone(), request.uri().clone());
+    let method = request.method().clone();
+    let uri = request.uri().clone();
     let response = handle(&server, &peer, request).await.into_response();
     // The query is not logged, because the command of an `exec` can contain credentials.
     debug!(%method, path = ?uri.path(), status = response.status().as_u16(), "request");

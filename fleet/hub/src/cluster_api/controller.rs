@@ -60,7 +60,8 @@ struct Namespace {
 }
 
 async fn run_controller(file: &Path) {
-    let (mut namespaces, mut log) = (BTreeMap::new(), StateLog::default());
+    let mut namespaces = BTreeMap::new();
+    let mut log = StateLog::default();
     let mut backoff = Backoff::exponential(Duration::from_millis(500), INTERVAL);
     loop {
         if log.record(reconcile(file, &mut namespaces).await).is_some() {

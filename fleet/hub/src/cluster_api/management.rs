@@ -47,7 +47,8 @@ impl Management {
             self.0.client(),
             &ApiResource::from_gvk(&kind),
         );
-        let (mut namespaces, mut token) = (BTreeSet::new(), None);
+        let mut namespaces = BTreeSet::new();
+        let mut token = None;
         loop {
             let page = self.0.request("list Clusters", api.list(&page_params(token))).await?;
             for cluster in page.items {

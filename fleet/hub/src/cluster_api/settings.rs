@@ -20,7 +20,8 @@ pub struct Settings {
 impl Settings {
     /// Reads the keys of the Secret. An error names the key, and never its value.
     pub fn parse(secret: &Secret) -> Result<Settings> {
-        let (url, hashes) = (word(secret, "parentURL", MAX_VALUE_BYTES)?, text(secret, "caHash", MAX_VALUE_BYTES)?);
+        let url = word(secret, "parentURL", MAX_VALUE_BYTES)?;
+        let hashes = text(secret, "caHash", MAX_VALUE_BYTES)?;
         Ok(Settings {
             image: word(secret, "image", MAX_VALUE_BYTES)?,
             parent_url: url::https(&url).map_err(|problem| anyhow!("parentURL: {problem}"))?,

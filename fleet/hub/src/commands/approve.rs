@@ -42,7 +42,8 @@ pub async fn run(args: &Args, parent: &Cluster) -> Result<()> {
     let request = loop {
         let request = find(args, parent).await?;
         let summary = request.summary();
-        let (name, message) = (summary.name, escape(&summary.message));
+        let name = summary.name;
+        let message = escape(&summary.message);
         let state = match summary.phase {
             Phase::Approved => break request,
             Phase::Denied => bail!(
@@ -67,8 +68,8 @@ pub async fn run(args: &Args, parent: &Cluster) -> Result<()> {
         sleep(POLL_INTERVAL).await;
     };
     let status = request.status.unwrap_or_default();
-    let (namespace, name) =
-        (status.dedicated_namespace.unwrap_or_default(), status.managed_cluster_name.unwrap_or_default());
+    let namespace = status.dedicated_namespace.unwrap_or_default();
+    let name = status.managed_cluster_name.unwrap_or_default();
     common_runtime::stdout::print(&match args.output {
         Output::Text => format!("Approved cluster {} as {}/{}.\n", args.id, escape(&namespace), escape(&name)),
         Output::Json => {
@@ -79,7 +80,8 @@ pub async fn run(args: &Args, parent: &Cluster) -> Result<()> {
 }
 
 async fn find(Args { id, key, .. }: &Args, parent: &Cluster) -> Result<ClusterRegistrationRequest> {
-    let (api, mut found) = (Api::<ClusterRegistrationRequest>::all(parent.client()), Vec::new());
+    let api = Api::<ClusterRegistrationRequest>::all(parent.client());
+    let mut found = Vec::new();
     for name in request_names(id, key) {
         found.extend(parent.request("read the request", api.get_opt(&name)).await?);
     }

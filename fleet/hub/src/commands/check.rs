@@ -156,7 +156,8 @@ async fn api_service(parent: &Cluster, group: &str, if_absent: Finding) -> Resul
 
 /// Asks the API server about each token, because only that shows whether bootstrap tokens are enabled.
 async fn check_registration_token(parent: &Cluster, namespace: &str) -> Result<Finding> {
-    let (mut accepted, tokens) = (Vec::new(), registration_tokens(parent, namespace).await?);
+    let mut accepted = Vec::new();
+    let tokens = registration_tokens(parent, namespace).await?;
     for token in &tokens {
         let review: TokenReview = serde_json::from_value(json!({"metadata": {}, "spec": {"token": token}}))?;
         let review =
@@ -182,10 +183,8 @@ async fn registration_tokens(parent: &Cluster, namespace: &str) -> Result<Vec<St
     for (namespace, kind) in
         [("kube-system", "bootstrap.kubernetes.io/token"), (namespace, "kubernetes.io/service-account-token")]
     {
-        let (api, params) = (
-            Api::<Tolerant<Secret>>::namespaced(parent.client(), namespace),
-            ListParams::default().fields(&format!("type={kind}")),
-        );
+        let api = Api::<Tolerant<Secret>>::namespaced(parent.client(), namespace);
+        let params = ListParams::default().fields(&format!("type={kind}"));
         let secrets = parent.request(&format!("list the Secrets of {namespace}"), api.list(&params)).await?;
         for secret in secrets.into_iter().filter_map(|secret| secret.object) {
             let value = |key| secret.data.as_ref().and_then(|data| str::from_utf8(&data.get::<str>(key)?.0).ok());

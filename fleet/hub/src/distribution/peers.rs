@@ -32,7 +32,8 @@ impl Reader<'_> {
     }
 
     async fn peers(&self) -> Result<AllSubscriptions> {
-        let (mut peers, all) = (AllSubscriptions::default(), ListParams::default());
+        let mut peers = AllSubscriptions::default();
+        let all = ListParams::default();
         let add = |chart: Stored<HelmChartSpec>| {
             peers.target_namespaces.extend(chart.spec.map(|spec| (chart.metadata.reference(), spec.target_namespace)));
         };
@@ -42,7 +43,8 @@ impl Reader<'_> {
     }
 
     async fn history(&self) -> Result<History> {
-        let (mut history, all) = (History::default(), ListParams::default());
+        let mut history = History::default();
+        let all = ListParams::default();
         let add = |layer: Stored<OverrideSpec>| history.selectors.extend(layer.spec.and_then(|it| it.cluster_affinity));
         self.list::<apps::Globalization, _>(None, &all, add).await?;
         let bases = Request::new(apps::Base::url_path(&(), None));

@@ -70,7 +70,8 @@ impl Reader<'_> {
 
     /// Reads the inputs that every plan needs. `complete` loads the others on demand.
     pub async fn input(&self, name: &Reference, subscription: Option<planner::Subscription>) -> Result<Input> {
-        let (installed, record) = (self.installed(name).await?, self.get::<Secret, _>(&names::record(name)).await?);
+        let installed = self.installed(name).await?;
+        let record = self.get::<Secret, _>(&names::record(name)).await?;
         let mut input = Input { installed, record, settings: self.settings, ..Input::default() };
         let Some(subscription) = subscription else { return Ok(input) };
         let spec = subscription.spec.as_ref().filter(|_| subscription.metadata.deletion_timestamp.is_none());
@@ -101,7 +102,8 @@ impl Reader<'_> {
     async fn installed(&self, subscription: &Reference) -> Result<BTreeMap<String, Installed>> {
         let labels = names::subscription_labels(subscription).map(|(key, value)| format!("{key}={value}"));
         let params = ListParams::default().labels(&labels.join(","));
-        let (mut all, mut distinct) = (BTreeMap::<String, Installed>::new(), HashSet::<Raw>::new());
+        let mut all = BTreeMap::<String, Installed>::new();
+        let mut distinct = HashSet::<Raw>::new();
         // Most clusters have the same objects, so only one copy is kept in memory.
         let mut deduplicate = |raw: &mut Raw| match distinct.get(raw) {
             Some(known) => *raw = known.clone(),
@@ -146,7 +148,8 @@ impl Reader<'_> {
         };
         self.list::<ManagedCluster, _>(None, &ListParams::default(), add).await?;
         found.sort_by(|a, b| b.0.cmp(&a.0));
-        let (mut clusters, mut capacities) = (BTreeMap::new(), BTreeMap::new());
+        let mut clusters = BTreeMap::new();
+        let mut capacities = BTreeMap::new();
         for (_, namespace, cluster, free) in found {
             clusters.insert(namespace.clone(), cluster);
             capacities.insert(namespace, free);
@@ -181,7 +184,9 @@ impl Reader<'_> {
     }
 
     async fn manifests(&self, feeds: &[&Feed]) -> Result<Vec<Source>> {
-        let (mut sources, mut bytes, mut malformed) = (Vec::new(), 0, None);
+        let mut sources = Vec::new();
+        let mut bytes = 0;
+        let mut malformed = None;
         for feeds in feeds.chunks(PAGE_SIZE as usize) {
             let labels: Vec<_> = feeds.iter().map(|feed| names::manifest_labels(feed)).collect();
             let keys = [CONFIG_KIND_LABEL, CONFIG_NAMESPACE_LABEL, CONFIG_NAME_LABEL];
@@ -258,7 +263,8 @@ impl Reader<'_> {
         on_item: impl FnMut(T),
     ) -> Result<()> {
         let request = Request::new(K::url_path(&(), namespace));
-        let (client, params) = (self.parent.client(), params.clone().limit(PAGE_SIZE));
+        let client = self.parent.client();
+        let params = params.clone().limit(PAGE_SIZE);
         pages::for_each(&client, &K::plural(&()), params, |params| request.list(params), on_item).await
     }
 }

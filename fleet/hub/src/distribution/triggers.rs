@@ -70,7 +70,8 @@ pub fn watch_all(reader: &Reader) -> impl Stream<Item = Trigger> + Unpin + use<>
 fn clusters(client: &Client) -> Triggers {
     let mut known_clusters = HashMap::new();
     watch(Api::<ManagedCluster>::all(client.clone()), "", move |cluster, is_deleted| {
-        let (key, new) = ((cluster.namespace(), cluster.name_any()), summary(&cluster));
+        let key = (cluster.namespace(), cluster.name_any());
+        let new = summary(&cluster);
         let old = if is_deleted { known_clusters.remove(&key) } else { known_clusters.insert(key, new.clone()) };
         (is_deleted || old != Some(new)).then_some(Trigger::All)
     })

@@ -69,10 +69,12 @@ impl Worker {
 
     /// Runs until nothing is left of the Subscription, and returns its name.
     pub async fn run(self: Arc<Self>, name: Reference, reader: &Reader<'_>, slots: &Semaphore) -> Reference {
-        let (mut log, mut backoff) = (StateLog::default(), Backoff::exponential(RETRY.0, RETRY.1));
+        let mut log = StateLog::default();
+        let mut backoff = Backoff::exponential(RETRY.0, RETRY.1);
         let mut delays = Delays::default();
         loop {
-            let (slot, started) = (slots.acquire().await, Instant::now());
+            let slot = slots.acquire().await;
+            let started = Instant::now();
             self.take_trigger();
             let outcome = self.reconcile(&name, reader, &mut delays).await;
             drop(slot);
@@ -126,7 +128,8 @@ impl Worker {
         delays: &mut Delays,
     ) -> Result<Option<Plan>> {
         let (clusters, _) = reader.clusters().await?;
-        let (waits, timers) = (delays.waits.clone(), delays.timers.clone());
+        let waits = delays.waits.clone();
+        let timers = delays.timers.clone();
         let mut input = Input { now_ms, waits, timers, ..reader.input(name, subscription).await? };
         if input.subscription.is_none() && input.installed.is_empty() && input.record.is_none() {
             return Ok(None);
@@ -150,7 +153,8 @@ impl Worker {
         }
         let has_writes = !planned.clusters.is_empty() || planned.record.is_some();
         if has_writes && version(reader.subscription(name).await?) != version(input.subscription) {
-            (planned.clusters, planned.record) = (BTreeMap::new(), None);
+            planned.clusters = BTreeMap::new();
+            planned.record = None;
         }
         *delays = Delays { waits: take(&mut planned.waits), timers: take(&mut planned.timers), due_ms: planned.due_ms };
         Ok(Some(planned))

@@ -49,9 +49,11 @@ pub async fn execute(parent: &Cluster, plan: Plan, subscription: Option<&Subscri
 /// Executes the actions in order. Stops and returns `false` if an object has changed since it was read.
 async fn execute_in_order(parent: &Cluster, actions: &[Action]) -> Result<bool> {
     for action in actions {
-        let (resource, metadata) = (resource(action.kind), &action.metadata);
+        let resource = resource(action.kind);
+        let metadata = &action.metadata;
         let object = format!("{} {}", resource.kind, metadata.reference());
-        let (client, request) = (parent.client(), request(&resource, action)?);
+        let client = parent.client();
+        let request = request(&resource, action)?;
         let response = match parent.request(&format!("write the {object}"), client.request_text(request)).await {
             Err(error) if matches!(error.status(), Some(404 | 409)) && !metadata.uid.is_empty() => return Ok(false),
             response => response?,
@@ -82,7 +84,8 @@ async fn execute_in_order(parent: &Cluster, actions: &[Action]) -> Result<bool> 
 
 fn request(resource: &ApiResource, Action { metadata, change, .. }: &Action) -> Result<http::Request<Vec<u8>>> {
     let request = Request::new(DynamicObject::url_path(resource, Some(&metadata.namespace)));
-    let (name, version) = (&metadata.name, &metadata.resource_version);
+    let name = &metadata.name;
+    let version = &metadata.resource_version;
     let post = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
     let params = PatchParams { field_manager: post.field_manager.clone(), ..PatchParams::default() };
     Ok(match change {

@@ -76,7 +76,8 @@ impl Cache {
     async fn watch(&self, client: &Client) -> Result<Infallible> {
         let config = watcher::Config::default().page_size(PAGE_SIZE);
         let mut events = pin!(watcher::watcher(Api::<UntrustedLink>::all(client.clone()), config));
-        let (mut listed, mut refill_at) = (Index::default(), Deadline::now());
+        let mut listed = Index::default();
+        let mut refill_at = Deadline::now();
         loop {
             let event = tokio::select! {
                 event = events.next() => event.context("the watch ended")??,

@@ -34,7 +34,8 @@ pub struct ListArgs {
 
 /// Prints all links, worst first. The exit code is 1 if any is unhealthy, or else 2 if any is unknown or there is none.
 pub async fn list(args: ListArgs, client: Client) -> Result<ExitCode> {
-    let (mut index, mut registered) = (Index::default(), Vec::new());
+    let mut index = Index::default();
+    let mut registered = Vec::new();
     for_each(&client, |link| source::insert(&mut index, &link)).await?;
     for_each(&client, |cluster| registered.push(cluster)).await?;
     let clusters = stream::iter(registered).map(|cluster| with_heartbeat(&client, cluster));
@@ -55,7 +56,8 @@ async fn for_each<K>(client: &Client, mut visit: impl FnMut(K)) -> Result<()>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {
-    let (api, mut token) = (Api::<K>::all(client.clone()), None);
+    let api = Api::<K>::all(client.clone());
+    let mut token = None;
     let kind = K::kind(&());
     loop {
         let params = page_params(token).limit(PAGE_SIZE);
@@ -101,7 +103,8 @@ fn text(overview: &Overview) -> String {
 }
 
 fn cells(row: &Row, now_ms: u64) -> [String; 8] {
-    let (spec, status) = (&row.report.spec, &row.report.status);
+    let spec = &row.report.spec;
+    let status = &row.report.status;
     let name = |name: &Option<String>| name.as_deref().map(|name| truncate(&escape(name), CELL_CHARS_MAX));
     let format_if_current =
         |seconds: Option<u64>| seconds.filter(|_| row.state.is_current()).map(Duration::from_secs).map(short_age);

@@ -37,7 +37,8 @@ enum Scope {
 impl Access<'_> {
     /// Creates or repairs the service account and its rules, and deletes the accounts of replaced keys.
     pub async fn grant(&self, fingerprint: &str) -> Result<()> {
-        let (id, account) = (&self.cluster.spec.cluster_id, self.cluster.service_account());
+        let id = &self.cluster.spec.cluster_id;
+        let account = self.cluster.service_account();
         let binding = |kind: &str, name: &str| {
             json!({
                 "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": name},
@@ -58,7 +59,8 @@ impl Access<'_> {
         let replaced_accounts_query = ListParams::default()
             .labels(&format!("{}={id}", names::CLUSTER_ID_LABEL))
             .fields(&format!("metadata.name!={account},metadata.name!=default"));
-        let (accounts, params) = (self.accounts(), DeleteParams::default());
+        let accounts = self.accounts();
+        let params = DeleteParams::default();
         self.parent
             .request("delete replaced service accounts", accounts.delete_collection(&params, &replaced_accounts_query))
             .await?;
@@ -70,7 +72,9 @@ impl Access<'_> {
         let spec =
             TokenRequestSpec { expiration_seconds: Some(lifetime.as_secs() as i64), ..TokenRequestSpec::default() };
         let request = TokenRequest { spec: Some(spec), ..TokenRequest::default() };
-        let (accounts, name, params) = (self.accounts(), self.cluster.service_account(), PostParams::default());
+        let accounts = self.accounts();
+        let name = self.cluster.service_account();
+        let params = PostParams::default();
         let response =
             self.parent.request("request a token", accounts.create_token_request(&name, &params, &request)).await?;
         let token = response.status.and_then(|status| status.token).context("the API server returned no token")?;
@@ -94,8 +98,8 @@ impl Access<'_> {
                 Api::all_with(self.parent.client(), &resource)
             }
         };
-        let (what, params) =
-            (format!("apply the {} {name}", resource.kind), PatchParams::apply(names::FIELD_MANAGER).force());
+        let what = format!("apply the {} {name}", resource.kind);
+        let params = PatchParams::apply(names::FIELD_MANAGER).force();
         self.parent.request(&what, api.patch(name, &params, &Patch::Apply(object))).await?;
         Ok(())
     }

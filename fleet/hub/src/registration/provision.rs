@@ -23,7 +23,8 @@ pub struct Provision<'a> {
 impl Provision<'_> {
     /// Finds or creates the dedicated namespace. The error is a [`Denial`] if all candidates belong to others.
     pub async fn namespace(&self, cluster: Option<&ManagedCluster>) -> Result<Namespace> {
-        let (api, summary) = (Api::<MetadataOf<Namespace>>::all(self.parent.client()), self.request.summary());
+        let api = Api::<MetadataOf<Namespace>>::all(self.parent.client());
+        let summary = self.request.summary();
         let assigned_namespace =
             cluster.and_then(ResourceExt::namespace).or_else(|| self.request.status.clone()?.dedicated_namespace);
         let candidates =
@@ -53,7 +54,8 @@ impl Provision<'_> {
         let api = Api::namespaced(self.parent.client(), namespace);
         if let Some(existing) = existing {
             let Some(patch) = self.metadata_patch(existing) else { return Ok(existing.clone()) };
-            let (name, params) = (existing.name_any(), PatchParams::default());
+            let name = existing.name_any();
+            let params = PatchParams::default();
             return Ok(self.parent.request("update a ManagedCluster", api.patch(&name, &params, &patch)).await?);
         }
         let requested_spec = self.request.spec.clone();
@@ -83,7 +85,8 @@ impl Provision<'_> {
 
     /// The patch that gives an object the current key and the hub's labels, if it lacks them.
     fn metadata_patch(&self, object: &impl ResourceExt) -> Option<Patch<Value>> {
-        let (id, (annotation, key)) = (&self.request.spec.cluster_id, self.key.annotation());
+        let id = &self.request.spec.cluster_id;
+        let (annotation, key) = self.key.annotation();
         let is_correct = object.annotations().get(&annotation) == Some(&key)
             && object.labels().get(names::CLUSTER_ID_LABEL) == Some(id)
             && object.labels().contains_key(names::CLUSTER_LOCAL_LABEL) == self.is_peer;

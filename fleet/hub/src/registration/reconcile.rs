@@ -72,7 +72,8 @@ impl Reconciler {
         if !self.hub.may_write(&request.spec.cluster_id) {
             return Action::await_change();
         }
-        let (name, uid) = (request.name_any(), request.uid());
+        let name = request.name_any();
+        let uid = request.uid();
         let previous_progress = self.take_progress(&name).filter(|earlier| earlier.uid == uid);
         let mut progress = previous_progress.unwrap_or(Progress { uid, ..Progress::default() });
         let pause = match self.advance(request, &mut progress).await {
@@ -104,7 +105,8 @@ impl Reconciler {
 
     async fn advance(&self, request: &Request, progress: &mut Progress) -> Result<()> {
         let id = &request.spec.cluster_id;
-        let (is_peer, is_local) = (self.hub.is_peer(id), request.labels().contains_key(names::CLUSTER_LOCAL_LABEL));
+        let is_peer = self.hub.is_peer(id);
+        let is_local = request.labels().contains_key(names::CLUSTER_LOCAL_LABEL);
         if is_peer != is_local && (is_peer || request.phase() == Phase::Approved) {
             return self.requests.set_cluster_local(request, is_peer).await;
         }
@@ -169,7 +171,8 @@ impl Reconciler {
     }
 
     fn decide(&self, request: &Request, cluster: Option<&ManagedCluster>) -> Decision {
-        let (id, store) = (&request.spec.cluster_id, &self.requests.store);
+        let id = &request.spec.cluster_id;
+        let store = &self.requests.store;
         let approved = store.state_filter(|other| {
             other.spec.cluster_id == *id
                 && other.metadata.name != request.metadata.name
@@ -187,7 +190,8 @@ impl Reconciler {
     }
 
     async fn read_cluster(&self, id: &str) -> Result<Option<ManagedCluster>> {
-        let (client, all) = (self.hub.client.clone(), ListParams::default());
+        let client = self.hub.client.clone();
+        let all = ListParams::default();
         let (api, params): (Api<ManagedCluster>, _) = match self.hub.cluster(id).and_then(|cached| cached.namespace()) {
             Some(namespace) => (Api::namespaced(client, &namespace), all),
             None if names::is_cluster_id(id) => {
@@ -218,7 +222,8 @@ impl Reconciler {
         existing: Option<&ManagedCluster>,
         replaced: &[(String, Denial)],
     ) -> Result<IssuedToken> {
-        let (id, parent) = (&request.spec.cluster_id, &self.requests.parent);
+        let id = &request.spec.cluster_id;
+        let parent = &self.requests.parent;
         // Test the key by encrypting with it, because the right length does not make it valid.
         let key = PublicKey::of(request).filter(|key| key.encrypt(id, "").is_ok()).ok_or(Denial::InvalidKey)?;
         let provision = Provision { parent, request, key: key.clone(), is_peer: self.hub.is_peer(id) };
@@ -249,7 +254,8 @@ impl Reconciler {
 /// Builds the status message of a request that awaits approval. The suggested command omits the fingerprint, because
 /// the operator must get it from the child and not from the untrusted request.
 fn pending_message(request: &Request, registered_key: Option<&str>) -> String {
-    let (id, key) = (&request.spec.cluster_id, request.summary().key.unwrap_or_default());
+    let id = &request.spec.cluster_id;
+    let key = request.summary().key.unwrap_or_default();
     let change =
         registered_key.map(|old| format!(", which would replace the registered key {old}")).unwrap_or_default();
     format!(

@@ -77,7 +77,8 @@ impl Requests {
 
     /// Publishes the Event that shows both fingerprints of a key change.
     pub async fn publish_key_change(&self, request: &Request, note: &str) -> Result<()> {
-        let (reason, action) = ("KeyChanged".to_owned(), "Register".to_owned());
+        let reason = "KeyChanged".to_owned();
+        let action = "Register".to_owned();
         let event = Event { type_: EventType::Warning, reason, note: Some(note.to_owned()), action, secondary: None };
         let reference = request.object_ref(&());
         let publishing = publish_event(self.parent.client(), "etcd-sync-hub", &reference, event);
@@ -85,7 +86,9 @@ impl Requests {
     }
 
     async fn patch_status(&self, request: &Request, status: Value) -> Result<()> {
-        let (name, version, params) = (request.name_any(), request.resource_version(), PatchParams::default());
+        let name = request.name_any();
+        let version = request.resource_version();
+        let params = PatchParams::default();
         let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version}, "status": status}));
         let written = self.parent.request("update a request", self.api().patch_status(&name, &params, &patch)).await?;
         if written.resource_version() != version {

@@ -32,7 +32,8 @@ type Secrets = HashMap<String, (Content, Option<String>)>;
 
 /// Reconciles each child's deployer Secret, if the hub's role allows the write. Never returns.
 pub async fn run(hub: &Hub) {
-    let (known, mut listed) = (watch::Sender::new(None::<Secrets>), Secrets::new());
+    let known = watch::Sender::new(None::<Secrets>);
+    let mut listed = Secrets::new();
     let on_event = |event: Event<Tolerant<Secret>>| {
         known.send_modify(|known| match (event, known) {
             (Event::Init, _) => listed.clear(),

@@ -21,7 +21,8 @@ use super::write::{WriteResult, validate};
 pub async fn apply(call: &ShadowRequest<'_>, may_create: impl Future<Output = status::Result<()>>) -> Result<Response> {
     let object = read_object(call)?;
     let manifest = to_manifest(call, object.clone())?;
-    let (mut may_create, mut backoff) = (Some(may_create), backoff());
+    let mut may_create = Some(may_create);
+    let mut backoff = backoff();
     for _ in 0..ATTEMPTS_MAX {
         let stored = match call.parent.get::<Value>(&call.manifest_path()).await {
             Err(error) if error.is("NotFound") => Value::Null,
@@ -48,9 +49,10 @@ pub async fn apply(call: &ShadowRequest<'_>, may_create: impl Future<Output = st
 
 /// Validates the result of a dry run, and then stores it, unless the Manifest has changed meanwhile.
 async fn attempt(call: &ShadowRequest<'_>, stored: &Value, mut manifest: Value) -> Result<WriteResult> {
-    let (path, is_dry_run) = (call.manifest_path(), !call.query(&["dryRun"]).is_empty());
-    let (mut query, mut version) =
-        (call.query(&["fieldManager", "force"]), stored["metadata"]["resourceVersion"].clone());
+    let path = call.manifest_path();
+    let is_dry_run = !call.query(&["dryRun"]).is_empty();
+    let mut query = call.query(&["fieldManager", "force"]);
+    let mut version = stored["metadata"]["resourceVersion"].clone();
     match migrate(stored, &call.parameter("fieldManager")) {
         Some(_) if is_dry_run => query = call.query(&["fieldManager"]) + "&force=true",
         Some(entries) => {

@@ -56,7 +56,8 @@ impl Parent {
 
 /// Reads the JSON body of a response.
 pub async fn parse<T: DeserializeOwned>(response: Response) -> Result<T> {
-    let (code, limit) = (response.status(), RESPONSE_BYTES_MAX >> 20);
+    let code = response.status();
+    let limit = RESPONSE_BYTES_MAX >> 20;
     let body = timeout(TIMEOUT, to_bytes(response.into_body(), RESPONSE_BYTES_MAX)).await.map_err(|_| timed_out())?;
     let bad_gateway =
         |problem: &str| Status::new(StatusCode::BAD_GATEWAY, format!("the parent's response ({code}) {problem}"));

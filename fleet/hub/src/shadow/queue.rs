@@ -52,7 +52,8 @@ mod tests {
 
     #[tokio::test]
     async fn requests_are_limited_for_each_user_and_in_total() {
-        let (queue, mut running) = (Queue { wait: Duration::ZERO, ..Queue::default() }, Vec::new());
+        let queue = Queue { wait: Duration::ZERO, ..Queue::default() };
+        let mut running = Vec::new();
         for (user, admitted) in [("a", 3), ("b", 3), ("c", 2)] {
             for _ in 0..admitted {
                 running.push(queue.enter(user).await.unwrap());

@@ -40,7 +40,8 @@ pub async fn get(call: &ShadowRequest<'_>) -> Result<Response> {
 /// Returns a page of objects.
 pub async fn list(call: &ShadowRequest<'_>) -> Result<Response> {
     let Page { metadata, items } = call.parent.get(&list_url(call)?).await?;
-    let (as_table, kind) = (wants_table(call), format!("{}List", call.resource.kind));
+    let as_table = wants_table(call);
+    let kind = format!("{}List", call.resource.kind);
     let envelope = match as_table {
         true => table(&metadata, []),
         false => json!({"apiVersion": call.resource.api_version, "kind": kind, "metadata": metadata, "items": []}),
@@ -58,7 +59,8 @@ pub async fn list(call: &ShadowRequest<'_>) -> Result<Response> {
 pub async fn watch(call: &ShadowRequest<'_>, permit: OwnedSemaphorePermit) -> Result<Response> {
     let request = Request::get(list_url(call)? + "&watch=true").header(ACCEPT_ENCODING, "identity");
     let chunks = call.parent.send(request, None).await?.into_body().into_data_stream();
-    let (resource, as_table) = (call.resource.clone(), wants_table(call));
+    let resource = call.resource.clone();
+    let as_table = wants_table(call);
     let events = chunks.map_err(io::Error::other).into_async_read().lines().map(move |line| {
         let _owned_by_the_stream = &permit;
         let mut event = parse_shallow(&line?);

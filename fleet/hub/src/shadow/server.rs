@@ -100,7 +100,8 @@ impl Shadow {
         let _permits = self.queue.enter(&caller.user.name).await?;
         let (head, body) = request.into_parts();
         let body = read_body(body).await?;
-        let (parent, resources) = (&Parent(self.hub.client.clone()), &self.resources);
+        let parent = &Parent(self.hub.client.clone());
+        let resources = &self.resources;
         let api_version = head.headers.get(SHADOW_VERSION_HEADER).and_then(|value| value.to_str().ok());
         let resource = resources.find(parent, plural, api_version).await?;
         let is_list = head.method == Method::GET && name.is_empty();

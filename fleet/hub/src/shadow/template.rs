@@ -37,7 +37,8 @@ pub fn to_object(mut manifest: Value) -> Value {
 
 /// Checks that an object is the one for which the request was authorized, and returns a new Manifest for it.
 pub fn to_manifest(call: &ShadowRequest<'_>, mut object: Value) -> Result<Value> {
-    let (found, resource) = (Feed::of(&object), &call.resource);
+    let found = Feed::of(&object);
+    let resource = &call.resource;
     if found.kind != resource.kind || found.group() != resource.group || found.version().is_empty() {
         return Err(Error::bad_request(format!("the object must be a {} of {}", resource.kind, resource.api_version)));
     }

@@ -45,7 +45,9 @@ impl Tunnels {
         let (client, connection) = Client::new(&self.buffers).await.map_err(|_| ConnectError::Closed)?;
         let (_open, removed) = oneshot::channel();
         let id = self.state().registry.insert(cluster_id, unresponsive_tunnel, Tunnel { _open, client })?;
-        let (tunnels, cluster, user) = (self.clone(), cluster_id.to_owned(), user.to_owned());
+        let tunnels = self.clone();
+        let cluster = cluster_id.to_owned();
+        let user = user.to_owned();
         let upgrade = hyper::upgrade::on(request);
         tokio::spawn(async move {
             info!(cluster, "tunnel opened");
@@ -69,7 +71,8 @@ impl Tunnels {
     /// Counts one request of an authenticated caller against the cluster's rate limit.
     pub fn admit(&self, cluster_id: &str, traffic: Traffic) -> Result<(), TunnelError> {
         let State { rates, per_second, .. } = &mut *self.state();
-        let (key, now) = ((cluster_id.to_owned(), traffic), self.started.elapsed());
+        let key = (cluster_id.to_owned(), traffic);
+        let now = self.started.elapsed();
         if !rates.contains_key(&key) {
             rates.retain(|_, rate| !rate.is_idle(now));
         }

@@ -57,7 +57,8 @@ async fn run_clusters(folder: &Path) -> Result<()> {
         Zone::Primary { name: ZONE.into(), records: "global 1 IN A 10.0.0.1\n".into(), update: Some(key.name.clone()) };
     let bind = Bind::start(std::slice::from_ref(&key), &[zone]).await?;
     let sites = Sites::start().await?;
-    let (pair, link) = (&sites.pair, &sites.pair.link);
+    let pair = &sites.pair;
+    let link = &sites.pair.link;
     let mut all_controls = Vec::new();
     for (name, plane, etcd, site) in
         [("a", &pair.primary, &link.primary, &sites.primary), ("b", &pair.standby, &link.standby, &sites.standby)]

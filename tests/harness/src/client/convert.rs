@@ -20,7 +20,9 @@ pub(super) fn revision(header: Option<&ResponseHeader>) -> Revision {
 }
 
 pub(super) fn key_value(kv: etcd_client::KeyValue) -> KeyValue {
-    let (create_revision, mod_revision, lease) = (kv.create_revision(), kv.mod_revision(), kv.lease());
+    let create_revision = kv.create_revision();
+    let mod_revision = kv.mod_revision();
+    let lease = kv.lease();
     let (key, value) = kv.into_key_value();
     KeyValue { key: key.into(), value: value.into(), create_revision, mod_revision, lease }
 }

@@ -57,9 +57,12 @@ impl Random {
 
     /// A UUID of version 4.
     pub fn uid(&mut self) -> String {
-        let (a, b) = (self.bits(), self.bits());
-        let (time, version) = (a >> 32, a & 0xfff);
-        let (variant, node) = (0x8000 | ((b >> 48) & 0x3fff), b & 0xffff_ffff_ffff);
+        let a = self.bits();
+        let b = self.bits();
+        let time = a >> 32;
+        let version = a & 0xfff;
+        let variant = 0x8000 | ((b >> 48) & 0x3fff);
+        let node = b & 0xffff_ffff_ffff;
         format!("{time:08x}-{:04x}-4{version:03x}-{variant:04x}-{node:012x}", (a >> 12) & 0xffff)
     }
 }

@@ -101,7 +101,8 @@ impl Shell {
     pub async fn execute(&self, command: &str) -> Result<(u8, String)> {
         let mut terminal = self.terminal.lock().await;
         fs::write(self.home().join(".command"), format!("{command}\n"))?;
-        let (start, deadline) = (terminal.shown().len(), Instant::now() + WAIT_TIMEOUT * 2);
+        let start = terminal.shown().len();
+        let deadline = Instant::now() + WAIT_TIMEOUT * 2;
         let mut answered = start;
         terminal.type_line("")?;
         loop {

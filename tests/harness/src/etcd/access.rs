@@ -161,7 +161,8 @@ impl Cluster {
 
     async fn write(&self, op: Op) -> Result<Revision> {
         let txn = Txn { success: vec![op], ..Txn::default() };
-        let (client, deadline) = (self.client(), Instant::now() + ELECTION_TIMEOUT);
+        let client = self.client();
+        let deadline = Instant::now() + ELECTION_TIMEOUT;
         loop {
             match client.txn(txn.clone()).await {
                 // Retry during a possible election. An error from a single member is final.
@@ -175,7 +176,8 @@ impl Cluster {
 
     /// Writes a key and returns its revision. Retries on errors if the cluster has several members.
     pub async fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<Revision> {
-        let (key, value) = (Bytes::copy_from_slice(key.as_ref()), Bytes::copy_from_slice(value.as_ref()));
+        let key = Bytes::copy_from_slice(key.as_ref());
+        let value = Bytes::copy_from_slice(value.as_ref());
         self.write(Op::Put { key, value, lease: 0 }).await
     }
 

@@ -122,7 +122,8 @@ impl Site {
     pub async fn start_hub(&self, args: &[&str]) -> Result<Program> {
         let ports = ports::free(2)?;
         let mut launch = self.launch(tools::etcd_sync_hub()?, "etcd-sync-hub", NAMESPACE, args).await?;
-        (launch.port, launch.secure_port) = (ports[0], ports[1]);
+        launch.port = ports[0];
+        launch.secure_port = ports[1];
         launch.env.extend([
             ("ETCD_SYNC_LISTEN", format!("127.0.0.1:{}", launch.port)),
             ("ETCD_SYNC_BIND_ADDRESS", "127.0.0.1".to_owned()),
@@ -145,7 +146,8 @@ impl Site {
     }
 
     async fn route_group(&self, hub: &Program, group: &str) -> Result<()> {
-        let (api_service, root) = (format!("{API_SERVICES}/v1alpha1.{group}"), format!("/apis/{group}/v1alpha1"));
+        let api_service = format!("{API_SERVICES}/v1alpha1.{group}");
+        let root = format!("/apis/{group}/v1alpha1");
         hub.await_until("the APIService is available", || async {
             tokio::net::TcpStream::connect(("127.0.0.1", hub.secure_port())).await?;
             // The API server probes a changed APIService at once, and an unchanged one only after a back-off.

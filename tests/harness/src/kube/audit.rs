@@ -37,7 +37,8 @@ impl AuditEvent {
     fn parse(line: &str) -> Result<AuditEvent> {
         let event: Value = serde_json::from_str(line).context("a line of the audit log is not JSON")?;
         let text = |path: &str| event.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let (plural, subresource) = (text("/objectRef/resource"), text("/objectRef/subresource"));
+        let plural = text("/objectRef/resource");
+        let subresource = text("/objectRef/subresource");
         let resource = if subresource.is_empty() { plural } else { format!("{plural}/{subresource}") };
         let status = event.pointer("/responseStatus/code").and_then(Value::as_u64).unwrap_or_default();
         Ok(AuditEvent {

@@ -41,7 +41,8 @@ impl Files {
         for (name, user, group) in
             [("admin", "admin", Some("system:masters")), ("controllers", "system:kube-controller-manager", None)]
         {
-            let (cert, key) = (files.path(&format!("{name}.crt")), files.path(&format!("{name}.key")));
+            let cert = files.path(&format!("{name}.crt"));
+            let key = files.path(&format!("{name}.key"));
             authority.issue(user, group, &cert, &key)?;
         }
         if options.aggregation {

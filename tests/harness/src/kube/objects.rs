@@ -62,7 +62,8 @@ fn object(version: &str, kind: &str, namespace: &str, name: &str, owners: &[Valu
 
 /// An owner reference to a stored object.
 pub fn owned_by(owner: &Value) -> Value {
-    let (kind, meta) = (&owner["kind"], &owner["metadata"]);
+    let kind = &owner["kind"];
+    let meta = &owner["metadata"];
     json!({"apiVersion": owner["apiVersion"], "kind": kind, "name": meta["name"], "uid": meta["uid"]})
 }
 
@@ -101,7 +102,8 @@ pub async fn create_crds(api: &Api) -> Result<()> {
 /// Apples and ConfigMaps sort before Widgets, and Secrets after them.
 pub async fn create_families(api: &Api, owners: Range<usize>) -> Result<Vec<Value>> {
     let numbers: Vec<usize> = owners.collect();
-    let (mut all, mut dependents) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut dependents = Vec::new();
     for chunk in numbers.chunks(16) {
         for family in futures_util::future::try_join_all(chunk.iter().map(|&number| family(api, number))).await? {
             let mut family = family.into_iter();

@@ -54,7 +54,8 @@ impl KubePair {
             ControlPlane::start("primary", &link.primary, options.primary),
             ControlPlane::start("standby", &link.standby, options.standby),
         )?;
-        let (primary, standby) = (Arc::new(primary), Arc::new(standby));
+        let primary = Arc::new(primary);
+        let standby = Arc::new(standby);
         Ok(KubePair { primary, standby, link })
     }
 

@@ -224,7 +224,8 @@ impl ControlPlane {
 
     /// The last lines of both logs, for messages.
     pub fn tail(&self) -> String {
-        let (server, controllers) = (self.files.tail("apiserver.log", 15), self.files.tail("controllers.log", 15));
+        let server = self.files.tail("apiserver.log", 15);
+        let controllers = self.files.tail("controllers.log", 15);
         format!(
             "--- {0}: kube-apiserver ---\n{server}\n--- {0}: kube-controller-manager ---\n{controllers}\n",
             self.name
@@ -242,7 +243,8 @@ impl ControlPlane {
     }
 
     fn apiserver_args(&self) -> Vec<String> {
-        let (files, options) = (&self.files, &self.options);
+        let files = &self.files;
+        let options = &self.options;
         let mut args = self.etcd.clone();
         args.extend([
             format!("--etcd-prefix={}", options.etcd_prefix),

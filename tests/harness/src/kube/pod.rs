@@ -103,7 +103,8 @@ impl Container {
             Files { plane, namespace, spec, folder: folder.path(), fs_group: security_context_id("fsGroup"), node };
         let mut mounts = String::new();
         for mount in list(&container["volumeMounts"]) {
-            let (volume, path) = (text(&mount, "name")?, text(&mount, "mountPath")?);
+            let volume = text(&mount, "name")?;
+            let path = text(&mount, "mountPath")?;
             let (source, writable) = files.volume(&volume).await?;
             let mode = if writable && mount["readOnly"] != true { "rw" } else { "ro" };
             mounts += &format!("{} {path} {mode}\n", source.display());
@@ -128,8 +129,9 @@ impl Container {
         let ca_bundle = folder.path().join("ca-certificates.crt");
         Authority::create(&ca_bundle)?;
         mounts += &format!("{} {IMAGE_AUTHORITIES} ro\n", ca_bundle.display());
-        let (root, list_file, script) =
-            (folder.path().join("root"), folder.path().join("mounts"), folder.path().join("enter"));
+        let root = folder.path().join("root");
+        let list_file = folder.path().join("mounts");
+        let script = folder.path().join("enter");
         fs::create_dir(&root)?;
         fs::write(&list_file, mounts)?;
         fs::write(&script, ENTRY_SCRIPT)?;
@@ -181,7 +183,8 @@ impl Container {
 
     /// Writes the current files of a running pod's projected volumes.
     pub(crate) async fn refresh_volumes(&self, plane: &ControlPlane, pod: &Value, node: &Node) -> Result<()> {
-        let (spec, namespace) = (&pod["spec"], text(&pod["metadata"], "namespace")?);
+        let spec = &pod["spec"];
+        let namespace = text(&pod["metadata"], "namespace")?;
         let fs_group = spec["securityContext"]["fsGroup"].as_u64();
         let files = Files { plane, namespace: &namespace, spec, folder: self.folder.path(), fs_group, node };
         for volume in spec["volumes"].as_array().into_iter().flatten() {

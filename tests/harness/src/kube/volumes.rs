@@ -142,7 +142,8 @@ impl Provisioner {
 
     /// Provisions a volume once the claim is ready for it.
     async fn provision(&self, claim: &Value, class: &Value, existing: &BTreeSet<&str>) -> Result<()> {
-        let (meta, spec) = (&claim["metadata"], &claim["spec"]);
+        let meta = &claim["metadata"];
+        let spec = &claim["spec"];
         if class["volumeBindingMode"] == "WaitForFirstConsumer" && meta["annotations"][SELECTED_NODE].is_null() {
             return self.schedule(claim).await;
         }
@@ -205,8 +206,8 @@ impl Provisioner {
         if !is_managed || spec["persistentVolumeReclaimPolicy"] != "Delete" {
             return Ok(());
         }
-        let (has_finalizer, is_terminating) =
-            (finalizers(volume).contains(&FINALIZER), !meta["deletionTimestamp"].is_null());
+        let has_finalizer = finalizers(volume).contains(&FINALIZER);
+        let is_terminating = !meta["deletionTimestamp"].is_null();
         let api_path = path_of("PersistentVolume", volume)?;
         match volume["status"]["phase"].as_str() {
             Some("Bound") if !has_finalizer && !is_terminating => {

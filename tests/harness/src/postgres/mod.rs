@@ -101,7 +101,8 @@ impl Postgres {
 
     /// Starts the server again on the same port.
     pub async fn resume(&mut self) -> Result<()> {
-        let (mut command, log) = (self.unprivileged(program("postgres")?)?, self.directory.path().join("log"));
+        let mut command = self.unprivileged(program("postgres")?)?;
+        let log = self.directory.path().join("log");
         command.args(["-D", "data", "-h", "127.0.0.1", "-k", "", "-p", &self.port.to_string()]);
         command.args(["-c", "dynamic_shared_memory_type=mmap"]);
         if self.has_sockets {

@@ -111,7 +111,8 @@ impl Postgres {
         self.write("pgbouncer.ini", &settings)?;
         let pgbouncer =
             crate::bind::find_program("pgbouncer").context("install it with `scripts/require pgbouncer`")?;
-        let (mut command, log) = (self.unprivileged(pgbouncer)?, self.directory().join("pooler.log"));
+        let mut command = self.unprivileged(pgbouncer)?;
+        let log = self.directory().join("pooler.log");
         command.arg("data/pgbouncer.ini").stderr(File::create(&log)?);
         let process = Process::spawn("pgbouncer", command)?;
         await_true("PgBouncer listens", WAIT_TIMEOUT, || async {

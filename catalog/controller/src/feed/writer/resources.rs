@@ -25,7 +25,8 @@ impl Writer<'_> {
     pub async fn store_discovery_data(&self, resources: &[&Vec<Target>]) -> Result<(), Stop> {
         let pending = &mut *self.pending.lock().await;
         for targets in resources {
-            let (main, resource) = (&targets[0], &targets[0].kind.resource);
+            let main = &targets[0];
+            let resource = &targets[0].kind.resource;
             let is_read = |version: &String| targets.iter().any(|target| target.additional_version() == Some(version));
             pending.change_kind(resource, |kind| {
                 let old = std::mem::replace(kind, main.kind.clone());
@@ -47,7 +48,8 @@ impl Writer<'_> {
     /// Deletes the copies of redacted resources in additional API versions, because a redacted field can have another
     /// path in those versions.
     pub(super) async fn delete_redacted_copies(&self) -> Result<(), Stop> {
-        let (pending, decoder_fingerprints) = (&mut *self.pending.lock().await, self.shared.decoder.fingerprints());
+        let pending = &mut *self.pending.lock().await;
+        let decoder_fingerprints = self.shared.decoder.fingerprints();
         let redacted =
             pending.stored_kinds.keys().filter(|resource| decoder_fingerprints.contains_key(&resource.to_string()));
         for resource in Vec::from_iter(redacted.cloned()) {

@@ -107,8 +107,8 @@ fn redaction_annotation_is_set_only_if_values_were_removed() {
 fn redacting_stored_row_matches_fresh_decode_and_is_idempotent() {
     for (decoder, key, members) in cases() {
         let value = annotated(members);
-        let (new, expected) =
-            (decoder.redact_stored("site-a", &plain_row(key, &value)).unwrap(), row(&decoder, key, &value));
+        let new = decoder.redact_stored("site-a", &plain_row(key, &value)).unwrap();
+        let expected = row(&decoder, key, &value);
         assert_eq!((object(&new.row), new.row.revision), (object(&expected), 7));
         assert_eq!(
             [decoder.redact_stored("site-a", &new.row), decoder.redact_stored("site-a", &expected)],
@@ -146,7 +146,8 @@ fn upgrade_redacts_rows_using_rules_recorded_by_feed() {
         (json!({"settings": settings}), SECRET, [true, true]),
         (json!({"settings": settings, "purge": ["secrets"]}), SECRET, [true, false]),
     ] {
-        let (feed, old) = (Feed { resume, ..Feed::default() }, plain_row(key, &annotated(json!({"data": {"a": "b"}}))));
+        let feed = Feed { resume, ..Feed::default() };
+        let old = plain_row(key, &annotated(json!({"data": {"a": "b"}})));
         let new = Decoder::of_feed(&feed).redact_stored("site-a", &old).map_or(old, |new| new.row);
         let found = [object(&new)["data"]["a"] == "b", new.object.0.contains("MARKER")];
         assert_eq!((found, has_mark(&new.object.0)), (expected, !expected[1]), "{}", feed.resume);

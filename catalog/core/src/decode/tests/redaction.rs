@@ -96,7 +96,8 @@ fn managed_fields_are_optional_and_the_last_applied_annotation_is_always_removed
 fn redact_paths_support_lists_wildcards_and_quoted_keys() {
     let spec = |first: Value, second: Value| json!({"spec": {"env": [{"name": "A", "value": first}], "a.b": second}});
     let original = spec(json!("x"), json!({"pin": 1234}));
-    let (first, second) = (spec(json!(""), json!({"pin": 1234})), spec(json!("x"), json!({"pin": null})));
+    let first = spec(json!(""), json!({"pin": 1234}));
+    let second = spec(json!("x"), json!({"pin": null}));
     for (path, expected) in [
         ("spec.env.value", &first),
         (".spec.env[].value", &first),

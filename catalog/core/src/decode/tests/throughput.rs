@@ -11,7 +11,8 @@ fn throughput() {
     const ROUNDS: u32 = 10_000;
     let decoder = decoder();
     for (name, value) in SAMPLES {
-        let (key, start) = (name.replace('+', "/"), Instant::now());
+        let key = name.replace('+', "/");
+        let start = Instant::now();
         for _ in 0..ROUNDS {
             assert_eq!(black_box(decoder.etcd_value(origin(&key), Ok(value))).unwrap().row.row.flag, None);
         }

@@ -19,7 +19,8 @@ fn record(entries: &[(&str, String)]) -> Option<LinkRecord> {
 }
 
 fn primary() -> Feed {
-    let (etcd_cluster_id, scope_fingerprint) = ("c1".to_owned(), "s1".to_owned());
+    let etcd_cluster_id = "c1".to_owned();
+    let scope_fingerprint = "s1".to_owned();
     Feed { cluster: "a".into(), position: at(120), etcd_cluster_id, scope_fingerprint, ..Feed::default() }
 }
 

@@ -31,7 +31,8 @@ fn password_in(mut line: &str, wanted: [&str; 4]) -> Option<String> {
     for value in wanted {
         line = line.strip_prefix("*:").or_else(|| after_field(line, value))?;
     }
-    let (mut characters, mut password) = (line.chars(), String::new());
+    let mut characters = line.chars();
+    let mut password = String::new();
     while let Some(character) = characters.next().filter(|character| *character != ':') {
         password.push(if character == '\\' { characters.next().unwrap_or('\\') } else { character });
     }

@@ -46,7 +46,8 @@ fn url(url: &str) -> Pairs {
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (addresses, database) = rest.split_once('/').unwrap_or((rest, ""));
     let (hosts, ports): (Vec<_>, Vec<_>) = addresses.split(',').map(host_and_port).unzip();
-    let (hosts, ports) = (hosts.join(","), ports.join(","));
+    let hosts = hosts.join(",");
+    let ports = ports.join(",");
     let mut pairs =
         vec![("user", user), ("password", password), ("host", &hosts), ("port", &ports), ("dbname", database)];
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -67,11 +68,13 @@ fn host_and_port(address: &str) -> (&str, &str) {
 /// Splits `host=db password='a b'`.
 fn keywords(dsn: &str) -> Result<Pairs, String> {
     const INVALID: &str = "the dsn must be a postgres:// URL, or pairs like host=db user=catalog password='a b'";
-    let (mut pairs, mut rest) = (Pairs::new(), dsn);
+    let mut pairs = Pairs::new();
+    let mut rest = dsn;
     while !rest.is_empty() {
         let (key, tail) = rest.split_once('=').ok_or(INVALID)?;
         let quoted = tail.trim_start().strip_prefix('\'');
-        let (mut characters, mut value) = (quoted.unwrap_or(tail.trim_start()).chars(), String::new());
+        let mut characters = quoted.unwrap_or(tail.trim_start()).chars();
+        let mut value = String::new();
         loop {
             match characters.next() {
                 Some('\\') => value.extend(characters.next()),

@@ -62,7 +62,8 @@ impl Connector {
     }
 
     pub async fn connect(&self, purpose: Purpose) -> Result<Session, ConnectError> {
-        let (mut search, mut postponed) = (ConnectionAttempts::default(), Vec::new());
+        let mut search = ConnectionAttempts::default();
+        let mut postponed = Vec::new();
         for host in self.order(self.server.hosts.clone()) {
             if search.is_over() {
                 break;

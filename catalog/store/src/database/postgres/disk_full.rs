@@ -26,7 +26,8 @@ impl DiskFullSignal {
         if lock(&self.0).replace(Instant::now()).is_some() {
             return;
         }
-        let (failed, connector) = (Arc::clone(&self.0), Arc::clone(connector));
+        let failed = Arc::clone(&self.0);
+        let connector = Arc::clone(connector);
         tokio::spawn(async move {
             if let Ok(session) = connector.connect(Purpose::Write).await
                 && let Ok(Ok(())) = tokio::time::timeout(LOCK_DURATION, session.client.batch_execute(LOCK)).await

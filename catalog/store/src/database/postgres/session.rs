@@ -108,7 +108,8 @@ impl Session {
             (false, true) => Role::ReadOnly,
             (false, false) => Role::Writable,
         };
-        let (instance, process_id) = (row.try_get::<_, &str>(0)?.into(), row.try_get(1)?);
+        let instance = row.try_get::<_, &str>(0)?.into();
+        let process_id = row.try_get(1)?;
         let origin = Arc::new(Origin {
             endpoint: endpoint.clone(),
             instance,

@@ -44,7 +44,8 @@ pub(super) async fn await_loss(
     loop {
         let before = transfers();
         sleep(INTERVAL).await;
-        let (began, mut probe_result) = (Instant::now(), ProbeResult::Alive);
+        let began = Instant::now();
+        let mut probe_result = ProbeResult::Alive;
         if transfers() == before {
             let limit = connector.timeout().min(CONNECT_TIMEOUT);
             probe_result =

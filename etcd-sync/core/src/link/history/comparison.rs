@@ -56,7 +56,8 @@ pub enum KeyConflict {
 
 pub fn compare_with_record(record: &HistoryRecord, observed: &ObservedKeys) -> HistoryComparison {
     let found = |key: &str| observed.get(key).and_then(Option::as_ref);
-    let (mut revision, mut standby_revision) = (0, 0);
+    let mut revision = 0;
+    let mut standby_revision = 0;
     let mut record_match = |entry_revision: Revision, entry_standby_revision: Revision| {
         revision = revision.max(entry_revision);
         standby_revision = standby_revision.max(entry_standby_revision);
@@ -66,7 +67,9 @@ pub fn compare_with_record(record: &HistoryRecord, observed: &ObservedKeys) -> H
         if now.mod_revision == entry.revision && now.hash == entry.hash {
             record_match(entry.revision, entry.standby_revision);
         } else if now.mod_revision <= record.revision {
-            let (key, found, recorded) = (entry.key.clone(), now.mod_revision, record.revision);
+            let key = entry.key.clone();
+            let found = now.mod_revision;
+            let recorded = record.revision;
             return HistoryComparison::Different(KeyConflict::Changed { key, found, recorded });
         }
     }
@@ -75,7 +78,9 @@ pub fn compare_with_record(record: &HistoryRecord, observed: &ObservedKeys) -> H
         if now.create_revision == entry.revision {
             record_match(entry.revision, entry.standby_revision);
         } else if now.create_revision <= record.revision {
-            let (key, found, recorded) = (entry.key.clone(), now.create_revision, entry.revision);
+            let key = entry.key.clone();
+            let found = now.create_revision;
+            let recorded = entry.revision;
             return HistoryComparison::Different(KeyConflict::Created { key, found, recorded });
         }
     }

@@ -204,7 +204,8 @@ mod tests {
     use super::*;
 
     fn kv(key: &str, create_revision: Revision, mod_revision: Revision) -> KeyValue {
-        let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::from(format!("{key}{mod_revision}")));
+        let value = Bytes::from(format!("{key}{mod_revision}"));
+        let key = Bytes::copy_from_slice(key.as_bytes());
         KeyValue { key, value, create_revision, mod_revision, lease: 0 }
     }
 

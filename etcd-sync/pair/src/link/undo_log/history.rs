@@ -98,7 +98,9 @@ async fn watch(
         return Ok(Vec::new());
     }
     let mut watch = standby.watch_ranges_with_previous(&scope.standby_ranges(), after + 1).await?;
-    let (mut assembler, mut segments, mut reached) = (Assembler::new(after + 1), Vec::new(), after);
+    let mut assembler = Assembler::new(after + 1);
+    let mut segments = Vec::new();
+    let mut reached = after;
     while reached < until {
         let revisions = match watch.next().await? {
             WatchMessage::Events { events, previous, complete } => assembler.on_events(&events, &previous, complete),

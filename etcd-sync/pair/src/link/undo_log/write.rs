@@ -21,7 +21,8 @@ pub struct NewSegment {
 impl NewSegment {
     /// `cursor` is the standby's last revision in the segment, and `end` is the position after it.
     pub fn new(value: Bytes, cursor: Revision, end: Moment) -> NewSegment {
-        let (bytes, parts) = (value.len() as u64, value.len().div_ceil(PART_BYTES) as u64);
+        let bytes = value.len() as u64;
+        let parts = value.len().div_ceil(PART_BYTES) as u64;
         NewSegment { info: SegmentInfo { cursor, end, written_ms: now_ms(), bytes, parts }, value }
     }
 }

@@ -107,9 +107,11 @@ impl Account {
         // Each list gets an equal share of the remaining bytes. Short lists go first, so that long ones can use the
         // space that is left over.
         entries.sort_by_cached_key(|entry| size(entry));
-        let (mut left, all) = (bytes_max, entries.len());
+        let mut left = bytes_max;
+        let all = entries.len();
         for (index, entry) in entries.into_iter().enumerate() {
-            let (share, mut used) = (left / (all - index), 0);
+            let share = left / (all - index);
+            let mut used = 0;
             entry.names.retain(|name| {
                 used += name.len() + 3;
                 used <= share

@@ -126,7 +126,8 @@ fn data_loss_is_reported_for_journals_of_older_and_newer_releases() {
     let mut earlier = completed(Command::Failover, None);
     earlier.loss = caught_up().position;
     assert!(earlier.recovery_point().contains("None are known."));
-    (earlier.accepted.missed, earlier.accepted.missed_keys) = (2, vec!["/a".into()]);
+    earlier.accepted.missed = 2;
+    earlier.accepted.missed_keys = vec!["/a".into()];
     let text = earlier.recovery_point();
     assert!(text.contains("2 missing keys") && !text.contains("None are known"), "{text}");
 

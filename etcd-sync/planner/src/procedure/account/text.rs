@@ -98,7 +98,8 @@ impl Account {
 impl Entry {
     /// The entry as one phrase, without its names.
     pub fn summary(&self) -> String {
-        let (keys, values) = (count(self.count, "key"), count(self.count, "value"));
+        let keys = count(self.count, "key");
+        let values = count(self.count, "value");
         let filtered = |fact: FilteredFact| fact.exceptions().concat();
         let saved = "(`etcd-sync restore --saved`)";
         match &self.cause {

@@ -54,7 +54,8 @@ impl Objects<'_> {
         let is_removed = |index: &usize| {
             changes[*index].wanted.is_none() || changes[*index].replaces_object(self.scope, self.keyring)
         };
-        let (mut kept, mut queue) = (HashSet::new(), real);
+        let mut kept = HashSet::new();
+        let mut queue = real;
         while let Some(index) = queue.pop() {
             let key = &changes[index].key;
             if !kept.insert(key.clone()) {

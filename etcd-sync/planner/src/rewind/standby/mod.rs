@@ -167,7 +167,8 @@ impl Change {
     }
 
     pub fn ops(&self, keys: &StateKeys) -> impl Iterator<Item = Op> {
-        let (live_key, waiting_key) = (self.key.clone(), keys.waiting_entry(&self.key));
+        let live_key = self.key.clone();
+        let waiting_key = keys.waiting_entry(&self.key);
         let put = |key, wanted: &Version| Op::Put { key, value: wanted.value.clone(), lease: 0 };
         let has_live_copy = self.stored.waiting.is_none() && self.stored.copy().is_some();
         let live = match &self.wanted {

@@ -17,7 +17,9 @@ fn primary_with(objects: &[KeyValue]) -> PrimaryFacts {
 }
 
 fn plan(selection: &Selection, candidates: Vec<Candidate>, primary: &PrimaryFacts) -> Plan {
-    let (scope, keyring, paused) = (&scope(), &Keyring::none(), &Paused::default());
+    let scope = &scope();
+    let keyring = &Keyring::none();
+    let paused = &Paused::default();
     let mut plan =
         Plan::new(Options { scope, keyring, selection, revert_edits: false, paused, now_ms: NOW_MS }, candidates);
     plan.check(scope, keyring, primary);
@@ -117,7 +119,9 @@ fn terminating_namespace_and_undecryptable_value_refuse_the_whole_restore() {
 }
 
 fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) -> Plan {
-    let (scope, keyring, selection) = (&scope(), &Keyring::none(), &Selection::default());
+    let scope = &scope();
+    let keyring = &Keyring::none();
+    let selection = &Selection::default();
     Plan::new(Options { scope, keyring, selection, revert_edits, paused, now_ms: NOW_MS }, candidates)
 }
 

@@ -68,7 +68,8 @@ fn rewind_plan_lists_a_deleted_machine_that_it_would_restore() {
 #[test]
 fn local_object_is_not_deleted_with_a_newer_waiting_value() {
     let (key, earlier, mut stored) = changed(None, Some(plain("configmaps/shop/a")));
-    (stored.waiting, stored.is_local) = (stored.live.clone(), true);
+    stored.waiting = stored.live.clone();
+    stored.is_local = true;
     let keys = StateKeys::new("default");
     let ops: Vec<Op> = plan(vec![(key.clone(), earlier, stored)], 0).changes[0].ops(&keys).collect();
     assert_eq!(ops, [Op::Delete { key: keys.waiting_entry(&key) }]);
@@ -105,7 +106,8 @@ fn local_object_under_an_earlier_key_is_named_and_saved_and_stays_if_it_is_real(
 fn local_object_beside_a_newer_waiting_value_is_named_as_not_saved() {
     let name = "configmaps/shop/a";
     let (key, earlier, mut stored) = changed(Some(plain(name)), Some(object(name, json!({"uid": "local"}))));
-    (stored.waiting, stored.is_local) = (Some(object(name, json!({"spec": "newer"}))), true);
+    stored.waiting = Some(object(name, json!({"spec": "newer"})));
+    stored.is_local = true;
     let plan = plan(vec![(key.clone(), earlier, stored)], 0);
     let first = plan.changes[0].ops(&StateKeys::new("default")).next();
     assert_eq!(first, Some(Op::Put { key, value: plain(name).value, lease: 0 }));
@@ -117,7 +119,8 @@ fn local_object_beside_a_newer_waiting_value_is_named_as_not_saved() {
 fn only_changes_that_can_start_a_cascade_involve_the_controllers() {
     let involves =
         |earlier, now| plan(vec![changed(earlier, now)], 0).changes[0].involves_controllers(&scope(), &Keyring::none());
-    let (key, owner) = ("replicasets/shop/web-1", "deployments/shop/web");
+    let key = "replicasets/shop/web-1";
+    let owner = "deployments/shop/web";
     let scaled = |replicas: u32| Some(object(owner, json!({"spec": {"replicas": replicas}})));
     assert!(!involves(scaled(1), scaled(2)));
     assert!(!involves(Some(plain("configmaps/shop/a")), None));

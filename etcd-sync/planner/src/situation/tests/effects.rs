@@ -18,11 +18,13 @@ pub fn promoted(order: u8, can_undo: bool) -> ClusterState {
 pub fn apply(state: &mut PairState, step: Step) {
     let before = *state;
     let require = |holds: bool| assert!(holds, "{step:?} would refuse in {before:#?}");
-    let (mut this, mut peer) = (*state.clusters.get(step.cluster), *state.clusters.get(step.cluster.other()));
+    let mut this = *state.clusters.get(step.cluster);
+    let mut peer = *state.clusters.get(step.cluster.other());
     let Action::Manual(task) = step.action else {
         require(this.is_some());
         run(step.action, this.as_mut().unwrap(), &mut peer, require);
-        (*state.clusters.get_mut(step.cluster), *state.clusters.get_mut(step.cluster.other())) = (this, peer);
+        *state.clusters.get_mut(step.cluster) = this;
+        *state.clusters.get_mut(step.cluster.other()) = peer;
         return;
     };
     let cluster = this.get_or_insert_default();
@@ -40,16 +42,20 @@ pub fn apply(state: &mut PairState, step: Step) {
         Task::Wait if cluster.open_run.is_some() => cluster.open_run = None,
         Task::Wait => *cluster = ClusterState { has_synchronizer: true, ..standby() },
         Task::Reset | Task::RestoreRole | Task::FollowNewPrimary => *cluster = ClusterState::default(),
-        Task::SwapEndpoints => (this, peer) = (peer, this),
+        Task::SwapEndpoints => {
+            (this, peer) = (peer, this);
+        }
         Task::CorrectEndpoints => {
             (this, peer, state.is_one_cluster) = (Some(standby()), Some(ClusterState::default()), false)
         }
     }
-    (*state.clusters.get_mut(step.cluster), *state.clusters.get_mut(step.cluster.other())) = (this, peer);
+    *state.clusters.get_mut(step.cluster) = this;
+    *state.clusters.get_mut(step.cluster.other()) = peer;
 }
 
 fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>, require: impl Fn(bool)) {
-    let (open, is_standby) = (this.open_run.map(|run| run.command), this.role == ClusterRole::Standby);
+    let open = this.open_run.map(|run| run.command);
+    let is_standby = this.role == ClusterRole::Standby;
     let is_promoted = |cluster: &ClusterState| matches!(cluster.role, ClusterRole::Primary(Some(_)));
     match action {
         Action::Failover { despite_live_primary, during_resync, .. } => {
@@ -78,7 +84,8 @@ fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>,
                 Switched::ByReclaim => require(this.is_overridden || peer.is_overridden),
                 _ => require(peer.role == ClusterRole::Standby && !peer.has_synchronizer),
             }
-            (*this, *peer) = (standby(), promoted(9, false));
+            *this = standby();
+            *peer = promoted(9, false);
         }
         Action::Undo | Action::Discard => {
             require(open == Some(RunCommand::Discard) || (is_promoted(this) && peer.is_some()));
@@ -86,7 +93,8 @@ fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>,
                 action == Action::Discard
                     || matches!(this.role, ClusterRole::Primary(Some(Promoted { can_undo: true, .. }))),
             );
-            (*this, *peer) = (standby(), Some(ClusterState::default()));
+            *this = standby();
+            *peer = Some(ClusterState::default());
         }
         Action::Reclaim => {
             require(matches!(this.role, ClusterRole::Demoted { .. }));

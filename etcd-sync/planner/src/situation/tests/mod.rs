@@ -36,7 +36,8 @@ fn following_any_advice_from_any_state_ends_in_healthy_replication() {
         let first = advise(&start);
         assert!(is_healthy(&first) || !first.choices.is_empty(), "a dead end: {start:#?}");
         for choice in &first.choices {
-            let (mut state, mut steps) = (start, choice.steps.clone());
+            let mut state = start;
+            let mut steps = choice.steps.clone();
             let is_reached = (0..ROUNDS_MAX).any(|_| {
                 steps.iter().for_each(|step| apply(&mut state, *step));
                 let mut next = advise(&state);
@@ -50,7 +51,8 @@ fn following_any_advice_from_any_state_ends_in_healthy_replication() {
 
 #[test]
 fn all_advice_is_readable_and_says_whose_data_it_discards() {
-    let (installation, runbook) = (installation(), include_str!("../../../../../docs/runbook.md"));
+    let installation = installation();
+    let runbook = include_str!("../../../../../docs/runbook.md");
     for advice in all_advice() {
         let name = advice.situation.name();
         assert!(runbook.contains(&format!("`{name}`")), "the runbook does not list {name}");
@@ -91,7 +93,8 @@ fn undo_is_advised_only_while_the_promotion_is_reversible() {
 
 #[test]
 fn discard_is_not_advised_after_it_has_found_a_rebuilt_primary() {
-    let (old, new) = (Some(ClusterState::default()), Some(promoted(1, false)));
+    let old = Some(ClusterState::default());
+    let new = Some(promoted(1, false));
     for state in [pair(old, new), pair(new, old)] {
         let commands = commands(&state.with_obstacle(Obstacle::OldPrimaryReplaced));
         assert_eq!(commands[0], "etcd-sync rejoin --accept-other-cluster");

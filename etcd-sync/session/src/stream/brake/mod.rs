@@ -155,7 +155,8 @@ impl Brake {
         {
             self.survivors.remove(directory);
         }
-        (self.needs_check, self.open_revision_has_deletion) = (true, true);
+        self.needs_check = true;
+        self.open_revision_has_deletion = true;
         let is_counted = self.counted.is_terminating(scope, key, |_| false);
         match (self.use_approval(policy, key, revision), is_counted) {
             (true, _) => self.counted.window.record_approved_deletion(key, policy.ctx.now.ms, scope),

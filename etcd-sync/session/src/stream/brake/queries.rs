@@ -217,7 +217,8 @@ impl Brake {
             self.containers.push_front(Container { key, contents_id, revision, is_mark, progress });
             return Ok(());
         }
-        let (is_crd, objects) = (key != contents_id, contents.losses.count());
+        let is_crd = key != contents_id;
+        let objects = contents.losses.count();
         self.counted.window.record_deleted_contents(contents, revision, policy.ctx.now.ms);
         if is_crd && objects > 0 && policy.ctx.config.brake.crd {
             return Err(self.stop_for_crd(policy, &key, objects));

@@ -30,7 +30,8 @@ const POD_TIMEOUT: Duration = Duration::from_secs(100);
 pub fn sign_with_ca(authority: &TlsPair, key: &KeyPair) -> Result<Identity> {
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok().context("it is not in PEM format");
     let error_context = || format!("the CA in the Secret {}", authority.secret_name);
-    let (ca, ca_key) = (text(&authority.cert).with_context(error_context)?, text(&authority.key).map(Zeroizing::new));
+    let ca = text(&authority.cert).with_context(error_context)?;
+    let ca_key = text(&authority.key).map(Zeroizing::new);
     let cert = sign::sign(&key.public_key_pem(), &ca, &ca_key.with_context(error_context)?, SystemTime::now());
     Ok(Identity { cert: cert.with_context(error_context)?, ca, key: Zeroizing::new(key.serialize_pem()) })
 }

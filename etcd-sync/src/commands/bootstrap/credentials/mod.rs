@@ -70,8 +70,8 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
     let SecretNames { namespace, ca, client } = names;
     let standby =
         config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
-    let (ca_secret, client_secret) =
-        (secrets::read(&standby, namespace, ca).await?, secrets::read(&standby, namespace, client).await?);
+    let ca_secret = secrets::read(&standby, namespace, ca).await?;
+    let client_secret = secrets::read(&standby, namespace, client).await?;
     let now_s = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs())?;
     let expiry_s = client_secret.as_ref().map(|found| expiry(found).unwrap_or_default());
     let is_due = expiry_s.is_none_or(|expiry_s| needs_renewal(expiry_s, now_s));
@@ -182,10 +182,8 @@ async fn create_credentials(
         );
     };
     if !server.token_file.as_ref().is_some_and(|file| file.exists()) {
-        let (secret, namespace) = (
-            options.active_cluster_token_secret.as_deref().unwrap_or("etcd-sync-active-cluster-token"),
-            &names.namespace,
-        );
+        let secret = options.active_cluster_token_secret.as_deref().unwrap_or("etcd-sync-active-cluster-token");
+        let namespace = &names.namespace;
         bail!(
             "there is no token for the primary's API server; create its Secret with `kubectl -n {namespace} create \
              secret generic {secret} --from-literal=token=TOKEN`"
@@ -209,7 +207,9 @@ async fn create_credentials(
 fn connection(config: &Config, created: &Identity, name: &str) -> Result<Connection> {
     let [ca, cert, key] = [("ca.crt", &created.ca), ("crt", &created.cert), ("key", &*created.key)]
         .map(|(end, text)| write_temp_file(&format!("{name}.{end}"), text.as_bytes()));
-    let (ca, cert, key) = (ca?, cert?, key?);
+    let ca = ca?;
+    let cert = cert?;
+    let key = key?;
     Ok(config.primary.with_files(ConnectionFiles { cacert: Some(&ca), cert: Some(&cert), key: Some(&key) }))
 }
 

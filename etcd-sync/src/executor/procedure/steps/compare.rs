@@ -37,7 +37,8 @@ pub async fn compare(
         }
     };
     let revisions = ComparedRevisions { primary: report.at.primary_revision, standby: report.at.standby_revision };
-    let (note, mut account) = (serde_json::to_value(revisions)?, journal.run().account());
+    let note = serde_json::to_value(revisions)?;
+    let mut account = journal.run().account();
     add_final_comparison(&mut account, pair, &context.config.link, &report).await;
     let record = |run: &mut Run| {
         run.set_note(note);
@@ -98,7 +99,8 @@ fn comparison_outcome(report: &Report, accept_mismatched: Option<u64>, method: &
             count(report.unproved, "difference")
         ));
     }
-    let (keys, verb) = (count(report.compared, "key"), is_or_are(report.compared));
+    let keys = count(report.compared, "key");
+    let verb = is_or_are(report.compared);
     let values = count(report.mismatched.count, "value");
     let equal = format!("{keys} {verb} equal at the primary's last revision in scope ({})", at.primary_revision);
     match report.mismatched.count {

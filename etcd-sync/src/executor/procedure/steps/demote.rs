@@ -47,8 +47,10 @@ pub async fn demote(context: &super::Context<'_>, flags: &WriterFlags, journal: 
 /// Marks the primary as demoted by this run. Never replaces another run's mark.
 async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome> {
     let token = journal.run().id.clone();
-    let (primary, keys) = (&pair.primary, &pair.keys);
-    let (mut found, mut tries) = (read(pair).await?, 0);
+    let primary = &pair.primary;
+    let keys = &pair.keys;
+    let mut found = read(pair).await?;
+    let mut tries = 0;
     loop {
         match Role::of_key(found.as_ref()) {
             Role::Demoted { token: other } if other == token => {
@@ -105,7 +107,8 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome>
 
 /// Clears the demotion mark of the run `token`, and returns the resulting role.
 pub async fn clear_demoted(pair: &Pair, token: &str) -> Result<Role> {
-    let (primary, keys) = (&pair.primary, &pair.keys);
+    let primary = &pair.primary;
+    let keys = &pair.keys;
     for _ in 0..TRIES {
         let found = read(pair).await?;
         match (&found, Role::of_key(found.as_ref())) {

@@ -131,7 +131,9 @@ pub async fn dns_inside(context: &Context<'_>) -> Result<Outcome> {
 /// Repeats a lookup in a pod until it returns the new addresses. Restarts CoreDNS in between, except in a drill.
 pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> Result<Outcome> {
     let target = dns.target();
-    let (began, mut restarted_at, mut restarts) = (Instant::now(), Instant::now(), 0);
+    let began = Instant::now();
+    let mut restarted_at = Instant::now();
+    let mut restarts = 0;
     loop {
         let resolved = match lookup::nslookup(cluster, pod, &target.name).await {
             Ok(lookup) => {

@@ -25,7 +25,8 @@ const OTHER_LINKS_PAUSE: Duration = Duration::from_millis(100);
 /// Waits until the checkpoint has reached the primary's last revision. `streaming` names the other links that the preflight found streaming.
 pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_timeout: Duration) -> Result<Outcome> {
     let pair = &context.pair;
-    let (began, deadline) = (Instant::now(), Instant::now() + drain_timeout);
+    let began = Instant::now();
+    let deadline = Instant::now() + drain_timeout;
     let head = pair.primary.identity().await.context("the primary cannot be read")?.revision;
     let mut leader_seen_at = Instant::now();
     loop {
@@ -53,7 +54,8 @@ pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_ti
             }
             true => {}
         }
-        let (phase, revision) = (checkpoint.phase.name(), checkpoint.revision);
+        let phase = checkpoint.phase.name();
+        let revision = checkpoint.revision;
         // Wait in short intervals, to notice a lost leader or a pause.
         pair.wait_for_checkpoint_write(record.revision + 1, deadline.min(Instant::now() + POLL_INTERVAL)).await?;
         if Instant::now() >= deadline {

@@ -15,7 +15,8 @@ use crate::executor::shell;
 /// The action of [`Step::RestartFirst`] or [`Step::RestartServices`].
 pub fn plan(context: &Context<'_>, step: Step) -> Result<Action, SkipReason> {
     context.standby.as_ref().map_err(SkipReason::clone)?;
-    let (config, mut selectors) = (&context.procedure.restart, context.restart_labels().to_vec());
+    let config = &context.procedure.restart;
+    let mut selectors = context.restart_labels().to_vec();
     let command = context.procedure.before_elasticsearch_command.as_deref().map(redacted_command);
     if step == Step::RestartFirst {
         let selector = selectors.into_iter().find(|selector| selector == ELASTICSEARCH);
@@ -103,7 +104,8 @@ async fn before_elasticsearch(
     if !noted.has_elasticsearch() || noted.prepared == Some(true) {
         return Ok(None);
     }
-    let (name, variables) = ("before-elasticsearch-command", [("ETCD_SYNC_RUN", journal.run().id.clone())]);
+    let name = "before-elasticsearch-command";
+    let variables = [("ETCD_SYNC_RUN", journal.run().id.clone())];
     let ended = shell::run(command, name, &[], &variables, context.procedure.restart.timeout).await;
     noted.prepared = Some(ended.is_ok());
     journal.note(serde_json::to_value(&noted)?).await?;

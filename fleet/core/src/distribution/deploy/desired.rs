@@ -20,7 +20,8 @@ pub enum Autoscaler {
 
 /// The object to apply. `live` is the whole object in the child, or null.
 pub fn desired(listed: &Value, live: &Value, autoscaler: Autoscaler) -> Value {
-    let (mut object, feed) = (listed.clone(), Feed::of(listed));
+    let mut object = listed.clone();
+    let feed = Feed::of(listed);
     if is_secret(listed) {
         convert_string_data(&mut object);
     }

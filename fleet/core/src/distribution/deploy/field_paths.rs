@@ -24,11 +24,13 @@ const MAX_INDEX_DIGITS: usize = 3;
 pub(super) fn find(message: &str, values: &Value, is_value: impl Fn(&str) -> bool) -> BTreeSet<usize> {
     let mut fields = HashSet::from_iter(FIELD_NAMES.lines());
     collect_keys(values, &mut fields);
-    let (mut offsets, mut start) = (BTreeSet::new(), 0);
+    let mut offsets = BTreeSet::new();
+    let mut start = 0;
     while start < message.len() {
         let words = path_at(message, start, &fields);
         let end = words.last().map_or_else(|| word_at(message, start).end, |word| word.end);
-        let (path, rest) = (&message[start..end], &message[end..]);
+        let path = &message[start..end];
+        let rest = &message[end..];
         let is_path = match words.len() {
             0 => false,
             1 if ROOTS.contains(&path) && rest.starts_with(['.', '[']) => {
@@ -49,7 +51,8 @@ fn path_at(message: &str, mut start: usize, fields: &HashSet<&str>) -> Vec<Range
     let mut words = Vec::new();
     loop {
         let word = word_at(message, start);
-        let (name, mut end) = (&message[word.clone()], word.end);
+        let name = &message[word.clone()];
+        let mut end = word.end;
         if name.is_empty() || !fields.contains(name) {
             return words;
         }

@@ -29,7 +29,8 @@ pub fn record(listed: &Value, live: &Value, now: Timestamp) -> Option<JobRecord>
         _ => (JobOutcome::Unknown, now.as_second().saturating_add(ttl)),
     };
     let text = |field: &str| listed["metadata"][field].as_str().unwrap_or_default().to_owned();
-    let (namespace, name) = (text("namespace"), text("name"));
+    let namespace = text("namespace");
+    let name = text("name");
     is_job(listed).then(|| JobRecord {
         namespace,
         name,

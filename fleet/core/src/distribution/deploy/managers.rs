@@ -23,7 +23,8 @@ pub fn repaired_managed_fields(live: &Value) -> Option<Value> {
         return None;
     }
     let mut entry = (*deployer_entries.last()?).clone();
-    (entry["operation"], entry["fieldsV1"]) = ("Apply".into(), fields);
+    entry["operation"] = "Apply".into();
+    entry["fieldsV1"] = fields;
     Some(std::iter::once(entry).chain(others.into_iter().cloned()).collect())
 }
 
@@ -52,7 +53,8 @@ pub(super) fn union<'a>(entries: impl Iterator<Item = &'a Value>) -> Value {
 
 /// The fields that both nodes have, if there are any.
 pub(super) fn intersection(a: &Value, b: &Value) -> Option<Value> {
-    let (a, b) = (a.as_object()?, b.as_object()?);
+    let a = a.as_object()?;
+    let b = b.as_object()?;
     let common =
         Map::from_iter(a.iter().filter_map(|(key, node)| Some((key.clone(), intersection(node, b.get(key)?)?))));
     (!common.is_empty() || a.is_empty() && b.is_empty()).then(|| common.into())

@@ -129,7 +129,8 @@ fn is_excluded(field: &str, key: &str, desired: &Object, live: &Object) -> bool 
 }
 
 fn merge_list(field: &str, desired: &[Value], live: &[Value], owners: Owners) -> Vec<Value> {
-    let (ours, others) = (owned_items(owners.ours), owned_items(owners.others));
+    let ours = owned_items(owners.ours);
+    let others = owned_items(owners.others);
     if ours.is_empty() && others.is_empty() {
         return desired.to_vec();
     }

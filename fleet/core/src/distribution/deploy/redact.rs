@@ -22,7 +22,8 @@ pub fn redact(message: &str, values: &Value) -> String {
     let message = message.lines().map(without_rejected_value).collect::<Vec<_>>().join(" ");
     let mut text = String::new();
     collect(values, &mut text);
-    let (text, lower) = (text.to_ascii_lowercase(), message.to_ascii_lowercase());
+    let text = text.to_ascii_lowercase();
+    let lower = message.to_ascii_lowercase();
     let value_words: BTreeSet<&str> = text.split(is_separator).filter(|word| lower.contains(word)).collect();
     let is_value = |word: &str| {
         value_words.contains(word)
@@ -31,7 +32,9 @@ pub fn redact(message: &str, values: &Value) -> String {
     };
     let fields = field_paths::find(&message, values, |path| text.contains(&path.to_ascii_lowercase()));
     // Adjacent hidden words become a single `***`, because the punctuation between them may be a part of the value.
-    let (mut result, mut hidden_until, mut offset) = (String::new(), None, 0);
+    let mut result = String::new();
+    let mut hidden_until = None;
+    let mut offset = 0;
     for piece in message.split_inclusive(is_separator) {
         let word = piece.trim_end_matches(is_separator);
         let is_field = fields.contains(&offset);

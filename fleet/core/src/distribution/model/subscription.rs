@@ -138,7 +138,8 @@ impl SubscriptionSpec {
         let any = |is_set: fn(&Subscriber) -> bool| self.subscribers.iter().any(is_set);
         let dynamic = self.dividing_scheduling.as_ref().and_then(|it| it.dynamic_dividing.as_ref());
         let dynamic_has = |is_set: fn(&DynamicDividing) -> bool| dynamic.is_some_and(is_set);
-        let (is_dividing, has_sub_groups) = (self.is_dividing(), self.scheduling_by_sub_group);
+        let is_dividing = self.is_dividing();
+        let has_sub_groups = self.scheduling_by_sub_group;
         let is_static = is_dividing && self.dynamic_strategy().is_none();
         let fields = [
             ("spec.dividingScheduling (needs Dividing)", self.dividing_scheduling.is_some() && !is_dividing),

@@ -23,7 +23,8 @@ const KEYED_LISTS: [&str; 7] =
 pub fn paths(wanted: &Value, live: &Value) -> Vec<String> {
     let deployer_entries =
         entries(live).filter(|entry| entry["manager"] == FIELD_MANAGER || entry["manager"] == "helm");
-    let (owned, mut found) = (OwnedFields(deployer_entries.map(|entry| &entry["fieldsV1"]).collect()), Vec::new());
+    let owned = OwnedFields(deployer_entries.map(|entry| &entry["fieldsV1"]).collect());
+    let mut found = Vec::new();
     for (key, value) in wanted.as_object().into_iter().flatten() {
         match key.as_str() {
             "apiVersion" | "kind" | "status" => {}

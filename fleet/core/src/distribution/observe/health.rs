@@ -36,7 +36,8 @@ pub fn class_of_unused_claim(live: &Value) -> Option<&str> {
 
 /// The health of an object that exists, and the reason unless it is current.
 pub fn of(id: &Feed, live: &Value, context: &HealthContext) -> Outcome {
-    let (spec, status) = (&live["spec"], &live["status"]);
+    let spec = &live["spec"];
+    let status = &live["status"];
     if live["metadata"]["deletionTimestamp"].is_string() {
         return (Health::Terminating, "");
     }
@@ -78,18 +79,23 @@ pub fn replicas(id: &Feed, live: &Value) -> Option<ReplicaStatus> {
     match (id.group(), id.kind.as_str()) {
         ("apps", "Deployment" | "ReplicaSet" | "StatefulSet") => {
             counts.desired_replicas = number(&live["spec"]["replicas"]).unwrap_or(1);
-            (counts.replicas, counts.current_replicas) = (count("replicas"), count("currentReplicas"));
-            (counts.updated_replicas, counts.ready_replicas) = (count("updatedReplicas"), count("readyReplicas"));
+            counts.replicas = count("replicas");
+            counts.current_replicas = count("currentReplicas");
+            counts.updated_replicas = count("updatedReplicas");
+            counts.ready_replicas = count("readyReplicas");
             counts.available_replicas = count("availableReplicas");
         }
         ("apps", "DaemonSet") => {
-            (counts.desired_replicas, counts.replicas) =
-                (count("desiredNumberScheduled"), count("currentNumberScheduled"));
-            (counts.updated_replicas, counts.ready_replicas) = (count("updatedNumberScheduled"), count("numberReady"));
+            counts.desired_replicas = count("desiredNumberScheduled");
+            counts.replicas = count("currentNumberScheduled");
+            counts.updated_replicas = count("updatedNumberScheduled");
+            counts.ready_replicas = count("numberReady");
             counts.available_replicas = count("numberAvailable");
         }
         ("batch", "Job") => {
-            (counts.active, counts.succeeded, counts.failed) = (count("active"), count("succeeded"), count("failed"));
+            counts.active = count("active");
+            counts.succeeded = count("succeeded");
+            counts.failed = count("failed");
         }
         _ => return None,
     }
@@ -101,7 +107,8 @@ fn workload(id: &Feed, live: &Value) -> Outcome {
     if condition(live, "Progressing")["reason"] == "ProgressDeadlineExceeded" {
         return (Health::Failed, "ProgressDeadlineExceeded");
     }
-    let (pods, strategy) = (replicas(id, live).unwrap_or_default(), &live["spec"]["updateStrategy"]);
+    let pods = replicas(id, live).unwrap_or_default();
+    let strategy = &live["spec"]["updateStrategy"];
     let to_update = match id.kind == "ReplicaSet" || strategy["type"] == "OnDelete" {
         true => 0,
         false => pods.desired_replicas - number(&strategy["rollingUpdate"]["partition"]).unwrap_or(0),

@@ -50,7 +50,8 @@ mod tests {
     fn release_drifts_if_pinned_version_or_values_differ() {
         let drift = |wanted: &str, installed: &str, values: Value| {
             let mut spec = HelmReleaseSpec { overrides: Some(Raw::of(&json!({"count": 2}))), ..Default::default() };
-            (spec.options.chart, spec.options.version) = ("team/web".into(), wanted.into());
+            spec.options.chart = "team/web".into();
+            spec.options.version = wanted.into();
             release_drift(&spec, "web", installed, &values)
         };
         for wanted in ["", "1.x", "^1.0.0", "1.2", "1.0.0 - 2.0.0", "1.2.3", "=v1.2.3"] {

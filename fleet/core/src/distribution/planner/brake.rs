@@ -61,7 +61,8 @@ impl MassUninstallGuard {
         selected: &BTreeSet<&str>,
         deselected: &BTreeSet<&str>,
     ) -> MassUninstallGuard {
-        let (mut next, now) = (self.clone(), input.now_ms);
+        let mut next = self.clone();
+        let now = input.now_ms;
         let counts_toward_threshold = |entry: &Entry| entry.state != State::Started || now - entry.time < WINDOW_MS;
         next.clusters.retain(|namespace, entry| {
             // The previous leader's clock may have been ahead, so replace a future time with the current time.
@@ -109,7 +110,8 @@ impl MassUninstallGuard {
 
     /// The problem of each cluster that needs an approval.
     pub fn problems(&self, subscription: &Metadata) -> BTreeMap<String, Problem> {
-        let (count, token) = (self.entries(State::Unapproved).count(), self.approval_token(subscription));
+        let count = self.entries(State::Unapproved).count();
+        let token = self.approval_token(subscription);
         let problem = Problem::UninstallNeedsApproval { count, subscription: subscription.reference(), token };
         self.entries(State::Unapproved).map(|(namespace, _)| (namespace.clone(), problem.clone())).collect()
     }
@@ -126,7 +128,8 @@ impl MassUninstallGuard {
 
     fn start(&mut self, now: i64, is_ready: impl Fn(&Entry) -> bool) {
         for entry in self.clusters.values_mut().filter(|entry| is_ready(entry)) {
-            (entry.state, entry.time) = (State::Started, now);
+            entry.state = State::Started;
+            entry.time = now;
         }
     }
 }

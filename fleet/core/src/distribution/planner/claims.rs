@@ -30,7 +30,8 @@ impl Annotator<'_> {
             matches!(action.kind, Kind::Description | Kind::HelmRelease)
                 && matches!(action.change, Change::Put(_) | Change::Patch(_))
         };
-        let (last, mut claims) = (actions.iter().rposition(is_write), None);
+        let last = actions.iter().rposition(is_write);
+        let mut claims = None;
         let descriptions = self.installed.descriptions.iter().filter(|old| !is_helm(old));
         let objects = (descriptions.map(|old| (Kind::Description, &old.metadata, description_may_delete(old)))).chain(
             self.installed.releases.iter().map(|old| (Kind::HelmRelease, &old.metadata, release_may_delete(old))),
@@ -91,7 +92,8 @@ impl Annotator<'_> {
 
     fn claims(&self) -> Claims {
         let Some(peers) = &self.input.peers else { return Claims::truncated() };
-        let (mut objects, mut releases) = (BTreeSet::new(), BTreeSet::new());
+        let mut objects = BTreeSet::new();
+        let mut releases = BTreeSet::new();
         for feed in self.unplanned_feeds(peers) {
             let chart = Reference { namespace: feed.namespace.clone(), name: feed.name.clone() };
             match feed.kind.as_str() {
@@ -111,7 +113,8 @@ impl Annotator<'_> {
     /// Returns the feeds of each Subscription that selects or might select the cluster, and that is not known to be
     /// deployed there.
     fn unplanned_feeds<'p>(&self, peers: &'p AllSubscriptions) -> Vec<&'p Feed> {
-        let (cluster, origin) = (self.input.clusters.get(self.namespace), self.installed.origin());
+        let cluster = self.input.clusters.get(self.namespace);
+        let origin = self.installed.origin();
         let is_known = cluster.is_some_and(|cluster| labels::are_trusted(cluster, origin.as_ref()));
         let mut feeds = Vec::new();
         for peer in peers.subscriptions.iter().filter(|peer| peer.metadata.deletion_timestamp.is_none()) {

@@ -50,7 +50,8 @@ pub fn resolve<'a>(
             return Err(Problem::TooManyObjects);
         }
         for object in &source.objects {
-            let (id, raw) = (Feed::of(object), encode_for_child(object.clone()));
+            let id = Feed::of(object);
+            let raw = encode_for_child(object.clone());
             if raw.0.len() > MAX_MANIFEST_BYTES {
                 return Err(Problem::ManifestTooLarge(id));
             }

@@ -40,8 +40,10 @@ pub struct Installation {
 
 impl<'a> Installer<'a> {
     pub fn new(input: &'a Input, selection: &'a Selection, namespace: &'a str, replicas: Replicas) -> Installer<'a> {
-        let (subscription, installed) = (selection.subscription, input.installed_in(namespace));
-        let (cluster, name) = (&input.clusters[namespace], &subscription.name);
+        let subscription = selection.subscription;
+        let installed = input.installed_in(namespace);
+        let cluster = &input.clusters[namespace];
+        let name = &subscription.name;
         let base = match (&installed.base, installed.origin()) {
             (Some(base), _) => base.metadata.name.clone(),
             (None, Some(origin)) => origin.base,
@@ -55,7 +57,8 @@ impl<'a> Installer<'a> {
             cluster_uid: cluster.uid.clone(),
             base,
         };
-        let (feeds, record) = (&selection.spec.feeds, &selection.placement[namespace].record);
+        let feeds = &selection.spec.feeds;
+        let record = &selection.placement[namespace].record;
         Installer { input, namespace, cluster, installed, origin, feeds, record, replicas }
     }
 
@@ -101,7 +104,8 @@ impl<'a> Installer<'a> {
         let installed = self.installed;
         let renderer = Renderer::new(self.namespace, self.cluster, &installed.descriptions, saved);
         let render = |deployer| renderer.render(deployer, items, &self.replicas);
-        let (generic, helm) = (render(Deployer::Generic)?, render(Deployer::Helm)?);
+        let generic = render(Deployer::Generic)?;
+        let helm = render(Deployer::Helm)?;
         let specs = vec![generic.spec.clone(), helm.spec.clone()];
         let mut copies = generic.copies.clone();
         copies.extend(helm.copies.clone());

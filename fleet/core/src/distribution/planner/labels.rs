@@ -32,7 +32,9 @@ pub fn are_trusted(cluster: &Cluster, origin: Option<&Origin>) -> bool {
 
 /// The labels that any selector uses, and that differ from those of an earlier ManagedCluster. `None` if the input is incomplete.
 pub fn changed_selector_keys(input: &Input, namespace: &str, installed: &Installed) -> Option<BTreeSet<String>> {
-    let (cluster, peers, history) = (&input.clusters[namespace], input.peers.as_ref()?, input.history.as_ref()?);
+    let cluster = &input.clusters[namespace];
+    let peers = input.peers.as_ref()?;
+    let history = input.history.as_ref()?;
     let bases = history.bases.get(namespace).map_or(&[][..], Vec::as_slice);
     let previous_labels = match (installed.origin(), recorded(installed)) {
         (_, Some(labels)) => vec![labels],

@@ -112,7 +112,8 @@ impl Plan {
         let Some(subscription) = subscription.filter(|it| it.deletion_timestamp.is_none()) else {
             return Default::default();
         };
-        let (mut state, mut result) = (State::decode(record::data(input, subscription)), Default::default());
+        let mut state = State::decode(record::data(input, subscription));
+        let mut result = Default::default();
         if let Request::Deploy(selection) = request {
             let blocked_clusters = self.advance_uninstall_guard(input, selection, intents, &mut state.brake);
             let is_rollout_halted = state.rollout.as_ref().is_some_and(|rollout| rollout.is_halted(subscription));
@@ -140,8 +141,8 @@ impl Plan {
             }
             (Intent::Keep(problem), None) => Outcome::blocked(Vec::new(), problem.clone()),
             (Intent::NeedsMoreInput | Intent::Install, None) => {
-                (self.missing_input.peers, self.missing_input.history) =
-                    (input.peers.is_none(), input.history.is_none());
+                self.missing_input.peers = input.peers.is_none();
+                self.missing_input.history = input.history.is_none();
                 Outcome::blocked(Vec::new(), Problem::RemovalDelayed)
             }
             _ if let Some(problem) = schedule.draining.remove(namespace) => Outcome::blocked(Vec::new(), problem),
@@ -164,7 +165,8 @@ impl Plan {
         intents: &BTreeMap<&str, Intent>,
         guard: &mut MassUninstallGuard,
     ) -> BTreeMap<String, Problem> {
-        let (subscription, old) = (selection.subscription, &*guard);
+        let subscription = selection.subscription;
+        let old = &*guard;
         let deselected = intents.iter().filter(|(namespace, intent)| match intent {
             Intent::Deselect => true,
             // Editing the selectors does not approve an uninstallation that is already blocked.

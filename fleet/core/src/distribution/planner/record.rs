@@ -30,7 +30,8 @@ pub fn put(input: &Input, subscription: &Metadata, data: Value) -> Option<Action
     let old = input.record.as_ref();
     let Reference { namespace, name } = names::record(&subscription.reference());
     let mut metadata = old.map_or(Metadata { namespace, name, ..Metadata::default() }, |old| old.metadata.clone());
-    let (name, uid) = (&subscription.name, &subscription.uid);
+    let name = &subscription.name;
+    let uid = &subscription.uid;
     metadata.owner_references =
         vec![json!({"apiVersion": API_VERSION, "kind": "Subscription", "name": name, "uid": uid})];
     metadata.annotations.insert(RECORD_ANNOTATION.to_owned(), uid.clone());

@@ -40,7 +40,8 @@ impl Releases {
                 }
                 options.chart_pull_secret = Some(secret);
             }
-            let (release_name, overrides) = (chart.name.clone(), Some(values.clone()));
+            let release_name = chart.name.clone();
+            let overrides = Some(values.clone());
             let new = HelmReleaseSpec { options, release_name, overrides, uninstall: false };
             let old = existing.iter().find(|old| old.metadata.name == name).and_then(|old| old.spec.as_ref());
             if releases.contains(&new) || releases.specs.contains_key(&name) {
@@ -97,7 +98,8 @@ fn credentials(
 }
 
 fn chart_before_overrides(input: &Input, Reference { namespace, name }: &Reference) -> Option<HelmChartSpec> {
-    let (api_version, kind) = (names::API_VERSION.to_owned(), "HelmChart".to_owned());
+    let api_version = names::API_VERSION.to_owned();
+    let kind = "HelmChart".to_owned();
     let feed = Feed { api_version, kind, namespace: namespace.clone(), name: name.clone() };
     let source = input.sources.iter().find(|source| source.feed.is_same_object(&feed))?;
     serde_json::from_value(source.objects.first()?["spec"].clone()).ok()

@@ -80,7 +80,10 @@ impl<'a> Renderer<'a> {
     /// Renders the items of one deployer.
     pub fn render(&self, deployer: Deployer, items: &[ResolvedFeed], replicas: &Replicas) -> Result<Rendered, Problem> {
         let mut spec = DescriptionSpec { deployer: Some(deployer), ..DescriptionSpec::default() };
-        let (mut all_inputs, mut events, mut copies, mut bytes) = (Vec::new(), Vec::new(), SavedOverrides::new(), 0);
+        let mut all_inputs = Vec::new();
+        let mut events = Vec::new();
+        let mut copies = SavedOverrides::new();
+        let mut bytes = 0;
         for item in items.iter().filter(|item| item.deployer == deployer) {
             let layers = layers::select(item, self.namespace, self.cluster)?;
             let (mut inputs, mut entry) = self.entry(item, layers.clone(), &mut events)?;
@@ -130,7 +133,9 @@ impl<'a> Renderer<'a> {
         }
         let entry = apply(item, &layers, events)?;
         let applied_layer_ids = layers.iter().map(OverrideLayer::id).collect();
-        let (group, source, result) = (item.id.group().to_owned(), item.hash.clone(), entry.hash(&layers));
+        let group = item.id.group().to_owned();
+        let source = item.hash.clone();
+        let result = entry.hash(&layers);
         Ok((Inputs { object, group, source, result, applied: applied_layer_ids }, entry))
     }
 }

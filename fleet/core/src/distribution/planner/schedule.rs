@@ -44,7 +44,8 @@ pub fn schedule<'a>(
     if let Err(problem) = &items {
         report.add(None, &problem.to_string());
     }
-    let (mut schedule, mut installers) = (Schedule::default(), BTreeMap::new());
+    let mut schedule = Schedule::default();
+    let mut installers = BTreeMap::new();
     let division = state.division.as_ref();
     for (&namespace, intent) in clusters.intents {
         match intent {
@@ -86,7 +87,8 @@ pub fn schedule<'a>(
             installation.problem = Some(Problem::RolloutPending);
         }
         report.set_rollout(rollout.status(&step));
-        (schedule.due_ms, state.rollout) = (rollout.due_ms(&step), Some(rollout));
+        schedule.due_ms = rollout.due_ms(&step);
+        state.rollout = Some(rollout);
     }
     schedule
 }

@@ -61,7 +61,8 @@ fn dropped_objects_and_overrides(input: &Input, old: &Description, new: &Metadat
     // Do not delay the removal of a ServiceImport's EndpointSlices, which must track its endpoints.
     let has_import = input.sources.iter().any(|source| source.feed.kind == "ServiceImport");
     let new = BTreeMap::from_iter(Inputs::of(new).into_iter().map(|new| ((new.object, new.group), new.applied)));
-    let (inputs, mut dropped) = (Inputs::of(&old.metadata), Vec::new());
+    let inputs = Inputs::of(&old.metadata);
+    let mut dropped = Vec::new();
     if old.spec.as_ref().is_none_or(|spec| spec.raw.len() != inputs.len()) {
         dropped.push(format!("unknown contents of {}", old.metadata.name));
     }

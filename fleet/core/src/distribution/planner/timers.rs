@@ -27,7 +27,8 @@ impl<'a> TimerUpdate<'a> {
         if self.is_majority_silent {
             return false;
         }
-        let (key, now_ms) = ((namespace.to_owned(), taint.cloned()), self.input.now_ms);
+        let key = (namespace.to_owned(), taint.cloned());
+        let now_ms = self.input.now_ms;
         let started_ms = self.input.timers.started_ms.get(&key).map_or(now_ms, |&time| time.min(now_ms));
         self.timers.started_ms.insert(key, started_ms);
         let due_ms = Some(started_ms.saturating_add(seconds.saturating_mul(1000))).filter(|&due| due > now_ms);

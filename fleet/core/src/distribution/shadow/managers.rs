@@ -19,7 +19,8 @@ pub fn migrate(manifest: &Value, manager: &str) -> Option<Vec<Value>> {
     if manager != KUBECTL || !entries.iter().any(is_client_side) {
         return None;
     }
-    let (mut kept, mut fields) = (Vec::new(), json!({}));
+    let mut kept = Vec::new();
+    let mut fields = json!({});
     for entry in entries {
         if is_client_side(entry) || entry["operation"] == "Apply" && entry["manager"] == KUBECTL {
             json_patch::merge(&mut fields, &entry["fieldsV1"]);

@@ -133,7 +133,8 @@ impl Document {
             }
         }
         items.retain(|item| !deleted.contains(schema.identity(item)));
-        let (positions, mut merged) = (schema.positions(&items), Vec::new());
+        let positions = schema.positions(&items);
+        let mut merged = Vec::new();
         let element = schema.items.as_deref();
         for item in patch.iter().filter(|item| !is_directive(item)) {
             match positions.get(identify(item)?) {

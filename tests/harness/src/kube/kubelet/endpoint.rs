@@ -28,7 +28,8 @@ struct Handler {
 
 /// Listens on a free port of 127.0.0.1, and returns it.
 pub(super) async fn serve(folder: &Path, kwok: &Kwok) -> Result<(u16, JoinHandle<()>)> {
-    let (cert, key) = (folder.join("node.crt"), folder.join("node.key"));
+    let cert = folder.join("node.crt");
+    let key = folder.join("node.key");
     self_signed("node", false, &cert, &key)?;
     let tls = TlsAcceptor::from(ServerCertificate::load(cert, key)?.config());
     let handler = Arc::new(Handler { folder: folder.to_owned(), programs: kwok.programs(), kwok: kwok.port() });
@@ -37,7 +38,8 @@ pub(super) async fn serve(folder: &Path, kwok: &Kwok) -> Result<(u16, JoinHandle
     let task = tokio::spawn(async move {
         let mut connections = JoinSet::new();
         while let Ok((stream, _)) = listener.accept().await {
-            let (tls, handler) = (tls.clone(), Arc::clone(&handler));
+            let tls = tls.clone();
+            let handler = Arc::clone(&handler);
             connections.spawn(async move { handler.connection(tls.accept(stream).await?).await });
         }
     });

@@ -71,7 +71,8 @@ impl Pods {
     }
 
     async fn reconcile_pod(&mut self, api: &Api, pod: &Value) -> Result<()> {
-        let (uid, path) = (uid(pod).context("a pod has a UID")?, pod_path(pod));
+        let uid = uid(pod).context("a pod has a UID")?;
+        let path = pod_path(pod);
         let is_finished = matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
         let deleted = pod["metadata"]["deletionTimestamp"].is_string();
         if pod["spec"]["nodeName"].is_null() && !deleted {
@@ -130,7 +131,8 @@ impl Pods {
     }
 
     async fn start_pod(&mut self, pod: &Value) -> Result<RunningPod> {
-        let (name, container) = (text(pod, "name")?, container(pod));
+        let name = text(pod, "name")?;
+        let container = container(pod);
         let mut template = pod.clone();
         let mounts = template["spec"]["containers"][0]["volumeMounts"].as_array_mut();
         let mounts = mounts.context("a container of the chart mounts something")?;
@@ -156,7 +158,8 @@ impl Pods {
         let log = log_file(self.folder.path(), name, container);
         let _ = std::fs::remove_file(&log);
         let process = spawn(&prepared, &log)?;
-        let (name, annotations) = (name.to_owned(), pod["metadata"]["annotations"].clone());
+        let name = name.to_owned();
+        let annotations = pod["metadata"]["annotations"].clone();
         Ok(RunningPod {
             container: prepared,
             process,

@@ -45,7 +45,8 @@ struct Verifier {
 
 /// Starts TLS. The files are read each time, so that they can be replaced while the catalog runs.
 pub(super) async fn handshake(io: Box<dyn Io>, tls: &Tls, host: &Host) -> Result<Stream, LoginError> {
-    let (settings, name) = (tls.clone(), host.name.clone());
+    let settings = tls.clone();
+    let name = host.name.clone();
     let config = tokio::task::spawn_blocking(move || client_config(&settings, name)).await;
     let config = config.unwrap_or_else(|error| Err(error.to_string())).map_err(LoginError::Refused)?;
     // rustls uses this name only for SNI, which it does not send for an address.
@@ -81,7 +82,8 @@ fn client_config(tls: &Tls, host: String) -> Result<ClientConfig, String> {
         Some(identity) => builder.with_client_cert_resolver(identity),
         None => builder.with_no_client_auth(),
     };
-    (config.enable_sni, config.alpn_protocols) = (tls.sends_sni, vec![PROTOCOL.to_vec()]);
+    config.enable_sni = tls.sends_sni;
+    config.alpn_protocols = vec![PROTOCOL.to_vec()];
     Ok(config)
 }
 

@@ -116,8 +116,8 @@ impl<'a> RewindSteps<'a> {
         let unreadable = "the standby's values cannot be read";
         let waiting_keys = waiting_keys(&pair.standby, &pair.keys).await.context(unreadable)?;
         let entries = earlier.keys().filter(|key| waiting_keys.contains(*key)).map(|key| pair.keys.waiting_entry(key));
-        let (mut live, mut waiting) =
-            (pair.standby.get_many(earlier.keys().cloned(), 0), pair.standby.get_many(entries, 0));
+        let mut live = pair.standby.get_many(earlier.keys().cloned(), 0);
+        let mut waiting = pair.standby.get_many(entries, 0);
         let mut keys = Vec::with_capacity(earlier.len());
         for (key, value) in earlier {
             let mut stored = Stored {
@@ -139,7 +139,8 @@ impl<'a> RewindSteps<'a> {
                 .await;
             keys.push((key.clone(), value.clone(), stored));
         }
-        let (keyring, destroyed_max) = (&encryption.keyring, self.target.destroyed_max);
+        let keyring = &encryption.keyring;
+        let destroyed_max = self.target.destroyed_max;
         Ok(Plan::new(Facts { scope, keyring, keys, destroyed_max }))
     }
 
@@ -213,7 +214,9 @@ impl<'a> RewindSteps<'a> {
             None => self.plan_stopped(context).await?,
         };
         let standby = StoppedStandby::new(context).await?;
-        let (mut changes, mut since, mut rounds) = (plan.changes, revision, 0);
+        let mut changes = plan.changes;
+        let mut since = revision;
+        let mut rounds = 0;
         let rewound = changes.len() as u64;
         while rounds < ROUNDS_MAX && !changes.is_empty() {
             let mut watch = ForeignWatch::open(&pair.standby, &pair.keys, scope, since).await;
@@ -222,7 +225,8 @@ impl<'a> RewindSteps<'a> {
                 watch.during(tokio::time::sleep(SETTLE_TIME)).await;
             }
             let Some((foreign, until)) = watch.finish().await? else {
-                (is_complete, changes) = (false, Vec::new());
+                is_complete = false;
+                changes = Vec::new();
                 break;
             };
             // The first known value counts. A controller may have created the key earlier, or replaced the newer value just
@@ -235,7 +239,8 @@ impl<'a> RewindSteps<'a> {
                 (key, EarlierValue { version, ..found })
             });
             changes = self.compare(context, &touched.collect(), |_| false).await?.changes;
-            (since, rounds) = (until, rounds + 1);
+            since = until;
+            rounds += 1;
         }
         if !is_complete || !changes.is_empty() {
             let mut account = journal.run().account();
@@ -266,7 +271,8 @@ impl<'a> RewindSteps<'a> {
             let alive = probe_primary(context.config, &context.pair).await?.evidence(false);
             decide::check_primary_still_down(alive, serves_nothing).or_else(refuse)
         };
-        let (run, target) = (journal.run().id.clone(), Some(self.target.moment));
+        let run = journal.run().id.clone();
+        let target = Some(self.target.moment);
         let outcome =
             promote::commit_promotion_at(&context.pair, PromotionKind::Failover, &run, target, validate).await?;
         promote::record_final_loss(context, journal).await?;

@@ -66,7 +66,8 @@ pub enum Released {
 
 /// Lets replication continue, if a rewind has stopped it.
 pub async fn release_rewind(pair: &Pair) -> Result<Option<Released>> {
-    let (record, keys) = (facts::record(pair).await?, &pair.keys);
+    let record = facts::record(pair).await?;
+    let keys = &pair.keys;
     let stopped = record.checkpoint().ok().flatten().filter(|checkpoint| checkpoint.is_rewinding());
     let Some((found, stopped)) = record.checkpoint.as_ref().zip(stopped) else { return Ok(None) };
     let mut compares = vec![Compare::Value { key: keys.checkpoint.clone(), value: found.value.clone() }];

@@ -28,7 +28,8 @@ pub(super) struct StoppedStandby<'a> {
 
 impl<'a> StoppedStandby<'a> {
     pub(super) async fn new(context: &'a Context<'a>) -> Result<StoppedStandby<'a>> {
-        let (standby, keys) = (&context.pair.standby, &context.pair.keys);
+        let standby = &context.pair.standby;
+        let keys = &context.pair.keys;
         let (record, checkpoint) = facts::record_with_checkpoint(&context.pair).await?;
         let Some(stopped) = record.checkpoint.filter(|_| checkpoint.is_rewinding()) else {
             return refuse(Refusal::RewindReleased);

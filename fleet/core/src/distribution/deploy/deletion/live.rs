@@ -54,7 +54,9 @@ impl LiveObject {
         let text = |value: &Value| optional(value).unwrap_or_default();
         let annotation = |key: &str| optional(&metadata["annotations"][key]);
         let owners = items(&metadata["ownerReferences"]).map(|owner| {
-            let (api_version, kind, name) = (text(&owner["apiVersion"]), text(&owner["kind"]), text(&owner["name"]));
+            let api_version = text(&owner["apiVersion"]);
+            let kind = text(&owner["kind"]);
+            let name = text(&owner["name"]);
             (Feed { api_version, kind, namespace: id.namespace.clone(), name }, text(&owner["uid"]))
         });
         let release = annotation("meta.helm.sh/release-namespace").zip(annotation("meta.helm.sh/release-name"));

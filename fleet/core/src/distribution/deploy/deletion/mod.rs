@@ -70,7 +70,8 @@ pub struct Candidate {
 pub fn decide(removal: &Removal, candidates: &[Candidate]) -> Vec<Decision> {
     let mut order = Vec::from_iter(candidates.iter().enumerate());
     order.sort_by_key(|(_, candidate)| Reverse(stage(&candidate.live.id)));
-    let (mut rules, mut decisions) = (Rules { removal, kept: Vec::new() }, vec![Decision::Delete; candidates.len()]);
+    let mut rules = Rules { removal, kept: Vec::new() };
+    let mut decisions = vec![Decision::Delete; candidates.len()];
     for (index, candidate) in order {
         decisions[index] = match (rules.decide(candidate), &removal.step) {
             (wait @ Decision::Wait(Reason::Undeployed(_)), Step::Upgrade) => wait,

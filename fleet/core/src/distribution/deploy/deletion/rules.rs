@@ -127,7 +127,8 @@ impl<'a> Rules<'a> {
 
     /// Finds another removal that must finish before this object is deleted.
     fn earlier_removal(&self, Candidate { live, dependents }: &Candidate) -> Option<Reason> {
-        let (Removal { step, remover, others, .. }, is_late) = (self.removal, stage(&live.id) < CUSTOM_STAGE);
+        let Removal { step, remover, others, .. } = self.removal;
+        let is_late = stage(&live.id) < CUSTOM_STAGE;
         // Avoid a deadlock: a release that deletes a Namespace already waits for the remover's objects in it.
         let is_awaited_by = |release: &Holder| {
             let mut objects = remover.removed.iter().filter(|object| stage(object) < CUSTOM_STAGE);

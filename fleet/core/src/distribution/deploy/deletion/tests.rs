@@ -124,7 +124,9 @@ fn a_rollback_deletes_only_what_the_failed_attempt_created() {
 
 #[test]
 fn namespace_is_kept_unless_its_contents_are_disposable_or_being_removed() {
-    let (account, pod, web) = (id("ServiceAccount", "default"), id("Pod", "web-1"), id("Deployment", "web"));
+    let account = id("ServiceAccount", "default");
+    let pod = id("Pod", "web-1");
+    let web = id("Deployment", "web");
     let orphan = Dependent { root: None, ..dependent(&pod, &pod) };
     assert_eq!(prune(candidate(&namespace(), &[dependent(&account, &account), orphan]), &[]), Decision::Delete);
     let running = candidate(&namespace(), &[dependent(&pod, &web)]);
@@ -132,11 +134,13 @@ fn namespace_is_kept_unless_its_contents_are_disposable_or_being_removed() {
     assert_eq!(prune(running.clone(), &[description("b", &[], std::slice::from_ref(&web))]), wait_for("b"));
     assert_eq!(prune(Candidate { dependents: None, ..running.clone() }, &[]), Decision::Keep(Reason::Unlisted));
     let mut stuck = dependent(&id("Gear", "big"), &id("Gear", "big"));
-    (stuck.object.deleted, stuck.object.finalizers) = (Some(String::new()), vec!["example.com/cleanup".into()]);
+    stuck.object.deleted = Some(String::new());
+    stuck.object.finalizers = vec!["example.com/cleanup".into()];
     assert_eq!(prune(candidate(&namespace(), &[stuck]), &[]), Decision::Wait(Reason::Finalizer(id("Gear", "big"))));
 
     // The Namespace is deleted only if the remover's Deployment in it is deleted too.
-    let (both, mut inner) = (removal(&description("a", &[], &[namespace(), web.clone()]), &[]), candidate(&web, &[]));
+    let both = removal(&description("a", &[], &[namespace(), web.clone()]), &[]);
+    let mut inner = candidate(&web, &[]);
     assert_eq!(decide(&both, &[running.clone(), inner.clone()]), [Decision::Delete, Decision::Delete]);
     inner.live.description = None;
     assert_eq!(decide(&both, &[running, inner])[0], Decision::Keep(Reason::InUse(web)));
@@ -144,7 +148,8 @@ fn namespace_is_kept_unless_its_contents_are_disposable_or_being_removed() {
 
 #[test]
 fn pvc_is_kept_while_pods_still_need_it() {
-    let (web, db) = (id("Deployment", "web"), id("StatefulSet", "db"));
+    let web = id("Deployment", "web");
+    let db = id("StatefulSet", "db");
     let mut wanted = description("b", &[web.clone(), db.clone()], &[]);
     let used_by = |pod, root| candidate(&claim(), &[dependent(&id("Pod", pod), root)]);
     assert_eq!(prune(used_by("web-1", &web), &[]), Decision::Keep(Reason::InUse(web.clone())));
@@ -158,7 +163,8 @@ fn pvc_is_kept_while_pods_still_need_it() {
 #[test]
 fn chart_with_unknown_object_list_blocks_deletion_only_of_objects_that_store_data() {
     let chart = |completeness| [Holder { completeness, ..release("b", &[], &[]) }];
-    let (reason, elsewhere) = (Reason::Undeployed("b".into()), Feed { namespace: "other".into(), ..claim() });
+    let reason = Reason::Undeployed("b".into());
+    let elsewhere = Feed { namespace: "other".into(), ..claim() };
     for object in [claim(), crd()] {
         assert_eq!(prune(candidate(&object, &[]), &chart(Completeness::Pending)), Decision::Wait(reason.clone()));
         assert_eq!(prune(candidate(&object, &[]), &chart(Completeness::Partial)), Decision::Keep(reason.clone()));
@@ -170,7 +176,9 @@ fn chart_with_unknown_object_list_blocks_deletion_only_of_objects_that_store_dat
 
 #[test]
 fn custom_resources_are_deleted_before_releases_and_other_objects_after() {
-    let (gear, operator, login) = (id("Gear", "big"), id("Deployment", "operator"), id("Secret", "login"));
+    let gear = id("Gear", "big");
+    let operator = id("Deployment", "operator");
+    let login = id("Secret", "login");
     let chart = related(release("chart", &[], &[crd(), operator.clone()]));
     let feeds = related(description("feeds", &[], &[gear.clone(), login.clone()]));
     let uninstall = |others: &[Holder]| {

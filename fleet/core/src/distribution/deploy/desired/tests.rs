@@ -22,7 +22,8 @@ fn deployment(spec: Value) -> Value {
 
 #[test]
 fn replicas_are_omitted_only_once_an_autoscaler_owns_them() {
-    let (listed, fields) = (deployment(json!({"replicas": 2})), json!({"f:spec": {"f:replicas": {}}}));
+    let listed = deployment(json!({"replicas": 2}));
+    let fields = json!({"f:spec": {"f:replicas": {}}});
     for (managers, omitted_if) in [
         (&[][..], &[][..]),
         (&[FIELD_MANAGER], &[]),
@@ -42,7 +43,8 @@ fn replicas_are_omitted_only_once_an_autoscaler_owns_them() {
 
 #[test]
 fn live_replica_count_is_kept_if_unspecified_and_an_autoscaler_exists() {
-    let (listed, running) = (deployment(json!({})), deployment(json!({"replicas": 5})));
+    let listed = deployment(json!({}));
+    let running = deployment(json!({"replicas": 5}));
     let live = with_managers(&running, &[FIELD_MANAGER], &json!({"f:spec": {"f:replicas": {}}}));
     assert!(depends_on_autoscaler(&listed, &live) && !depends_on_autoscaler(&running, &live));
     assert_eq!([Present, Absent].map(|autoscaler| desired(&listed, &live, autoscaler)), [running, listed]);
@@ -50,7 +52,8 @@ fn live_replica_count_is_kept_if_unspecified_and_an_autoscaler_exists() {
 
 #[test]
 fn autoscaled_workload_at_zero_replicas_is_not_scaled_up() {
-    let (listed, idle) = (deployment(json!({"replicas": 2})), deployment(json!({"replicas": 0})));
+    let listed = deployment(json!({"replicas": 2}));
+    let idle = deployment(json!({"replicas": 0}));
     assert!(depends_on_autoscaler(&listed, &idle));
     assert_eq!([Present, Absent].map(|it| desired(&listed, &idle, it)), [deployment(json!({})), listed]);
 }

@@ -57,7 +57,8 @@ fn dropped_field_of_adopted_object_is_removed_unless_another_manager_applies_it(
         let entries = [entry(FIELD_MANAGER, "Apply", fields.clone()), theirs];
         json!({"metadata": {"managedFields": entries}, "spec": {"kept": 1, "probe": {"port": 1, "timeout": 1}}})
     };
-    let (unchanged, shorter) = (json!({"spec": {"kept": 1, "probe": {"port": 2}}}), json!({"spec": {"kept": 1}}));
+    let unchanged = json!({"spec": {"kept": 1, "probe": {"port": 2}}});
+    let shorter = json!({"spec": {"kept": 1}});
     assert!(removes_adopted_field(&shorter, &live("Update")));
     assert!(!removes_adopted_field(&shorter, &live("Apply")) && !removes_adopted_field(&unchanged, &live("Update")));
     assert_eq!(

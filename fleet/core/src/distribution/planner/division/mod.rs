@@ -46,7 +46,8 @@ impl Division {
         if count > MAX_SHARES {
             return Err(Problem::TooManyShares(count));
         }
-        let (mut next, mut free) = (Vec::new(), input.capacities.clone());
+        let mut next = Vec::new();
+        let mut free = input.capacities.clone();
         let is_divided = |object: &Feed| workloads.iter().any(|it| it.id.is_same_object(object));
         let mut removed = self.0.iter().filter(|(id, _)| !is_divided(id)).map(|(_, shares)| shares);
         for workload in workloads {

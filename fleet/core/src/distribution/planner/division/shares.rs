@@ -82,7 +82,8 @@ fn spread(total: u32, members: &[Member]) -> Vec<u32> {
 fn binpack(total: u32, members: &[Member]) -> Vec<u32> {
     let mut order = Vec::from_iter(0..members.len());
     order.sort_by_key(|&index| Reverse((members[index].current, members[index].weight)));
-    let (mut filled, mut missing) = (members.to_vec(), total);
+    let mut filled = members.to_vec();
+    let mut missing = total;
     for &index in &order {
         filled[index].current = members[index].current.min(missing);
         missing -= filled[index].current;

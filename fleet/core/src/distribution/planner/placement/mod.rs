@@ -66,8 +66,10 @@ pub fn choose<'a>(
 impl<'a> Decision<'a> {
     /// Decides by the cluster's own state, without regard to sub-groups.
     fn new(input: &'a Input, spec: &SubscriptionSpec, namespace: &str, timers: &mut TimerUpdate) -> Decision<'a> {
-        let (cluster, installed) = (&input.clusters[namespace], input.installed_in(namespace));
-        let (is_installed, old) = (installed.origin().is_some(), PlacementRecord::of(installed));
+        let cluster = &input.clusters[namespace];
+        let installed = input.installed_in(namespace);
+        let is_installed = installed.origin().is_some();
+        let old = PlacementRecord::of(installed);
         let exempt_taints = match is_installed {
             true => taints::exempt(cluster, &spec.cluster_tolerations, old.as_ref()),
             false => Vec::new(),

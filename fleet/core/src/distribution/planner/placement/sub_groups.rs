@@ -16,7 +16,8 @@ pub fn apply(input: &Input, subscription: &Metadata, spec: &SubscriptionSpec, pl
     let is_member = |subscriber: &Subscriber, namespace: &str| {
         subscriber.cluster_affinity.matches(&input.clusters[namespace].labels) == Ok(true)
     };
-    let (mut needed, mut candidates) = (BTreeSet::new(), Vec::new());
+    let mut needed = BTreeSet::new();
+    let mut candidates = Vec::new();
     for (&namespace, decision) in placement.iter_mut() {
         let groups = spec.subscribers.iter().filter(|subscriber| is_member(subscriber, namespace));
         let size: Option<u64> = groups.map(|it| Some(u64::from(it.sub_group_strategy?.min_clusters))).sum();
@@ -61,7 +62,8 @@ pub fn apply(input: &Input, subscription: &Metadata, spec: &SubscriptionSpec, pl
         decision.record.min_clusters = old_size;
         decision.is_chosen = decision.is_installed && spec.is_dividing();
         if decision.is_installed || decision.reason != PlacementReason::Silent {
-            (decision.reason, decision.taint) = (PlacementReason::SubGroupFull, None);
+            decision.reason = PlacementReason::SubGroupFull;
+            decision.taint = None;
         }
     }
 }

@@ -39,8 +39,8 @@ pub enum Failure {
 impl Attempt {
     /// Starts the member's wanted version.
     pub fn new(member: &Member, step: &Step) -> Attempt {
-        let (revision, previous) =
-            (member.versions.wanted.clone().unwrap_or_default(), member.versions.installed.clone());
+        let revision = member.versions.wanted.clone().unwrap_or_default();
+        let previous = member.versions.installed.clone();
         Attempt { revision, previous, started_ms: step.now_ms, ..Attempt::default() }
     }
 
@@ -58,7 +58,8 @@ impl Attempt {
     pub fn supersede(&mut self, member: &Member, step: &Step) {
         let mut next = Attempt { previous: self.previous.clone(), ..Attempt::new(member, step) };
         if self.is_reverted_alone(member, step) {
-            (next.failure, next.other_versions) = (self.failure, self.other_versions.clone());
+            next.failure = self.failure;
+            next.other_versions = self.other_versions.clone();
         }
         *self = next;
     }
@@ -96,7 +97,8 @@ impl Attempt {
             _ => (self.deadline_ms(member, step) <= step.now_ms).then_some(Failure::TimedOut),
         };
         if self.failure.is_none() && failure.is_some() {
-            (self.failure, self.other_versions) = (failure, step.other_versions(member));
+            self.failure = failure;
+            self.other_versions = step.other_versions(member);
         }
         Some(self)
     }

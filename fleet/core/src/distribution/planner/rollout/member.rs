@@ -37,7 +37,8 @@ pub enum Health {
 
 impl<'a> Member<'a> {
     pub fn new(input: &'a Input, strategy: &RolloutStrategy, namespace: &'a str, versions: Versions) -> Member<'a> {
-        let (cluster, installed) = (&input.clusters[namespace], input.installed_in(namespace));
+        let cluster = &input.clusters[namespace];
+        let installed = input.installed_in(namespace);
         let stage = strategy.stages.iter().position(|it| it.cluster_affinity.matches(&cluster.labels) == Ok(true));
         // Drift is someone's edit in the child, which says nothing about the version.
         let mut findings = findings(Some(cluster), installed, &progress::of(installed)).into_iter();

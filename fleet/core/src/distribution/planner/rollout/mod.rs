@@ -71,7 +71,8 @@ impl Rollout {
         let token = self.resume_token(step);
         let is_requested =
             |annotation: &str| token.is_some() && step.subscription.annotations.get(annotation) == token.as_ref();
-        let (skips, retries) = (is_requested(SKIP_ANNOTATION), is_requested(RETRY_ANNOTATION));
+        let skips = is_requested(SKIP_ANNOTATION);
+        let retries = is_requested(RETRY_ANNOTATION);
         // A failure stays even if its cluster is deselected, because the next cluster would fail in the same way.
         let failed =
             self.failed().filter(|_| !skips && !retries).map(|(name, attempt)| (name.clone(), attempt.clone()));

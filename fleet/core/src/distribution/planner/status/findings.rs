@@ -92,8 +92,8 @@ mod tests {
         let worst = |is_silent, observation: serde_json::Value| {
             let release = json!({"metadata": {"generation": 2}, "status": {"observation": observation}});
             let releases = vec![serde_json::from_str(&release.to_string()).unwrap()];
-            let (cluster, installed) =
-                (Cluster { is_silent, ..Default::default() }, Installed { releases, ..Default::default() });
+            let cluster = Cluster { is_silent, ..Default::default() };
+            let installed = Installed { releases, ..Default::default() };
             findings(Some(&cluster), &installed, &Progress::Deployed).first().map(|it| it.readiness)
         };
         assert_eq!(worst(false, json!({"observedGeneration": 2})), None);

@@ -28,7 +28,8 @@ fn started(members: &[Member], shares: &[u32]) -> u64 {
 
 #[test]
 fn strategies_follow_weights_and_capacity() {
-    let (spread, binpack) = (STRATEGIES[1], STRATEGIES[2]);
+    let spread = STRATEGIES[1];
+    let binpack = STRATEGIES[2];
     for (total, strategy, members, expected) in [
         (6, None, [(0, 1), (0, 2), (0, 0)], [2, 4, 0]),
         (4, None, [(0, 0), (0, 0), (2, 0)], [1, 1, 2]),
@@ -74,7 +75,8 @@ proptest! {
     fn dynamic_division_starts_only_the_missing_replicas_and_where_they_fit(
         total in count(), strategy in select(&STRATEGIES[1..]), members in prop::collection::vec((count(), count()), 1..7),
     ) {
-        let (members, total_replicas) = (open(&members), u64::from(total));
+        let members = open(&members);
+        let total_replicas = u64::from(total);
         let shares = divide(total, strategy, &members);
         let missing = total_replicas.saturating_sub(members.iter().map(|it| u64::from(it.current)).sum());
         prop_assert_eq!(started(&members, &shares), missing);
