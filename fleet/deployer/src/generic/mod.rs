@@ -136,6 +136,10 @@ async fn deploy(parent: &Parent, child: &Child, description: &mut Description) -
         let still_tracked = [&listed[..], &removed].concat();
         *description = parent.write_status(description, json!({"manifestStatuses": still_tracked})).await?;
     }
+    if removed.is_empty() && !replacements.is_empty() {
+        // The removals of a later change must not wait for these workloads.
+        *description = parent.write_status(description, json!({"replacements": null})).await?;
+    }
     result.map(|()| [listed, removed].concat())
 }
 

@@ -22,6 +22,8 @@ pub async fn claim<'a>(case: Case<'a>, holder: Holder<'a>) -> Result<()> {
     case.check_kept(&case.claim("first"), &format!("the new Deployment {}/web", case.namespace)).await?;
     make_ready(case, "claim=second").await?;
     await_gone(case, &case.claim("first")).await?;
+    let is_finished = |holder: &Value| holder["status"]["replacements"][0].is_null();
+    case.fixture.child.await_object(&path(&version("second"))?, is_finished).await?;
 
     case.deploy(&holder(case, "app", &[&case.deployment("web", Value::Null)])).await?;
     case.check_kept(&case.claim("second"), &format!("old pods of Deployment {}/web", case.namespace)).await
