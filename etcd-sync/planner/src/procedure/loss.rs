@@ -29,7 +29,7 @@ pub struct Loss {
     /// the synchronizer's last contact.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compared: Option<PrimaryContact>,
-    /// `applied_revision` is the target of a rewind.
+    /// `applied_revision` is the target of a rewind. [`super::Run::set_account`] derives this stored field from the plan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_rewound: bool,
     /// The time at which the position was read, in Unix milliseconds.

@@ -1,9 +1,14 @@
 //! The keys that the standby lacks before a failover, and the objects that would be deleted as a result.
 
+use std::collections::HashSet;
+
 use common_text::style::{Palette, Tone};
 use common_text::{count, moment, wrap};
+use etcd_sync_core::etcd::kv::printable;
 use serde::Serialize;
 
+use crate::damage::Damaged;
+use crate::preflight::switch::Comparison;
 use crate::preflight::switch::comparison::MACHINES;
 
 /// The most keys that each list shows.
@@ -25,6 +30,25 @@ pub struct MissingKeys {
 }
 
 impl MissingKeys {
+    /// Combines a comparison's missed keys with those that other clients deleted on the standby. A rewind gives the
+    /// `settled` keys their values. The result has no `doomed` keys yet, because finding them reads the whole standby.
+    pub fn of(comparison: Option<&Comparison>, damaged: &[Damaged], settled: &HashSet<String>) -> MissingKeys {
+        let mut missed = comparison.map_or(0, |comparison| comparison.missed);
+        let mut missed_keys = comparison.map(|comparison| comparison.missed_keys.clone()).unwrap_or_default();
+        missed -= missed_keys.extract_if(.., |key| settled.contains(key)).count() as u64;
+
+        let deleted = damaged.iter().filter(|one| one.is_lost()).map(|one| printable(&one.before.key));
+        let lost: Vec<String> = deleted.filter(|key| !missed_keys.contains(key)).collect();
+        // The comparison lists only some of its missed keys. The lost keys may be among the others, so avoid counting
+        // them twice.
+        let unnamed = missed.saturating_sub(missed_keys.len() as u64);
+        missed += (lost.len() as u64).saturating_sub(unnamed);
+        missed_keys.extend(lost);
+
+        let seen_ms = comparison.and_then(|comparison| comparison.ended_ms);
+        MissingKeys { missed, missed_keys, seen_ms, doomed: Vec::new(), unreadable: 0 }
+    }
+
     /// Whether any missing or orphaned object is a Machine.
     pub fn has_machines(&self) -> bool {
         let keys = self.missed_keys.iter().map(String::as_str).chain(self.doomed.iter().map(|key| &**key));

@@ -240,7 +240,10 @@ impl Run {
         account
     }
 
-    pub fn set_account(&mut self, account: Account) {
+    pub fn set_account(&mut self, mut account: Account) {
+        if let Some(position) = &mut account.position {
+            position.is_rewound = self.rewind_target().is_some();
+        }
         self.loss.clone_from(&account.position);
         self.account = Some(account);
     }

@@ -10,7 +10,8 @@ use etcd_sync_planner::rewind::standby::Plan;
 use tokio::time::timeout;
 
 use super::flags::RewindFlags;
-use super::{Guards, Rewound, report};
+use super::guards::{Guards, Rewound};
+use super::report;
 use crate::executor::procedure::steps::{self, Planned, RewindSteps, SwitchKind, SwitchSteps};
 use crate::executor::procedure::{Context, PRIMARY_TIMEOUT, PreparedRun, confirm_and_execute, facts, prepare_switch};
 use crate::executor::undo_log;

@@ -35,7 +35,7 @@ pub(super) struct Restorer<'a> {
     pub encryption: &'a Encryption,
     pub values: &'a SavedValues,
     pub items: &'a [Item],
-    pub markers: HashMap<Bytes, Marker>,
+    pub markers: &'a HashMap<Bytes, Marker>,
     pub allow_unproved_encryption: bool,
     /// The planned action or the result for each item.
     pub states: RefCell<Vec<State>>,

@@ -24,7 +24,7 @@ impl Account {
     /// Adds the losses recorded in the standby's link state. A switchover skips those that its own comparison covers.
     pub fn add_link_state(&mut self, state: &LinkState) {
         self.add_ledgers(&state.ledgers);
-        self.add_named(Cause::PausedKinds, state.paused_kinds.0.keys().cloned());
+        self.add_named(Cause::PausedKinds, state.paused_kinds.resources());
         let is_sibling = |name: &String| {
             self.entries.iter().any(|entry| matches!(&entry.cause, Cause::SiblingLink { link, .. } if link == name))
         };

@@ -139,8 +139,7 @@ pub(super) async fn record_final_loss(context: &Context<'_>, journal: &mut Journ
         |promotion: Promotion| promotion.run == journal.run().id && promotion.how == PromotionKind::Failover;
     if record.promotion()?.is_some_and(is_from_this_run) {
         let mut account = journal.run().account();
-        let is_rewound = journal.run().rewind_target().is_some();
-        let position = Loss { is_rewound, ..Loss::new(&checkpoint, record.primary_contact, now_ms()) };
+        let position = Loss::new(&checkpoint, record.primary_contact, now_ms());
         let planned = account.position.replace(position);
         // Keep the monitor's earlier result instead of querying it again.
         if let Some(seen) = planned.and_then(|position| position.compared) {

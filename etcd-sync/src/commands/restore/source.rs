@@ -1,0 +1,116 @@
+//! Finds the saved values that `restore` applies to, and reads their metadata.
+
+use std::collections::HashMap;
+use std::slice::from_ref;
+
+use anyhow::Result;
+use bytes::Bytes;
+use common_kms::Encryption;
+use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::link::reverted::Marker;
+use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::waiting::waits;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::{self, Decoded};
+use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_planner::restore::Item;
+use etcd_sync_planner::saved::{FileHeader, SavedBy};
+use etcd_sync_planner::write_back::families;
+
+use super::flags::RestoreSource;
+use super::reverted;
+use super::saved_values::{SavedValues, are_in_other_cluster};
+use crate::executor::saved_file::SavedFile;
+
+pub(super) struct Source {
+    pub values: SavedValues,
+    pub items: Vec<Item>,
+    pub order: Vec<families::Item>,
+    /// The header, if the source is a file.
+    pub head: Option<FileHeader>,
+    /// The pair whose standby stores the values, unless they are in a file.
+    pub place: Pair,
+    /// The markers of this cluster's reverted edits.
+    pub markers: HashMap<Bytes, Marker>,
+    /// This cluster is the primary, and gets the values whichever cluster stores them.
+    pub is_for_primary: bool,
+}
+
+impl Source {
+    /// Reads the values for the standby of `pair`, which has this `role`.
+    pub(super) async fn read(
+        pair: &Pair,
+        role: &Role,
+        scope: &Scope,
+        encryption: &Encryption,
+        source: &RestoreSource,
+    ) -> Result<Source> {
+        let is_primary = *role == Role::Primary;
+        let mut items = Vec::new();
+        let mut order = Vec::new();
+        let mut add = async |kv: &KeyValue| {
+            items.push(item(scope, encryption, kv).await);
+            order.push(families::Item::new(scope, &encryption.keyring, kv));
+        };
+        match source {
+            RestoreSource::File(path) => {
+                let mut places = Vec::new();
+                let (file, head) = SavedFile::open(path, async |kv, _, place| {
+                    add(&kv).await;
+                    places.push(place);
+                })
+                .await?;
+                Ok(Source {
+                    values: SavedValues::File { file, places },
+                    items,
+                    order,
+                    // The values that a rewind has removed belong to the cluster that it promoted.
+                    is_for_primary: is_primary && head.what == SavedBy::Rewind,
+                    head: Some(head),
+                    place: pair.clone(),
+                    markers: HashMap::new(),
+                })
+            }
+            RestoreSource::Saved { .. } => {
+                let markers = reverted::markers(pair).await?;
+                // Restore this cluster's reverted edits first. Running the command again restores the other cluster's values.
+                let reads_other_cluster = is_primary && markers.is_empty() && are_in_other_cluster(pair).await?;
+                let place = if reads_other_cluster { pair.reversed() } else { pair.clone() };
+                let values = SavedValues::in_etcd(&place).await?;
+                for value in &values {
+                    add(&value.kv).await;
+                }
+                let values = SavedValues::Etcd(values);
+                Ok(Source { values, items, order, head: None, place, markers, is_for_primary: is_primary })
+            }
+        }
+    }
+
+    pub(super) fn title(&self) -> String {
+        let count = self.items.len();
+        match &self.head {
+            Some(FileHeader { link, at, cluster, .. }) => {
+                format!(
+                    "{}, saved at {at} from cluster {cluster} (link {link}):\n",
+                    common_text::count(count as u64, "key")
+                )
+            }
+            None => {
+                let values = common_text::count(count as u64, "value");
+                format!("{values}, saved before a deletion or replacement:\n{}", self.values.origins().text())
+            }
+        }
+    }
+}
+
+/// Extracts the metadata of a saved key, and decrypts the value if possible.
+async fn item(scope: &Scope, encryption: &Encryption, kv: &KeyValue) -> Item {
+    if scope.split(&kv.key).is_none() {
+        return Item::new(kv, None, false);
+    }
+    encryption.unwrap_keys(from_ref(kv)).await;
+    let Decoded { header, undecryptable } = content::decode(&encryption.keyring, kv);
+    let mut item = Item::new(kv, header.as_ref(), undecryptable);
+    item.waits = waits(scope, &kv.key, header.as_ref());
+    item
+}
