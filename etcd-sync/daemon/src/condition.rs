@@ -8,6 +8,7 @@ use etcd_sync_compat::approvals::encode_request;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::approval::ApprovalRequest;
 use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Condition;
 use tracing::warn;
 
@@ -20,8 +21,15 @@ pub struct ConditionKey<'a> {
 impl ConditionKey<'_> {
     /// Stores the reason for the pause, and the approval request if there is one. Without a new request, a stored one
     /// stays until replication continues.
-    pub async fn write(&self, reason: &str, request: Option<&ApprovalRequest>, stop: &mut Shutdown) -> bool {
-        let condition = Condition { paused: reason.to_owned(), since_ms: now_ms(), holder: self.holder.to_owned() };
+    pub async fn write(
+        &self,
+        reason: PauseReason,
+        why: &str,
+        request: Option<&ApprovalRequest>,
+        stop: &mut Shutdown,
+    ) -> bool {
+        let condition =
+            Condition { reason, paused: why.to_owned(), since_ms: now_ms(), holder: self.holder.to_owned() };
         let value = serde_json::to_vec(&condition).unwrap_or_default().into();
         let mut changes = vec![Op::Put { key: self.fence.keys.condition.clone(), value, lease: 0 }];
         let key = self.fence.keys.approval_request.clone();

@@ -4,6 +4,7 @@ use anyhow::Result;
 use common_etcd::Replaced;
 use common_runtime::Shutdown;
 use etcd_sync_config::Config;
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
 use etcd_sync_inspect::roles::{self, DirectedConfig, Observation};
@@ -64,5 +65,5 @@ pub(super) fn check_reversed(start: &Start) -> Result<(), Outcome> {
     }
     let reason_text = "the cluster at --primary-endpoints is no longer a standby of the other cluster. `etcd-sync status` \
                shows the next step";
-    Err(Outcome::Paused("other_primary", reason_text.to_owned()))
+    Err(Outcome::Paused(PauseReason::OtherPrimary, reason_text.to_owned()))
 }

@@ -14,6 +14,7 @@ use etcd_sync_config::ApiServers;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Page, TxnReply};
 use etcd_sync_core::link::history::RaftReading;
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Phase, PrimaryContact};
@@ -56,8 +57,8 @@ pub enum Outcome {
     Ended(Ended),
     /// A request failed with an error that the state machine does not handle.
     Failed(Error),
-    /// A check outside the state machine paused replication, with a reason label and a message.
-    Paused(&'static str, String),
+    /// A check outside the state machine paused replication, with a reason and a message.
+    Paused(PauseReason, String),
     /// The lease is gone.
     LeadershipLost,
     /// A shutdown was requested.
@@ -137,9 +138,9 @@ impl Driver<'_> {
                     watches.contact.add_to(txn, self.condition.fence);
                 }
                 if let Effect::Commit { txn, .. } = &effect
-                    && let Some((label, reason)) = self.quota.admit(&self.pair.standby, txn).await
+                    && let Some((reason, why)) = self.quota.admit(&self.pair.standby, txn).await
                 {
-                    return Outcome::Paused(label, reason);
+                    return Outcome::Paused(reason, why);
                 }
                 self.perform(effect, session.checkpoint().phase, &mut tasks, watches);
             }
@@ -196,7 +197,7 @@ impl Driver<'_> {
                         let quota = self.quota.clone();
                         let standby = self.pair.standby.clone();
                         tasks.spawn(async move {
-                            Completion::Probe(quota.poll(&standby).await.map(|(label, reason)| Outcome::Paused(label, reason)))
+                            Completion::Probe(quota.poll(&standby).await.map(|(reason, why)| Outcome::Paused(reason, why)))
                         });
                     }
                     if now >= loop_check_due {

@@ -11,6 +11,7 @@ use common_kms::EncryptionError;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::{Fence, other_role};
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::scope::readable::check_readable;
 use etcd_sync_session::{Encrypted, Refusal};
@@ -39,8 +40,8 @@ impl Daemon {
             };
             match tried {
                 Ok(false) => return None,
-                Ok(true) => self.pause(fence, refusal.label(), &refusal.to_string(), None).await,
-                Err(error) => self.pause(fence, "encryption_config", &error.to_string(), None).await,
+                Ok(true) => self.pause(fence, refusal.reason(), &refusal.to_string(), None).await,
+                Err(error) => self.pause(fence, PauseReason::EncryptionConfig, &error.to_string(), None).await,
             }
             tokio::select! {
                 () = self.stop.requested() => return Some(TermEnd::Stopped),

@@ -7,6 +7,7 @@ use common_etcd::Etcd;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::approval::ApprovalRequest;
 use etcd_sync_core::link::fence::Fence;
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_pair::link::record::Record;
@@ -70,12 +71,12 @@ impl Daemon {
     pub(super) async fn pause(
         &mut self,
         fence: &Fence,
-        label: &'static str,
+        reason: PauseReason,
         why: &str,
         request: Option<&ApprovalRequest>,
     ) {
         if self.health.snapshot().paused.as_ref().is_none_or(|(_, known)| known != why) {
-            error!(reason = label, "paused: {why}");
+            error!(reason = reason.label(), "paused: {why}");
             if let Some(console) = &self.run.console {
                 info!("to see the status, run: {console} etcd-sync status");
             }
@@ -84,8 +85,9 @@ impl Daemon {
         if self.recorded_pause.as_deref() != Some(why) {
             let condition = ConditionKey { standby: &self.standby, fence, holder: &self.run.holder };
             // A failed write is retried on the next call.
-            self.recorded_pause = condition.write(why, request, &mut self.stop.clone()).await.then(|| why.to_owned());
+            self.recorded_pause =
+                condition.write(reason, why, request, &mut self.stop.clone()).await.then(|| why.to_owned());
         }
-        self.health.set_paused(Some((label, why.to_owned())));
+        self.health.set_paused(Some((reason.label(), why.to_owned())));
     }
 }

@@ -55,6 +55,7 @@ use etcd_sync_config::{ApiServers, Config, Connection};
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Served;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_core::scope::Scope;
@@ -376,7 +377,7 @@ impl Daemon {
                     RETRY_FIRST
                 }
                 Outcome::Ended(Ended::Fenced(fenced)) => {
-                    self.pause(&fence, "promoted", &fenced.to_string(), None).await;
+                    self.pause(&fence, PauseReason::Promoted, &fenced.to_string(), None).await;
                     paused
                 }
                 Outcome::Ended(Ended::Refused(ref refusal @ Refusal::Undecryptable { ref encrypted, .. })) => {
@@ -390,7 +391,7 @@ impl Daemon {
                     paused
                 }
                 Outcome::Ended(Ended::Refused(refusal)) => {
-                    self.pause(&fence, refusal.label(), &refusal.to_string(), request.as_ref()).await;
+                    self.pause(&fence, refusal.reason(), &refusal.to_string(), request.as_ref()).await;
                     let is_approved = match (flag, request) {
                         (Some(flag), Some(request)) => self.approve_with(&flag, &fence, &request).await,
                         (None, Some(request)) if request.topic == Topic::Brake => {
@@ -400,12 +401,12 @@ impl Daemon {
                     };
                     if is_approved { RETRY_FIRST } else { paused }
                 }
-                Outcome::Paused(label, why) => {
-                    self.pause(&fence, label, &why, None).await;
+                Outcome::Paused(reason, why) => {
+                    self.pause(&fence, reason, &why, None).await;
                     paused
                 }
                 Outcome::Failed(failure @ Error::NoSpace { .. }) => {
-                    self.pause(&fence, "no_space", &failure.to_string(), None).await;
+                    self.pause(&fence, PauseReason::NoSpace, &failure.to_string(), None).await;
                     paused
                 }
                 Outcome::Failed(Error::TooManyOps { .. }) if self.session.limits.ops > TXN_OPS_MIN => {
@@ -419,7 +420,7 @@ impl Daemon {
                     backoff.next_pause()
                 }
                 Outcome::Failed(failure) => {
-                    self.pause(&fence, "failed", &failure.to_string(), None).await;
+                    self.pause(&fence, PauseReason::Failed, &failure.to_string(), None).await;
                     paused
                 }
             };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use common_etcd::Etcd;
 use common_kms::Encryption;
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::installers;
 use etcd_sync_planner::preflight::{Check, Level, refusal};
@@ -42,7 +43,7 @@ impl Daemon {
         }
         self.logged_warnings = warned;
         match refusal(&findings) {
-            Some(why) => Err(Outcome::Paused("preflight", why)),
+            Some(why) => Err(Outcome::Paused(PauseReason::Preflight, why)),
             None => {
                 info!(warnings = self.logged_warnings.len(), "preflight passed");
                 Ok(())

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::request::{Op, Txn};
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Phase;
 use tracing::{info, warn};
-
-const LABEL: &str = "quota_reserve";
 
 /// Polling interval for the members' database sizes.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -67,6 +66,10 @@ impl QuotaGuard {
         QuotaGuard { reserve, usage: Arc::default() }
     }
 
+    pub(super) fn reserve_percent(&self) -> u64 {
+        self.reserve
+    }
+
     /// Time until the next poll.
     pub(super) fn interval(&self, phase: Phase) -> Duration {
         let needs_frequent_checks = phase != Phase::Streaming || self.usage.is_near_reserve.load(Ordering::Relaxed);
@@ -86,7 +89,7 @@ impl QuotaGuard {
 
     /// Counts a transaction before it is sent, and polls again if recent writes may have used up the space. Returns the
     /// reason if it must not be sent.
-    pub(super) async fn admit(&self, standby: &Etcd, txn: &Txn) -> Option<(&'static str, String)> {
+    pub(super) async fn admit(&self, standby: &Etcd, txn: &Txn) -> Option<(PauseReason, String)> {
         let Usage { bytes_until_reserve: room, reserve_bytes, growth, earlier_growth, full, .. } = &*self.usage;
         let bytes = txn.success.iter().map(Op::size_bytes).sum::<usize>() as i64;
         let load = |value: &AtomicI64| value.load(Ordering::Relaxed);
@@ -98,15 +101,15 @@ impl QuotaGuard {
             earlier_growth.store(0, Ordering::Relaxed);
             if GROWTH_FACTOR * bytes > load(room) + load(reserve_bytes) / 2 {
                 full.store(true, Ordering::Relaxed);
-                return Some((LABEL, self.text()));
+                return Some((PauseReason::QuotaReserve, self.text()));
             }
         }
         self.add_growth(bytes);
         None
     }
 
-    /// Polls the reachable members. Returns the label and the message of a pause if space is too low.
-    pub(super) async fn poll(&self, standby: &Etcd) -> Option<(&'static str, String)> {
+    /// Polls the reachable members. Returns the reason and the message of a pause if space is too low.
+    pub(super) async fn poll(&self, standby: &Etcd) -> Option<(PauseReason, String)> {
         if self.reserve == 0 {
             return None;
         }
@@ -146,7 +149,7 @@ impl QuotaGuard {
         }
         self.usage.is_near_reserve.store(worst >= FreeSpace::Near, Ordering::Relaxed);
         self.usage.full.store(worst == FreeSpace::TooLittle, Ordering::Relaxed);
-        (worst == FreeSpace::TooLittle).then(|| (LABEL, self.text()))
+        (worst == FreeSpace::TooLittle).then(|| (PauseReason::QuotaReserve, self.text()))
     }
 
     fn is_full(&self) -> bool {

@@ -5,6 +5,7 @@ use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::fence::{Fence, is_standby};
 use etcd_sync_core::link::overlap::ScopeRecord;
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::links::{Link, others, overlap, standby_links};
@@ -70,7 +71,7 @@ async fn refuse_overlap(standby: &Etcd, keys: &StateKeys, scope: &Scope) -> Resu
     let others = others(standby, keys).await.map_err(Outcome::Failed)?;
     let overlap = overlap(standby, keys, scope, &others).await.map_err(Outcome::Failed)?;
     match overlap {
-        Some(overlap) => Err(Outcome::Paused("preflight", overlap_failure(&overlap).text())),
+        Some(overlap) => Err(Outcome::Paused(PauseReason::Preflight, overlap_failure(&overlap).text())),
         None => Ok(()),
     }
 }

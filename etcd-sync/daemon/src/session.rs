@@ -8,6 +8,7 @@ use common_etcd::election::Leadership;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::fence::{Fence, other_role};
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::link::state::{Phase, cluster_id_text};
@@ -100,7 +101,7 @@ impl Daemon {
         // the same address.
         let primary = self.primary.renewed().map_err(Outcome::Failed)?;
         self.primary = primary.clone();
-        self.renew_encryption().map_err(|error| Outcome::Paused("encryption_config", error.to_string()))?;
+        self.renew_encryption().map_err(|error| Outcome::Paused(PauseReason::EncryptionConfig, error.to_string()))?;
         self.consume_accept_flags().await.map_err(Outcome::Failed)?;
         upgrade_record(&self.standby, fence, &self.scope).await?;
         // Check the role first, so that a promotion is detected even if the primary is down.
@@ -125,8 +126,8 @@ impl Daemon {
         if matches!(election, Ok((None, _))) {
             return Err(Outcome::LeadershipLost);
         }
-        if let Some((label, why)) = self.quota.poll(&self.standby).await {
-            return Err(Outcome::Paused(label, why));
+        if let Some((reason, why)) = self.quota.poll(&self.standby).await {
+            return Err(Outcome::Paused(reason, why));
         }
         let mut stop = self.stop.clone();
         let sides = Sides { primary: &primary, standby: &self.standby };

@@ -4,6 +4,7 @@ use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::role::{RoleError, migrate};
@@ -18,7 +19,7 @@ pub(super) async fn upgrade_record(standby: &Etcd, fence: &Fence, scope: &Scope)
     match migrate(standby).await {
         Ok(_) => record_added_keys(standby, fence, scope).await.map_err(Outcome::Failed),
         Err(RoleError::Etcd(error)) => Err(Outcome::Failed(error)),
-        Err(error) => Err(Outcome::Paused("role_conflict", error.to_string())),
+        Err(error) => Err(Outcome::Paused(PauseReason::RoleConflict, error.to_string())),
     }
 }
 

@@ -5,6 +5,7 @@ use common_text::count;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::approval::{ApprovalRequest, Evidence, Losses, Topic};
 use etcd_sync_core::link::history::Contradiction;
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::BadRecord;
 
@@ -192,33 +193,32 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// A short name for metrics and JSON.
-    pub fn label(&self) -> &'static str {
+    pub fn reason(&self) -> PauseReason {
         match self {
-            Refusal::ServedUsers { .. } => "served_users",
-            Refusal::Rewinding => "rewinding",
-            Refusal::Promoted { .. } => "promoted",
-            Refusal::OldPrimary { .. } => "old_primary",
-            Refusal::PromotionUnrecorded { .. } => "promotion_unrecorded",
-            Refusal::RoleMissing { .. } => "role_missing",
-            Refusal::SameCluster { .. } => "same_cluster",
-            Refusal::CopyOfStandby { .. } => "copy_of_standby",
-            Refusal::PrimaryIsStandby { .. } => "primary_is_standby",
-            Refusal::OtherPrimary { .. } => "other_primary",
-            Refusal::OtherHistory { .. } => "other_history",
-            Refusal::HistoryInDoubt { .. } => "history_in_doubt",
-            Refusal::StandbyRestored { .. } => "standby_restored",
-            Refusal::EmptyPrimary => "empty_primary",
-            Refusal::Swapped => "swapped",
-            Refusal::Overwrites { .. } => "overwrites",
-            Refusal::Deletions { .. } => "deletion_guard",
-            Refusal::Unproved { .. } => "unproved",
-            Refusal::Brake { .. } => "brake",
-            Refusal::Undecryptable { .. } => "undecryptable_value",
-            Refusal::TooManyLocalKeys { .. } => "too_many_local_keys",
-            Refusal::TooManyWaiting { .. } => "too_many_waiting",
-            Refusal::OlderReplica { .. } => "older_replica",
-            Refusal::Checkpoint(_) => "bad_checkpoint",
+            Refusal::ServedUsers { .. } => PauseReason::ServedUsers,
+            Refusal::Rewinding => PauseReason::Rewinding,
+            Refusal::Promoted { .. } => PauseReason::Promoted,
+            Refusal::OldPrimary { .. } => PauseReason::OldPrimary,
+            Refusal::PromotionUnrecorded { .. } => PauseReason::PromotionUnrecorded,
+            Refusal::RoleMissing { .. } => PauseReason::RoleMissing,
+            Refusal::SameCluster { .. } => PauseReason::SameCluster,
+            Refusal::CopyOfStandby { .. } => PauseReason::CopyOfStandby,
+            Refusal::PrimaryIsStandby { .. } => PauseReason::PrimaryIsStandby,
+            Refusal::OtherPrimary { .. } => PauseReason::OtherPrimary,
+            Refusal::OtherHistory { .. } => PauseReason::OtherHistory,
+            Refusal::HistoryInDoubt { .. } => PauseReason::HistoryInDoubt,
+            Refusal::StandbyRestored { .. } => PauseReason::StandbyRestored,
+            Refusal::EmptyPrimary => PauseReason::EmptyPrimary,
+            Refusal::Swapped => PauseReason::Swapped,
+            Refusal::Overwrites { .. } => PauseReason::Overwrites,
+            Refusal::Deletions { .. } => PauseReason::DeletionGuard,
+            Refusal::Unproved { .. } => PauseReason::Unproved,
+            Refusal::Brake { .. } => PauseReason::Brake,
+            Refusal::Undecryptable { .. } => PauseReason::UndecryptableValue,
+            Refusal::TooManyLocalKeys { .. } => PauseReason::TooManyLocalKeys,
+            Refusal::TooManyWaiting { .. } => PauseReason::TooManyWaiting,
+            Refusal::OlderReplica { .. } => PauseReason::OlderReplica,
+            Refusal::Checkpoint(_) => PauseReason::BadCheckpoint,
         }
     }
 

@@ -40,6 +40,13 @@ pub struct Recorder {
     end: Option<(Ending, Revision)>,
 }
 
+/// An event with the scope's decision about its key.
+struct ScopedEvent<'a> {
+    event: &'a Event,
+    previous: Option<&'a KeyValue>,
+    is_in_scope: bool,
+}
+
 /// The events of one revision, by their meaning.
 #[derive(Default)]
 struct Parsed {
@@ -165,17 +172,30 @@ impl Recorder {
     }
 
     /// Updates the local keys for a revision, without recording it.
-    pub fn track_local(&mut self, StandbyRevision { events, .. }: &StandbyRevision) {
-        let is_own = events.iter().any(|(event, _)| self.keys.marks_own_revision(event.key()));
+    pub fn track_local(&mut self, revision: &StandbyRevision) {
+        self.update_local(&self.apply_scope(revision));
+    }
+
+    fn apply_scope<'a>(&self, revision: &'a StandbyRevision) -> Vec<ScopedEvent<'a>> {
+        let events = revision.events.iter().map(|(event, previous)| ScopedEvent {
+            event,
+            previous: previous.as_ref(),
+            is_in_scope: self.scope.in_scope(event.key()),
+        });
+        events.collect()
+    }
+
+    fn update_local(&mut self, events: &[ScopedEvent<'_>]) {
+        let is_own = events.iter().any(|scoped| self.keys.marks_own_revision(scoped.event.key()));
         let mut listed = Vec::new();
-        for (event, previous) in events {
+        for &ScopedEvent { event, previous, is_in_scope } in events {
             match event {
-                _ if !self.scope.in_scope(event.key()) => {
+                _ if !is_in_scope => {
                     listed.extend(self.keys.local_key(event.key()).filter(|_| matches!(event, Event::Put(_))));
                 }
                 // A key with a lease is never a copy.
                 Event::Put(kv) if !is_own => {
-                    if kv.create_revision == kv.mod_revision || previous.as_ref().is_some_and(|kv| kv.lease != 0) {
+                    if kv.create_revision == kv.mod_revision || previous.is_some_and(|kv| kv.lease != 0) {
                         listed.push(kv.key.clone());
                     }
                 }
@@ -187,7 +207,8 @@ impl Recorder {
     }
 
     fn record(&mut self, revision: &StandbyRevision) -> Result<(), Ending> {
-        let parsed = self.parse(&revision.events)?;
+        let events = self.apply_scope(revision);
+        let parsed = self.parse(&events)?;
         if let Some(next) = &parsed.checkpoint {
             self.follow_phase(next)?;
         }
@@ -202,7 +223,7 @@ impl Recorder {
             (None, _) if parsed.is_own => {}
             _ => commit.entries = parsed.objects.iter().filter_map(|object| self.other(object, &parsed)).collect(),
         }
-        self.track_local(revision);
+        self.update_local(&events);
         if let Some(checkpoint) = parsed.checkpoint {
             self.checkpoint = checkpoint;
         }
@@ -236,15 +257,15 @@ impl Recorder {
         }
     }
 
-    fn parse(&mut self, events: &[(Event, Option<KeyValue>)]) -> Result<Parsed, Ending> {
+    fn parse(&mut self, events: &[ScopedEvent<'_>]) -> Result<Parsed, Ending> {
         let mut parsed = Parsed::default();
-        for (event, previous) in events {
+        for &ScopedEvent { event, previous, is_in_scope } in events {
             let key = event.key();
             parsed.is_own |= self.keys.marks_own_revision(key);
             parsed.is_command |= *key == self.keys.copied && is_command(event);
             let object = match (self.keys.waiting_key(key), event) {
                 (Some(key), _) => (key, Place::Waiting),
-                _ if self.scope.in_scope(key) => (key.clone(), Place::Live),
+                _ if is_in_scope => (key.clone(), Place::Live),
                 (None, Event::Put(kv)) => {
                     self.parse_state(kv, &mut parsed)?;
                     continue;
@@ -256,7 +277,7 @@ impl Recorder {
                 return Err(GapReason::Compaction.into());
             }
             // A key with a lease is never a copy.
-            let previous = previous.as_ref().filter(|kv| kv.lease == 0).map(|kv| kv.value.clone());
+            let previous = previous.filter(|kv| kv.lease == 0).map(|kv| kv.value.clone());
             parsed.objects.push((object.0, object.1, Write { previous, is_put: matches!(event, Event::Put(_)) }));
         }
         Ok(parsed)

@@ -13,6 +13,7 @@ pub mod history;
 pub mod ledger;
 pub mod overlap;
 pub mod own_revisions;
+pub mod pause_reason;
 pub mod paused;
 pub mod provenance;
 pub mod read_back;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::format;
 use super::own_revisions::OwnRevisions;
+use super::pause_reason::PauseReason;
 use super::witness::Witness;
 use crate::etcd::kv::Revision;
 
@@ -306,7 +307,9 @@ impl BadRecord {
 /// Why replication is paused, as `status` shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition {
-    /// The cause and the fix, for display.
+    #[serde(default)]
+    pub reason: PauseReason,
+    /// The cause and the fix, for display. Earlier releases read only this.
     pub paused: String,
     /// Start of the pause, in Unix milliseconds.
     pub since_ms: u64,
@@ -361,6 +364,18 @@ mod tests {
             Err(BadRecord::OtherFormat { what: "checkpoint", found: 5, known: 4 })
         );
         assert!(matches!(Checkpoint::decode(b"rubbish"), Err(BadRecord::Unreadable { .. })));
+    }
+
+    #[test]
+    fn conditions_of_earlier_and_later_releases_are_readable() {
+        for (field, reason) in [
+            ("", PauseReason::Unknown),
+            (r#""reason":"no_space","#, PauseReason::NoSpace),
+            (r#""reason":"newer","#, PauseReason::Unknown),
+        ] {
+            let stored = format!(r#"{{{field}"paused":"why","since_ms":1,"holder":"pod"}}"#);
+            assert_eq!(serde_json::from_str::<Condition>(&stored).unwrap().reason, reason);
+        }
     }
 
     #[test]

@@ -36,7 +36,6 @@ impl Daemon {
             fence: fence.clone(),
             scope: Arc::clone(&self.scope),
             config: self.run.rewind,
-            reserve_percent: self.run.standby_quota_reserve,
             quota: self.quota.clone(),
             feed: Arc::clone(&self.undo_feed),
             health: Arc::clone(&self.health),

@@ -36,8 +36,6 @@ pub(crate) struct Writer {
     pub(crate) fence: Fence,
     pub(crate) scope: Arc<Scope>,
     pub(crate) config: RewindConfig,
-    /// `--standby-quota-reserve`.
-    pub(crate) reserve_percent: u64,
     pub(crate) quota: QuotaGuard,
     pub(crate) feed: Arc<Feed>,
     pub(crate) health: Arc<Health>,
@@ -159,7 +157,7 @@ impl Writer {
                 }
             }
         }
-        retention.head.reserve_percent = Some(self.reserve_percent);
+        retention.head.reserve_percent = Some(self.quota.reserve_percent());
         retention.head.window_ms = self.config.window_or_default().as_millis() as u64;
         let space = Space::assumed(self.config.max_bytes);
         Ok(Some(OpenLog {
@@ -180,7 +178,7 @@ impl Writer {
         let is_compacted = async |revision| undo_log::is_compacted(&self.standby, &self.fence.keys, revision).await;
         let members = self.standby.answering_members(STATUS_TIMEOUT).await;
         let members: Vec<_> = members.into_iter().map(|(_, member)| member).collect();
-        let space = Space::of(&members, self.config.max_bytes, self.reserve_percent).unwrap_or(log.space);
+        let space = Space::of(&members, self.config.max_bytes, self.quota.reserve_percent()).unwrap_or(log.space);
         // A span begins one check after manifests are written again, because a commit without one would end it.
         log.may_begin = !space.is_low && self.feed.wants_manifests();
         log.space = space;

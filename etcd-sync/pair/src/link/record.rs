@@ -18,6 +18,7 @@ use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::history::HistoryRecord;
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
+use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::provenance::{LOCAL_KEYS_MAX, OriginBounds};
 use etcd_sync_core::link::read_back::ReadBack;
@@ -145,6 +146,7 @@ impl Record {
             _ => stored_roles(standby, reply.revision).await?,
         };
         let conflict = roles.conflict().map(|conflict| Condition {
+            reason: PauseReason::RoleConflict,
             paused: conflict.to_string(),
             since_ms: now_ms(),
             holder: "etcd-sync".to_owned(),

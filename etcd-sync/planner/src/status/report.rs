@@ -180,7 +180,7 @@ impl Status {
                 rows.push(("Standing by", if others.is_empty() { "none".into() } else { others.join(", ") }));
             }
         }
-        if let Some(Condition { paused, since_ms, holder }) = &self.condition {
+        if let Some(Condition { paused, since_ms, holder, .. }) = &self.condition {
             let duration_text = age(Duration::from_millis(self.now_ms.saturating_sub(*since_ms)));
             rows.push((paused_label.as_str(), format!("{paused} (for {duration_text}, reported by {holder})")));
         }

@@ -67,6 +67,10 @@ pub fn owner_uids(header: Option<&Header>) -> impl Iterator<Item = String> + use
     header.map(content::owners).unwrap_or_default().into_iter().map(|owner| owner.uid)
 }
 
+pub fn have_same_owners(one: Option<&Header>, other: Option<&Header>) -> bool {
+    owner_uids(one).eq(owner_uids(other))
+}
+
 fn relative<'a>(scope: &Scope, key: &'a [u8]) -> Option<&'a [u8]> {
     scope.split(key).map(|(prefix, _)| &key[prefix.len()..])
 }

@@ -160,7 +160,7 @@ impl Change {
             wanted.as_ref().zip(live).is_some_and(|(wanted, live)| {
                 wanted.uid == live.uid
                     && !(wanted.deleting || live.deleting)
-                    && object::owner_uids(Some(wanted)).eq(object::owner_uids(Some(&live)))
+                    && object::have_same_owners(Some(wanted), Some(&live))
             })
         };
         is_related && !is_edit()

@@ -101,7 +101,8 @@ fn status_shows_full_copy_as_stalled_while_the_leader_reports_a_stall() {
 #[test]
 fn paused_copy_shows_its_cause_and_progress() {
     let copying = Checkpoint { phase: Phase::FirstSync, revision: 0, offset: 2, ..checkpoint() };
-    let paused = Condition { paused: "no space".into(), since_ms: 500, holder: "pod-a".into() };
+    let paused =
+        Condition { reason: Default::default(), paused: "no space".into(), since_ms: 500, holder: "pod-a".into() };
     let status =
         Status { checkpoint: Some(copying), condition: Some(paused), primary: Err("no answer".into()), ..streaming() };
     assert!(!status.is_replicating());

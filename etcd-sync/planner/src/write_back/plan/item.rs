@@ -293,7 +293,7 @@ impl Values<'_> {
         Some(match Drift::between(scope, keyring, &current.key, &earlier.value, &current.value) {
             _ if now.as_ref().is_some_and(|now| now.deleting) => State::Terminating,
             // `Drift` ignores the reference to one of several owners, which the garbage collector removes with that owner.
-            Drift::Status if object::owner_uids(header.as_ref()).eq(object::owner_uids(now.as_ref())) => return None,
+            Drift::Status if object::have_same_owners(header.as_ref(), now.as_ref()) => return None,
             Drift::OtherObject => State::Recreated,
             _ if self.candidate.at_until == AtUntil::AbsentOrUnknown => State::ChangedLater,
             _ if !revert_edits && !self.is_uninstalled_now() => State::Edited,

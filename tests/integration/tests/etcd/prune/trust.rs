@@ -109,8 +109,12 @@ async fn nothing_is_deleted_while_replication_is_paused() -> Result<()> {
     let link = link(2).await?;
     create_surplus_keys(&link).await?;
     let before = standby_contents(&link).await?;
-    let condition =
-        Condition { paused: "the primary's history went back".into(), since_ms: 1, holder: "somebody".into() };
+    let condition = Condition {
+        reason: Default::default(),
+        paused: "the primary's history went back".into(),
+        since_ms: 1,
+        holder: "somebody".into(),
+    };
     link.standby.put(&link.keys.condition, serde_json::to_vec(&condition)?).await?;
     let folder = tempfile::tempdir()?;
     let backup = format!("--backup={}", folder.path().join("saved").display());
