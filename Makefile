@@ -110,7 +110,7 @@ demo-catalog: ## Search the pods of a killed primary with the catalog
 	@demo/catalog
 
 .PHONY: clusters
-clusters: etcd-3.6 kubernetes-1.36 kwok helm net require-rust require-protoc ## Two management clusters to try things on, with the chart installed, until Ctrl-C (as root)
+clusters: etcd-3.6 kubernetes-1.36 kwok helm net require-rust ## Two management clusters to try things on, with the chart installed, until Ctrl-C (as root)
 	cargo build --locked --workspace --bins
 	"$${CARGO_TARGET_DIR:-target}/debug/clusters" "$${CLUSTERS:-/tmp/clusters}"
 
@@ -171,7 +171,7 @@ test-demo-catalog:
 .PHONY: test-kubeadm
 test-kubeadm: ## Follow the README and the runbook on two real kubeadm clusters (as root)
 	@tests/kubeadm/run --check-host
-	@scripts/require cargo protoc
+	@scripts/require cargo cc protoc
 	cargo build --locked --workspace --bins --tests
 	tests/kubeadm/run $(TESTED_PROGRAMS)
 
@@ -200,7 +200,7 @@ soak-packages: etcd-3.6 dist ## Install from the archive, the .deb and git, and 
 	$(MAKE) install demo demo-catalog DESTDIR='$(CURDIR)/target/installed'
 
 .PHONY: bench
-bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.36 require-rust require-protoc ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks/README.md
+bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.36 require-rust ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks/README.md
 	@scripts/require postgres
 	cargo build --locked --release $(PROGRAMS:%=-p %) -p etcd-sync-benches
 	"$${CARGO_TARGET_DIR:-target}/release/etcd-sync-benches"
@@ -208,7 +208,7 @@ bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.36 require-rust require-protoc #
 # Without the advisories: their database is on GitHub, which not every build machine can reach. If yours can,
 # run `make advisories`.
 .PHONY: lint
-lint: require-rust require-protoc words structure workflows lint-files ## Formatting, linters, words, structure, workflows, licences and banned crates
+lint: require-rust words structure workflows lint-files ## Formatting, linters, words, structure, workflows, licences and banned crates
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	$(call tool,cargo-deny) --locked --log-level error check --hide-inclusion-graph licenses bans sources
@@ -245,7 +245,7 @@ $(TOOLS):
 	tools/build.sh $@
 
 .PHONY: require-quick-tests
-require-quick-tests: require-rust require-protoc
+require-quick-tests: require-rust
 	@scripts/require go curl jq openssl sqlite3
 
 .PHONY: require-tests
@@ -295,12 +295,7 @@ clean: ## Remove target/; the tools' cache outside the tree stays
 clean-workspace: require-rust
 	cargo clean --locked --workspace
 
-# aws-lc-sys needs a C compiler; it needs no cmake on x86_64 and aarch64 Linux.
+# aws-lc-sys needs a C compiler; it needs no cmake on x86_64 and aarch64 Linux. etcd-client needs protoc.
 .PHONY: require-rust
 require-rust:
-	@scripts/require cargo cc
-
-# Only the etcd client of the tests and benchmarks needs protoc.
-.PHONY: require-protoc
-require-protoc:
-	@scripts/require protoc
+	@scripts/require cargo cc protoc

@@ -50,7 +50,7 @@ build_programs() {
   local target="$1"
   shift
   PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
-  scripts/require cargo cc
+  scripts/require cargo cc protoc
   start_group env CARGO_INCREMENTAL=0 RUSTFLAGS="-C opt-level=0 -C debug-assertions=off --cap-lints allow" \
     cargo build --locked --target-dir "$target" "${@/#/--package=}" \
     --config profile.dev.debug=false \

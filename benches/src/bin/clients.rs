@@ -1,5 +1,5 @@
-//! Compares this project's etcd client with the crate `etcd-client`, which docs/development/design.md rejects. Both run
-//! the same read, copy and watch, each in a separate process.
+//! Compares the ranges, transactions and watches of `common-etcd` with those of the crate `etcd-client`. Both run the same read,
+//! copy and watch, each in a separate process.
 //!
 //! `cargo run --release -p etcd-sync-benches --bin clients` measures both. `clients ours|etcd-client WORK` runs one
 //! measurement.
@@ -175,7 +175,8 @@ mod ours {
 }
 
 mod theirs {
-    //! The workloads, implemented with `etcd-client`. Only its 4 MiB message limit is changed.
+    //! The workloads, implemented with `etcd-client`. Like `common-etcd`, they accept messages above 4 MiB and request watch
+    //! fragments.
 
     use super::*;
 
@@ -222,7 +223,7 @@ mod theirs {
 
     pub async fn watch(args: &Args) -> Result<(usize, usize)> {
         let mut client = etcd(&args.from).await?.watch_client().max_decoding_message_size(usize::MAX);
-        let options = WatchOptions::new().with_prefix().with_start_revision(args.revision);
+        let options = WatchOptions::new().with_prefix().with_start_revision(args.revision).with_fragment();
         let mut watch = client.watch(PREFIX, Some(options)).await?;
         let mut seen = 0;
         let mut bytes = 0;

@@ -2,66 +2,23 @@
 
 use bytes::Bytes;
 use common_etcd_core::accounts::{Accounts, Permission};
+use etcd_client::{RoleGetResponse, UserGetResponse};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use prost::Message;
 
 use crate::cluster::Etcd;
 use crate::connection::Method;
 use crate::error::Error;
-use crate::proto::{EtcdResponse, ResponseHeader};
+use crate::proto::AuthStatusRequest;
+use crate::rpc::{self, Rpc};
 
-const AUTH_STATUS: Method = Method::new("/etcdserverpb.Auth/AuthStatus", "the status of its authentication");
-const USER_LIST: Method = Method::new("/etcdserverpb.Auth/UserList", "the list of its users");
-const USER_GET: Method = Method::new("/etcdserverpb.Auth/UserGet", "the roles of a user");
-const ROLE_LIST: Method = Method::new("/etcdserverpb.Auth/RoleList", "the list of its roles");
-const ROLE_GET: Method = Method::new("/etcdserverpb.Auth/RoleGet", "the permissions of a role");
+const AUTH_STATUS: Method = Method::new("the status of its authentication");
+const USER_LIST: Method = Method::new("the list of its users");
+const USER_GET: Method = Method::new("the roles of a user");
+const ROLE_LIST: Method = Method::new("the list of its roles");
+const ROLE_GET: Method = Method::new("the permissions of a role");
 
 /// Maximum concurrent requests.
 const CONCURRENCY: usize = 128;
-
-/// The shared message for auth requests, which take a user name, a role name or nothing.
-#[derive(Clone, PartialEq, Message)]
-struct NameRequest {
-    #[prost(string, tag = "1")]
-    name: String,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct StatusResponse {
-    #[prost(message, optional, tag = "1")]
-    header: Option<ResponseHeader>,
-    #[prost(bool, tag = "2")]
-    enabled: bool,
-}
-
-/// The response to `UserList`, `UserGet` and `RoleList`.
-#[derive(Clone, PartialEq, Message)]
-struct NamesResponse {
-    #[prost(message, optional, tag = "1")]
-    header: Option<ResponseHeader>,
-    #[prost(string, repeated, tag = "2")]
-    names: Vec<String>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct RoleResponse {
-    #[prost(message, optional, tag = "1")]
-    header: Option<ResponseHeader>,
-    #[prost(message, repeated, tag = "2")]
-    grants: Vec<Grant>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct Grant {
-    #[prost(int32, tag = "1")]
-    access: i32,
-    #[prost(bytes = "bytes", tag = "2")]
-    key: Bytes,
-    #[prost(bytes = "bytes", tag = "3")]
-    range_end: Bytes,
-}
-
-crate::proto::answers!(StatusResponse, NamesResponse, RoleResponse);
 
 impl Etcd {
     /// Reads the authentication status, and all users and roles if it is on.
@@ -69,33 +26,54 @@ impl Etcd {
     /// # Errors
     /// [`Error::PermissionDenied`] if authentication is on and the user lacks the root role, or no member responded.
     pub async fn accounts(&self) -> Result<Accounts, Error> {
-        let mut accounts = Accounts {
-            is_enabled: self.call_auth::<StatusResponse>(AUTH_STATUS, "").await?.enabled,
-            ..Accounts::default()
-        };
+        let status = self.call_auth(AUTH_STATUS, AuthStatusRequest {}).await?;
+        let mut accounts = Accounts { is_enabled: status.enabled, ..Accounts::default() };
         if !accounts.is_enabled {
             return Ok(accounts);
         }
-        let (users, roles) = tokio::try_join!(
-            self.get_each::<NamesResponse>(USER_LIST, USER_GET),
-            self.get_each::<RoleResponse>(ROLE_LIST, ROLE_GET)
-        )?;
-        accounts.users.extend(users.into_iter().map(|(user, roles)| (user, roles.names.into_iter().collect())));
-        let permission = |Grant { access, key, range_end }| Permission { access, key, range_end };
+        let (users, roles) = tokio::try_join!(self.users(), self.roles())?;
+        for (name, user) in users {
+            accounts.users.insert(name, user.roles().iter().cloned().collect());
+        }
         for (name, role) in roles {
-            accounts.roles.insert(name, role.grants.into_iter().map(permission).collect());
+            accounts.roles.insert(name, role.permissions().iter().map(convert_permission).collect());
         }
         Ok(accounts)
     }
 
-    /// Calls `get` for each name that `list` returns.
-    async fn get_each<A: EtcdResponse>(&self, list: Method, get: Method) -> Result<Vec<(String, A)>, Error> {
-        let names = self.call_auth::<NamesResponse>(list, "").await?.names;
-        let ask = |name: String| async move { self.call_auth(get, &name).await.map(|response| (name, response)) };
-        stream::iter(names).map(ask).buffered(CONCURRENCY).try_collect().await
+    async fn users(&self) -> Result<Vec<(String, UserGetResponse)>, Error> {
+        let list = self.call_auth(USER_LIST, rpc::UserList).await?;
+        self.get_each(USER_GET, list.users().to_vec(), |name| rpc::UserGet { name }).await
     }
 
-    async fn call_auth<A: EtcdResponse>(&self, method: Method, name: &str) -> Result<A, Error> {
-        self.inner.call(method, NameRequest { name: name.to_owned() }, self.inner.request_timeout).await
+    async fn roles(&self) -> Result<Vec<(String, RoleGetResponse)>, Error> {
+        let list = self.call_auth(ROLE_LIST, rpc::RoleList).await?;
+        self.get_each(ROLE_GET, list.roles().to_vec(), |name| rpc::RoleGet { name }).await
+    }
+
+    /// Sends one request for each name.
+    async fn get_each<Q: Rpc>(
+        &self,
+        method: Method,
+        names: Vec<String>,
+        request: fn(String) -> Q,
+    ) -> Result<Vec<(String, Q::Response)>, Error> {
+        let get = |name: String| async move {
+            let response = self.call_auth(method, request(name.clone())).await?;
+            Ok((name, response))
+        };
+        stream::iter(names).map(get).buffered(CONCURRENCY).try_collect().await
+    }
+
+    async fn call_auth<Q: Rpc>(&self, method: Method, request: Q) -> Result<Q::Response, Error> {
+        self.inner.call(method, request, self.inner.request_timeout).await
+    }
+}
+
+fn convert_permission(permission: &etcd_client::Permission) -> Permission {
+    Permission {
+        access: permission.get_type(),
+        key: Bytes::copy_from_slice(permission.key()),
+        range_end: Bytes::copy_from_slice(permission.range_end()),
     }
 }

@@ -11,9 +11,9 @@ use crate::error::Error;
 use crate::fault::{CallContext, Fault};
 use crate::labels::Labels;
 use crate::options::Auth;
-use crate::proto;
+use crate::rpc::{self, Rpc, Transport};
 
-const AUTHENTICATE: Method = Method::new("/etcdserverpb.Auth/Authenticate", "the authentication");
+const AUTHENTICATE: Method = Method::new("the authentication");
 
 pub(crate) struct Authenticator {
     labels: &'static Labels,
@@ -55,8 +55,8 @@ impl Authenticator {
         }
         let at = CallContext { labels: self.labels, endpoint, call: AUTHENTICATE.call };
         let password = self.password().await.map_err(Fault::unsent)?;
-        let request = proto::AuthenticateRequest { name: self.auth.user.clone(), password };
-        let sent = connection.unary::<_, proto::AuthenticateResponse>(AUTHENTICATE, request, None);
+        let request = rpc::Authenticate { user: self.auth.user.clone(), password };
+        let sent = request.send(Transport { connection, method: AUTHENTICATE, token: None });
         let response = match tokio::time::timeout(timeout, sent).await {
             Ok(Ok(response)) => response,
             Ok(Err(status)) if status.message().contains("authentication is not enabled") => {
@@ -68,7 +68,7 @@ impl Authenticator {
             Ok(Err(status)) => return Err(Fault { no_effect: true, ..Fault::from_status(at, &status) }),
             Err(_) => return Err(Fault { no_effect: true, ..Fault::timeout(at, timeout) }),
         };
-        let token = AsciiMetadataValue::try_from(response.token).map_err(|_| {
+        let token = AsciiMetadataValue::try_from(response.token()).map_err(|_| {
             let problem = "etcd returned a token that is not printable".to_owned();
             Fault::unsent(Error::Unauthenticated { labels: self.labels, endpoint: endpoint.to_owned(), problem })
         })?;

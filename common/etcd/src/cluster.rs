@@ -19,8 +19,9 @@ use crate::highest_revision::HighestRevision;
 use crate::labels::Labels;
 use crate::options::Options;
 use crate::pool::{Member, Pool};
-use crate::proto::{EtcdResponse, ResponseHeader};
+use crate::proto::ResponseHeader;
 use crate::replaced::Replaced;
+use crate::rpc::{EtcdResponse, Rpc, Transport};
 use crate::timeouts::{self, Timeouts};
 use crate::tls;
 use crate::txn_limits::TxnLimits;
@@ -69,8 +70,7 @@ pub(crate) struct Inner {
 }
 
 /// The Status RPC, which also works without a leader and on learners.
-pub(crate) const STATUS: Method =
-    Method { needs_leader: false, ..Method::new("/etcdserverpb.Maintenance/Status", "the status") };
+pub(crate) const STATUS: Method = Method { needs_leader: false, ..Method::new("the status") };
 
 impl Etcd {
     /// Validates the options, and reads the TLS and password files once to fail early. The first request connects.
@@ -169,16 +169,12 @@ impl fmt::Debug for Etcd {
 impl Inner {
     /// Sends an idempotent request to each member in turn, until one responds, all have failed, or twice `per_member`
     /// has passed.
-    pub(crate) async fn call<Q, A>(
+    pub(crate) async fn call<Q: Rpc>(
         &self,
         method: Method,
         request: Q,
         per_member: impl Into<Timeouts>,
-    ) -> Result<A, Error>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: EtcdResponse,
-    {
+    ) -> Result<Q::Response, Error> {
         let per_member: Timeouts = per_member.into();
         let mut attempts = self.attempts(per_member.idle);
         while let Some((member, timeout)) = attempts.next() {
@@ -201,11 +197,11 @@ impl Inner {
     }
 
     /// Sends a non-idempotent request. Another member is tried only if nothing was sent.
-    pub(crate) async fn call_once<Q, A>(&self, method: Method, request: Q) -> Result<A, Fault>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: EtcdResponse,
-    {
+    pub(crate) async fn call_once<Q: Rpc + prost::Message>(
+        &self,
+        method: Method,
+        request: Q,
+    ) -> Result<Q::Response, Fault> {
         let mut chosen = self.any_connection(method.call).await.map_err(Fault::unsent)?;
         let mut may_retry = true;
         let timeout = self.request_timeout + timeouts::upload_time(request.encoded_len());
@@ -246,17 +242,13 @@ impl Inner {
     }
 
     /// Sends a request to one member, over a connection with a verified cluster ID.
-    async fn attempt<Q, A>(
+    async fn attempt<Q: Rpc>(
         &self,
         member: &Arc<Member>,
         method: Method,
         request: &Q,
         timeouts: Timeouts,
-    ) -> Result<A, Fault>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: EtcdResponse,
-    {
+    ) -> Result<Q::Response, Fault> {
         let mut may_retry = true;
         loop {
             let connection = self.verified_connection(member, method.call).await?;
@@ -285,36 +277,28 @@ impl Inner {
     }
 
     /// Sends one request over one connection, with the token in use, and checks which cluster answers.
-    pub(crate) async fn send<Q, A>(
+    pub(crate) async fn send<Q: Rpc>(
         &self,
         member: &Arc<Member>,
         connection: &Arc<Connection>,
         method: Method,
         request: Q,
         timeouts: impl Into<Timeouts>,
-    ) -> Result<A, Fault>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: EtcdResponse,
-    {
-        let response: A = self.send_unchecked(member, connection, method, request, timeouts).await?;
-        self.check_cluster(member, response.header()).map_err(Fault::unknown)?;
+    ) -> Result<Q::Response, Fault> {
+        let response = self.send_unchecked(member, connection, method, request, timeouts).await?;
+        self.check_cluster(member, response.response_header().as_ref()).map_err(Fault::unknown)?;
         Ok(response)
     }
 
     /// Like [`Inner::send`], without checking the cluster ID.
-    pub(crate) async fn send_unchecked<Q, A>(
+    pub(crate) async fn send_unchecked<Q: Rpc>(
         &self,
         member: &Arc<Member>,
         connection: &Arc<Connection>,
         method: Method,
         request: Q,
         timeouts: impl Into<Timeouts>,
-    ) -> Result<A, Fault>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: EtcdResponse,
-    {
+    ) -> Result<Q::Response, Fault> {
         let timeouts: Timeouts = timeouts.into();
         let at = self.call_context(member, method.call);
         let token = match self.token(member, connection, timeouts.idle).await {
@@ -324,7 +308,7 @@ impl Inner {
             }
             token => token?,
         };
-        let response = connection.unary(method, request, token.clone());
+        let response = request.send(Transport { connection, method, token: token.clone() });
         let fault = match connection.received().wait(timeouts, response).await {
             Ok(Ok(response)) => return Ok(response),
             Ok(Err(status)) => Fault::from_status(at, &status),

@@ -15,8 +15,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use common_net::{Io, Proxy, tcp};
-use http::Uri;
 use http::uri::PathAndQuery;
+use http::{Extensions, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::net::lookup_host;
 use tokio::sync::OnceCell;
@@ -27,13 +27,14 @@ use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
+use tower::util::BoxCloneSyncService;
+use tower::{BoxError, Service, ServiceExt};
 
 use crate::alert::AlertRecorder;
 use crate::compression::CompressionPolicy;
 use crate::endpoint::Address;
 use crate::error::Error;
 use crate::fault::{CLOSED_WITHOUT_ALERT, ConnectError, Fault};
-use crate::proto::EtcdResponse;
 use crate::timeouts::{CountingStream, ReceivedBytes};
 use crate::tls::CertificateFlaw;
 use crate::{MAX_RESPONSE_BYTES, tls};
@@ -92,24 +93,23 @@ impl Dialer {
     }
 }
 
-/// A method of etcd's API.
+/// The settings for calling a method of etcd's API.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Method {
-    pub path: &'static str,
     /// The method's name in errors, as in "did not answer {call}".
     pub call: &'static str,
     /// Ask a member that has lost its leader to refuse at once.
     pub needs_leader: bool,
     /// Whether responses may be large enough to benefit from gzip.
     pub is_compressible: bool,
-    /// Larger responses are rejected.
+    /// Larger responses are rejected. Calls through `etcd-client` have its fixed limit of 4 MiB instead.
     pub response_bytes_max: usize,
 }
 
 impl Method {
     /// A method that needs a leader and has small responses.
-    pub(crate) const fn new(path: &'static str, call: &'static str) -> Method {
-        Method { path, call, needs_leader: true, is_compressible: false, response_bytes_max: MAX_RESPONSE_BYTES }
+    pub(crate) const fn new(call: &'static str) -> Method {
+        Method { call, needs_leader: true, is_compressible: false, response_bytes_max: MAX_RESPONSE_BYTES }
     }
 }
 
@@ -210,34 +210,70 @@ impl Connection {
         }
     }
 
+    /// Wraps this connection for one call through `etcd-client`. The wrapper adds the metadata, because the crate accepts no token
+    /// from its caller.
+    pub(crate) fn client_channel(&self, method: Method, token: Token) -> etcd_client::Channel {
+        let channel = self.channel.clone();
+        let compression = Arc::clone(&self.dial.compression);
+        let headers = Arc::new(metadata(method, token).into_headers());
+        let service = tower::service_fn(move |mut request: http::Request<tonic::body::Body>| {
+            request.headers_mut().extend(headers.as_ref().clone());
+            let mut channel = channel.clone();
+            let compression = Arc::clone(&compression);
+            async move {
+                channel.ready().await?;
+                let sent = Instant::now();
+                let response = channel.call(request).await?;
+                // A status in the headers is a refusal, which may come from a nearby proxy.
+                if !response.headers().contains_key("grpc-status") {
+                    compression.on_round_trip(sent.elapsed());
+                }
+                Ok::<_, BoxError>(response)
+            }
+        });
+        etcd_client::Channel::Custom(BoxCloneSyncService::new(service))
+    }
+
     /// Makes a unary call. Repeats it uncompressed if the server lacks gzip.
-    pub(crate) async fn unary<Q, A>(&self, method: Method, request: Q, token: Token) -> Result<A, Status>
+    pub(crate) async fn unary<Q, A>(
+        &self,
+        path: &'static str,
+        method: Method,
+        request: Q,
+        token: Token,
+    ) -> Result<A, Status>
     where
         Q: prost::Message + Clone + 'static,
-        A: EtcdResponse,
+        A: prost::Message + Default + 'static,
     {
         if method.is_compressible && self.dial.compression.compresses() {
-            match self.timed_unary(method, request.clone(), token.clone(), true).await {
+            match self.timed_unary(path, method, request.clone(), token.clone(), true).await {
                 Err(status) if status.code() == Code::Unimplemented => self.dial.compression.on_gzip_unsupported(),
                 response => return response.map_err(|status| self.with_tls_alert(status)),
             }
         }
-        self.timed_unary(method, request, token, false).await.map_err(|status| self.with_tls_alert(status))
+        self.timed_unary(path, method, request, token, false).await.map_err(|status| self.with_tls_alert(status))
     }
 
     /// Makes a unary call through the streaming API, which is identical on the wire but shows when the headers arrive.
-    async fn timed_unary<Q, A>(&self, method: Method, request: Q, token: Token, gzip: bool) -> Result<A, Status>
+    async fn timed_unary<Q, A>(
+        &self,
+        path: &'static str,
+        method: Method,
+        request: Q,
+        token: Token,
+        gzip: bool,
+    ) -> Result<A, Status>
     where
         Q: prost::Message + 'static,
-        A: EtcdResponse,
+        A: prost::Message + Default + 'static,
     {
         let mut grpc = self.grpc(method, gzip);
         grpc.ready().await.map_err(closed)?;
         let codec: ProstCodec<Q, A> = ProstCodec::default();
-        let request = with_metadata(Request::new(request), method, token);
+        let request = Request::from_parts(metadata(method, token), Extensions::new(), request);
         let sent = Instant::now();
-        let mut body =
-            grpc.server_streaming(request, PathAndQuery::from_static(method.path), codec).await?.into_inner();
+        let mut body = grpc.server_streaming(request, PathAndQuery::from_static(path), codec).await?.into_inner();
         let head = Instant::now();
         let before = self.received().bytes();
         let response = body.message().await?.ok_or_else(|| Status::internal("the response is empty"))?;
@@ -250,6 +286,7 @@ impl Connection {
     /// Opens a bidirectional stream.
     pub(crate) async fn streaming<Q, A, S>(
         &self,
+        path: &'static str,
         method: Method,
         requests: S,
         token: Token,
@@ -263,8 +300,8 @@ impl Connection {
         let mut grpc = self.grpc(method, gzip);
         grpc.ready().await.map_err(closed)?;
         let codec: ProstCodec<Q, A> = ProstCodec::default();
-        let request = with_metadata(Request::new(requests), method, token);
-        let responses = grpc.streaming(request, PathAndQuery::from_static(method.path), codec).await;
+        let request = Request::from_parts(metadata(method, token), Extensions::new(), requests);
+        let responses = grpc.streaming(request, PathAndQuery::from_static(path), codec).await;
         // Check the message too, because an unknown method also returns Unimplemented.
         let lacks_gzip = |status: &Status| status.code() == Code::Unimplemented && status.message().contains("gzip");
         if gzip && responses.as_ref().is_err_and(lacks_gzip) {
@@ -275,7 +312,7 @@ impl Connection {
     }
 
     /// Replaces a generic failure with the TLS alert that ended the connection, if there was one.
-    fn with_tls_alert(&self, status: Status) -> Status {
+    pub(crate) fn with_tls_alert(&self, status: Status) -> Status {
         let flaw = self.connected.flaw.get().cloned();
         let problem = match (self.connected.alert.get(), &flaw) {
             (Some(problem), _) => problem.clone(),
@@ -302,15 +339,15 @@ impl Connection {
 /// An etcd authentication token; `None` when none is in use.
 pub(crate) type Token = Option<AsciiMetadataValue>;
 
-fn with_metadata<T>(mut request: Request<T>, method: Method, token: Token) -> Request<T> {
-    let metadata: &mut MetadataMap = request.metadata_mut();
+fn metadata(method: Method, token: Token) -> MetadataMap {
+    let mut metadata = MetadataMap::new();
     if method.needs_leader {
         metadata.insert("hasleader", AsciiMetadataValue::from_static("true"));
     }
     if let Some(token) = token {
         metadata.insert("token", token);
     }
-    request
+    metadata
 }
 
 /// Converts the error of a stopped channel worker, which occurs only during runtime shutdown.
@@ -329,7 +366,7 @@ struct Connector {
     connected: Arc<ConnectionDetails>,
 }
 
-impl tower_service::Service<Uri> for Connector {
+impl Service<Uri> for Connector {
     type Response = TokioIo<Box<dyn Io>>;
     type Error = ConnectError;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, ConnectError>> + Send>>;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use common_etcd_core::kv::Revision;
 use common_etcd_core::members::{Agreement, HashResult, MemberHash, compactions_differ, compare_members};
+use etcd_client::Member as ListedMember;
 use futures_util::future::join_all;
 
 use crate::cluster::{Etcd, Inner};
@@ -12,11 +13,10 @@ use crate::connection::Method;
 use crate::error::Error;
 use crate::fault::Fault;
 use crate::pool::Member;
-use crate::proto::{HashKvRequest, HashKvResponse, ListedMember, RangeResponse};
 use crate::read::RANGE;
+use crate::rpc::{self, EtcdResponse};
 
-const HASH_KV: Method =
-    Method { needs_leader: false, ..Method::new("/etcdserverpb.Maintenance/HashKV", "the hash of its keys") };
+const HASH_KV: Method = Method { needs_leader: false, ..Method::new("the hash of its keys") };
 
 /// Timeout for `HashKV`, which reads all keys and their old revisions.
 const HASH_TIMEOUT: Duration = Duration::from_secs(60);
@@ -90,12 +90,13 @@ impl Inner {
             }
         }
         let revision = reached.iter().map(|member| member.revision).max().unwrap_or(0);
+        let all_urls: Vec<String> = listed.iter().flat_map(ListedMember::client_urls).cloned().collect();
         let mut members = Vec::with_capacity(listed.len());
         for member in &listed {
-            let found = reached.iter().find(|reached| reached.id == member.id);
+            let found = reached.iter().find(|reached| reached.id == member.id());
             let hash = match found {
                 Some(reached) => self.hash(reached, revision).await,
-                None => HashResult::Unavailable(unreachable_reason(member, &listed, &failed)),
+                None => HashResult::Unavailable(unreachable_reason(member.client_urls(), &all_urls, &failed)),
             };
             members.push(MemberHash { endpoint: name(member, found), hash });
         }
@@ -106,7 +107,7 @@ impl Inner {
     async fn member_endpoints(&self) -> Result<(Vec<ListedMember>, Vec<Arc<Member>>), Error> {
         let (member, connection, response) = self.member_list().await?;
         let dials = self.usable_endpoints(&member, &connection, &response);
-        let listed = response.members.into_iter().filter(|member| !member.is_learner).collect();
+        let listed = response.members().iter().filter(|member| !member.is_learner()).cloned().collect();
         let configured_members = self.pool.given();
         let mut targets = configured_members.to_vec();
         let others =
@@ -121,7 +122,7 @@ impl Inner {
         let ask = async {
             let connection = self.verified_connection(target, RANGE.call).await?;
             let request = self.probe();
-            let response: RangeResponse = self.send(target, &connection, RANGE, request, READ_TIMEOUT).await?;
+            let response = self.send(target, &connection, RANGE, request, READ_TIMEOUT).await?;
             let header = response.header.unwrap_or_default();
             Ok((header.member_id, header.revision))
         };
@@ -144,12 +145,11 @@ impl Inner {
             Err(error) => return HashResult::Unavailable(error.to_string()),
         }
         let connection = member.target.connection().await;
-        let request = HashKvRequest { revision };
-        let response: Result<HashKvResponse, Fault> =
-            self.send(&member.target, &connection, HASH_KV, request, HASH_TIMEOUT).await;
+        let request = rpc::HashKv { revision };
+        let response = self.send(&member.target, &connection, HASH_KV, request, HASH_TIMEOUT).await;
         match response {
-            Ok(response) if response.header.unwrap_or_default().member_id != member.id => load_balanced(),
-            Ok(response) => HashResult::Hash { hash: response.hash, compacted: response.compact_revision },
+            Ok(response) if response.response_header().unwrap_or_default().member_id != member.id => load_balanced(),
+            Ok(response) => HashResult::Hash { hash: response.hash(), compacted: response.compact_version() },
             Err(Fault { error: Error::PermissionDenied { .. }, .. }) => {
                 HashResult::Unavailable("only a user with the role root may read etcd's hash".to_owned())
             }
@@ -160,18 +160,17 @@ impl Inner {
 
 /// A member's display name: the endpoint used, else its advertised URL, else its ID.
 fn name(member: &ListedMember, reached: Option<&ReachedMember>) -> String {
-    let listed = || member.client_urls.first().cloned();
+    let listed = || member.client_urls().first().cloned();
     let used = reached.map(|reached| reached.target.url().to_owned());
-    used.or_else(listed).unwrap_or_else(|| format!("{:x}", member.id))
+    used.or_else(listed).unwrap_or_else(|| format!("{:x}", member.id()))
 }
 
 /// Explains why a member was not reached. If none of its own URLs failed, uses the error of an endpoint that no member
 /// advertises, because that endpoint may belong to this member.
-fn unreachable_reason(member: &ListedMember, listed: &[ListedMember], failed: &[(&str, Error)]) -> String {
-    let leads_to =
-        |member: &ListedMember, url: &str| member.client_urls.iter().any(|own| own.trim_end_matches('/') == url);
-    let member_failure = failed.iter().find(|(url, _)| leads_to(member, url));
-    let unknown = || failed.iter().find(|(url, _)| !listed.iter().any(|member| leads_to(member, url)));
+fn unreachable_reason(member_urls: &[String], all_urls: &[String], failed: &[(&str, Error)]) -> String {
+    let contains = |urls: &[String], url: &str| urls.iter().any(|listed| listed.trim_end_matches('/') == url);
+    let member_failure = failed.iter().find(|(url, _)| contains(member_urls, url));
+    let unknown = || failed.iter().find(|(url, _)| !contains(all_urls, url));
     match member_failure.or_else(unknown) {
         Some((_, error)) => error.to_string(),
         None => "no endpoint leads to one fixed member (is it a load balancer or a virtual IP?): to compare the \
@@ -187,9 +186,8 @@ mod tests {
 
     #[test]
     fn unreachable_member_is_reported_with_its_connection_error() {
-        let member = |url: &str| ListedMember { client_urls: vec![url.to_owned()], ..Default::default() };
-        let listed = [member("http://a:2379/"), member("http://b:2379")];
-        let reason = |failed: &[(&str, Error)]| unreachable_reason(&listed[0], &listed, failed);
+        let urls = ["http://a:2379/", "http://b:2379"].map(str::to_owned);
+        let reason = |failed: &[(&str, Error)]| unreachable_reason(&urls[..1], &urls, failed);
         assert_eq!(reason(&[("http://a:2379", broken())]), broken().to_string());
         assert_eq!(reason(&[("http://10.0.0.1:2379", broken())]), broken().to_string(), "given by another name");
         assert!(reason(&[("http://b:2379", broken())]).contains("load balancer"), "that is the other one");

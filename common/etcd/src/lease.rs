@@ -9,16 +9,11 @@ use tokio::time::{Instant, sleep_until};
 use crate::cluster::{Etcd, Inner};
 use crate::connection::Method;
 use crate::error::Error;
-use crate::proto::{
-    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest,
-    LeaseRevokeResponse,
-};
+use crate::rpc::{self, Renewal};
 
-const GRANT: Method = Method::new("/etcdserverpb.Lease/LeaseGrant", "a lease grant");
-const REVOKE: Method = Method::new("/etcdserverpb.Lease/LeaseRevoke", "a lease revocation");
-
-/// The keep-alive RPC. It is a stream, but a single exchange works as a unary call.
-const KEEP_ALIVE: Method = Method::new("/etcdserverpb.Lease/LeaseKeepAlive", "a lease keep-alive");
+const GRANT: Method = Method::new("a lease grant");
+const REVOKE: Method = Method::new("a lease revocation");
+const KEEP_ALIVE: Method = Method::new("a lease keep-alive");
 
 /// A granted lease. Dropping it stops the keep-alive, and lets the lease expire.
 #[derive(Debug)]
@@ -38,9 +33,9 @@ enum Validity {
 impl Etcd {
     /// Creates a lease that nothing renews, and returns its ID. etcd deletes its keys after `seconds`.
     pub async fn expiring_lease(&self, seconds: i64) -> Result<i64, Error> {
-        let request = LeaseGrantRequest { ttl: seconds, id: 0 };
-        let granted: LeaseGrantResponse = self.inner.call(GRANT, request, self.inner.request_timeout).await?;
-        Ok(granted.id)
+        let request = rpc::LeaseGrant { seconds };
+        let granted = self.inner.call(GRANT, request, self.inner.request_timeout).await?;
+        Ok(granted.id())
     }
 }
 
@@ -50,13 +45,13 @@ impl Lease {
         let ttl = Duration::from_secs(ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0)).max(Duration::from_secs(1));
         let seconds = i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX);
         let sent = Instant::now();
-        let request = LeaseGrantRequest { ttl: seconds, id: 0 };
-        let granted: LeaseGrantResponse = etcd.inner.call(GRANT, request, etcd.inner.request_timeout).await?;
+        let request = rpc::LeaseGrant { seconds };
+        let granted = etcd.inner.call(GRANT, request, etcd.inner.request_timeout).await?;
         // etcd may grant a longer TTL than requested. The shorter one is safe.
-        let ttl = ttl.min(Duration::from_secs(granted.ttl.max(1).unsigned_abs()));
+        let ttl = ttl.min(Duration::from_secs(granted.ttl().max(1).unsigned_abs()));
         let (sender, validity) = watch::channel(Validity::Until(sent + ttl));
-        let keeper = KeepAliveTask { etcd: etcd.clone(), id: granted.id, ttl, validity: sender };
-        Ok(Lease { id: granted.id, validity, task: tokio::spawn(keeper.run(sent + ttl)) })
+        let keeper = KeepAliveTask { etcd: etcd.clone(), id: granted.id(), ttl, validity: sender };
+        Ok(Lease { id: granted.id(), validity, task: tokio::spawn(keeper.run(sent + ttl)) })
     }
 
     pub(crate) fn id(&self) -> i64 {
@@ -85,8 +80,8 @@ impl Lease {
     /// Ends the lease and deletes its keys.
     pub(crate) async fn revoke(self, etcd: &Etcd) -> Result<(), Error> {
         self.task.abort();
-        let request = LeaseRevokeRequest { id: self.id };
-        let revoked = etcd.inner.call::<_, LeaseRevokeResponse>(REVOKE, request, etcd.inner.request_timeout).await;
+        let request = rpc::LeaseRevoke { id: self.id };
+        let revoked = etcd.inner.call(REVOKE, request, etcd.inner.request_timeout).await;
         match revoked {
             // The lease had expired, or an earlier attempt revoked it.
             Ok(_) | Err(Error::LeaseGone { .. }) => Ok(()),
@@ -141,9 +136,10 @@ impl KeepAliveTask {
 impl Inner {
     /// Renews a lease once, with a timeout of `per_member` for each member that is tried.
     async fn keep_alive(&self, id: i64, per_member: Duration) -> Result<(), Error> {
-        let request = LeaseKeepAliveRequest { id };
-        let kept: LeaseKeepAliveResponse = self.call(KEEP_ALIVE, request, per_member).await?;
-        if kept.ttl > 0 { Ok(()) } else { Err(Error::LeaseGone { labels: self.labels() }) }
+        match self.call(KEEP_ALIVE, rpc::LeaseKeepAlive { id }, per_member).await? {
+            Renewal::Renewed => Ok(()),
+            Renewal::LeaseGone => Err(Error::LeaseGone { labels: self.labels() }),
+        }
     }
 }
 

@@ -5,6 +5,8 @@
 //! - A [`Watch`] has bounded memory and detects a silent stream.
 //! - [`election`] elects a leader under a lease.
 //!
+//! Leases, maintenance, members and authentication go through [`etcd_client`], over the connections of this crate.
+//!
 //! Values never reach an error or a log line. The request types and the pager are in [`common_etcd_core`].
 //!
 //! ```no_run
@@ -48,6 +50,7 @@ mod range_stream;
 mod read;
 mod read_many;
 mod replaced;
+mod rpc;
 mod stale_reads;
 mod status;
 mod timeouts;

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_client::MemberListResponse;
 use tokio::time::Instant;
 
 use crate::cluster::{Etcd, Inner};
@@ -12,9 +13,9 @@ use crate::endpoint::{Address, parse};
 use crate::error::Error;
 use crate::fault::Fault;
 use crate::pool::Member;
-use crate::proto::{ListedMember, MemberListRequest, MemberListResponse};
+use crate::rpc;
 
-pub(crate) const MEMBER_LIST: Method = Method::new("/etcdserverpb.Cluster/MemberList", "the member list");
+pub(crate) const MEMBER_LIST: Method = Method::new("the member list");
 
 /// How often the list is read while requests are made. Members read it from memory.
 const LIST_EVERY: Duration = Duration::from_secs(5);
@@ -34,9 +35,13 @@ pub struct MemberEntry {
 impl Etcd {
     pub async fn members(&self) -> Result<Vec<MemberEntry>, Error> {
         let (_, _, response) = self.inner.member_list().await?;
-        let entry =
-            |ListedMember { id, name, peer_urls, is_learner, .. }| MemberEntry { id, name, peer_urls, is_learner };
-        Ok(response.members.into_iter().map(entry).collect())
+        let entries = response.members().iter().map(|member| MemberEntry {
+            id: member.id(),
+            name: member.name().to_owned(),
+            peer_urls: member.peer_urls().to_vec(),
+            is_learner: member.is_learner(),
+        });
+        Ok(entries.collect())
     }
 }
 
@@ -47,7 +52,7 @@ impl Inner {
         while let Some((member, timeout)) = attempts.next() {
             let ask = async {
                 let connection = self.verified_connection(&member, MEMBER_LIST.call).await?;
-                let response = self.send(&member, &connection, MEMBER_LIST, MemberListRequest {}, timeout).await?;
+                let response = self.send(&member, &connection, MEMBER_LIST, rpc::MemberList, timeout).await?;
                 Ok((connection, response))
             };
             let response: Result<_, Fault> = ask.await;
@@ -82,8 +87,7 @@ impl Inner {
         if !matches!(connection.verified.get(), Some(Ok(()))) {
             return;
         }
-        let response: Result<MemberListResponse, Fault> =
-            self.send(member, &connection, MEMBER_LIST, MemberListRequest {}, LIST_TIMEOUT).await;
+        let response = self.send(member, &connection, MEMBER_LIST, rpc::MemberList, LIST_TIMEOUT).await;
         match response {
             Ok(response) => self.pool.set_listed(self.usable_endpoints(member, &connection, &response)),
             Err(fault) => tracing::debug!(error = %fault.error, "the member list is not known"),
@@ -99,7 +103,8 @@ impl Inner {
         connection: &Connection,
         response: &MemberListResponse,
     ) -> Vec<DialConfig> {
-        let listed = response.members.iter().filter(|listed| !listed.is_learner).flat_map(|listed| &listed.client_urls);
+        let listed =
+            response.members().iter().filter(|listed| !listed.is_learner()).flat_map(|listed| listed.client_urls());
         let listed: Vec<Address> =
             listed.filter_map(|url| parse(self.labels(), url, self.dialer.with_tls_files).ok()).collect();
         let member_address = &member.dial.address;
@@ -134,8 +139,7 @@ impl Inner {
         timeout: Duration,
     ) -> Result<(), Fault> {
         let method = Method { needs_leader: false, ..MEMBER_LIST };
-        let response: Result<MemberListResponse, Fault> =
-            self.send_unchecked(member, connection, method, MemberListRequest {}, timeout).await;
+        let response = self.send_unchecked(member, connection, method, rpc::MemberList, timeout).await;
         match response {
             Ok(response) if is_proxy_response(&response) => {
                 Err(Fault::unsent(Error::GrpcProxy { labels: self.labels(), endpoint: member.url().to_owned() }))
@@ -147,8 +151,8 @@ impl Inner {
 }
 
 fn is_proxy_response(response: &MemberListResponse) -> bool {
-    let unnamed = response.header.is_none_or(|header| header.cluster_id == 0);
-    unnamed || (!response.members.is_empty() && response.members.iter().all(|member| member.id == 0))
+    let unnamed = response.header().is_none_or(|header| header.cluster_id() == 0);
+    unnamed || (!response.members().is_empty() && response.members().iter().all(|member| member.id() == 0))
 }
 
 fn ip(address: &Address) -> Option<IpAddr> {

@@ -1,42 +1,11 @@
-//! etcd's messages, declared by hand with the tags of etcd's `rpc.proto` and `kv.proto` (3.5 and 3.6): only the fields
-//! this project reads or writes. `bytes` fields are slices of the received buffer, nothing is copied.
+//! The messages that do not go through `etcd-client`, with the tags of etcd's `rpc.proto` and `kv.proto`. Only the fields in use
+//! are declared.
 //!
-//! `skip_debug` everywhere: a derived debug print would show values and passwords.
+//! Ranges, watches and transactions need gzip, `bytes` fields that are slices of the received buffer, and `skip_debug` on every
+//! message that holds a value. `etcd-client` has none of these, and no method for `AuthStatus`.
 
 use bytes::Bytes;
 use prost::{Message, Oneof};
-
-/// A response whose header identifies the cluster.
-pub(crate) trait EtcdResponse: Message + Default + 'static {
-    /// Returns `None` if the server sent no header.
-    fn header(&self) -> Option<&ResponseHeader>;
-}
-
-macro_rules! answers {
-    ($($name:ty),* $(,)?) => {
-        $(impl EtcdResponse for $name {
-            fn header(&self) -> Option<&ResponseHeader> {
-                self.header.as_ref()
-            }
-        })*
-    };
-}
-
-pub(crate) use answers;
-
-answers!(
-    RangeResponse,
-    TxnResponse,
-    StatusResponse,
-    AlarmResponse,
-    MemberListResponse,
-    HashKvResponse,
-    AuthenticateResponse,
-    LeaseGrantResponse,
-    LeaseRevokeResponse,
-    LeaseKeepAliveResponse,
-    WatchResponse,
-);
 
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct ResponseHeader {
@@ -278,161 +247,12 @@ pub(crate) struct WatchResponse {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct LeaseGrantRequest {
-    #[prost(int64, tag = "1")]
-    pub ttl: i64,
-    #[prost(int64, tag = "2")]
-    pub id: i64,
-}
+pub(crate) struct AuthStatusRequest {}
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct LeaseGrantResponse {
+pub(crate) struct AuthStatusResponse {
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
-    #[prost(int64, tag = "2")]
-    pub id: i64,
-    #[prost(int64, tag = "3")]
-    pub ttl: i64,
-    #[prost(string, tag = "4")]
-    pub error: String,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct LeaseRevokeRequest {
-    #[prost(int64, tag = "1")]
-    pub id: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct LeaseRevokeResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<ResponseHeader>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct LeaseKeepAliveRequest {
-    #[prost(int64, tag = "1")]
-    pub id: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct LeaseKeepAliveResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<ResponseHeader>,
-    #[prost(int64, tag = "2")]
-    pub id: i64,
-    /// Remaining seconds; 0 if the lease does not exist.
-    #[prost(int64, tag = "3")]
-    pub ttl: i64,
-}
-
-/// `AlarmMember.alarm` of a full database.
-pub(crate) const ALARM_NOSPACE: i32 = 1;
-
-/// Lists all alarms, because the omitted fields default to GET and all members.
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct AlarmRequest {}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct AlarmMember {
-    #[prost(uint64, tag = "1")]
-    pub member_id: u64,
-    #[prost(int32, tag = "2")]
-    pub alarm: i32,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct AlarmResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<ResponseHeader>,
-    #[prost(message, repeated, tag = "2")]
-    pub alarms: Vec<AlarmMember>,
-}
-
-/// Requests a member's local, non-linearizable view of the member list.
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct MemberListRequest {}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct ListedMember {
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    /// Empty until the member first starts.
-    #[prost(string, tag = "2")]
-    pub name: String,
-    #[prost(string, repeated, tag = "3")]
-    pub peer_urls: Vec<String>,
-    /// Empty until the member first starts.
-    #[prost(string, repeated, tag = "4")]
-    pub client_urls: Vec<String>,
-    #[prost(bool, tag = "5")]
-    pub is_learner: bool,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct MemberListResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<ResponseHeader>,
-    #[prost(message, repeated, tag = "2")]
-    pub members: Vec<ListedMember>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct StatusRequest {}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct StatusResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<ResponseHeader>,
-    #[prost(string, tag = "2")]
-    pub version: String,
-    #[prost(int64, tag = "3")]
-    pub db_size: i64,
-    #[prost(uint64, tag = "4")]
-    pub leader: u64,
-    #[prost(uint64, tag = "7")]
-    pub raft_applied_index: u64,
-    #[prost(string, repeated, tag = "8")]
-    pub errors: Vec<String>,
-    #[prost(int64, tag = "9")]
-    pub db_size_in_use: i64,
-    #[prost(bool, tag = "10")]
-    pub is_learner: bool,
-    #[prost(int64, tag = "12")]
-    pub db_size_quota: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct HashKvRequest {
-    /// The revision up to which keys are hashed.
-    #[prost(int64, tag = "1")]
-    pub revision: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct HashKvResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<ResponseHeader>,
-    #[prost(uint32, tag = "2")]
-    pub hash: u32,
-    #[prost(int64, tag = "3")]
-    pub compact_revision: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-#[prost(skip_debug)]
-pub(crate) struct AuthenticateRequest {
-    #[prost(string, tag = "1")]
-    pub name: String,
-    #[prost(string, tag = "2")]
-    pub password: String,
-}
-
-#[derive(Clone, PartialEq, Message)]
-#[prost(skip_debug)]
-pub(crate) struct AuthenticateResponse {
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<ResponseHeader>,
-    #[prost(string, tag = "2")]
-    pub token: String,
+    #[prost(bool, tag = "2")]
+    pub enabled: bool,
 }

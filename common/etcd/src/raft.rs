@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd_core::raft::{RaftReading, RaftStatus};
+use etcd_client::StatusResponse;
 
 use crate::cluster::{Etcd, Inner, STATUS};
 use crate::error::Error;
 use crate::fault::Fault;
 use crate::pool::Member;
-use crate::proto::{RangeResponse, StatusRequest, StatusResponse};
 use crate::read::RANGE;
+use crate::rpc::{self, EtcdResponse};
 use crate::timeouts::Timeouts;
 
 impl Etcd {
@@ -42,12 +43,12 @@ impl Inner {
         let timeouts = Timeouts::while_receiving(timeout);
         let request = self.probe();
         // After a linearizable read, the member has applied all earlier commits.
-        let _: RangeResponse = self.send(member, &connection, RANGE, request, timeouts).await?;
-        let first: StatusResponse = self.send(member, &connection, STATUS, StatusRequest {}, timeouts).await?;
-        let second: StatusResponse = self.send(member, &connection, STATUS, StatusRequest {}, timeouts).await?;
+        self.send(member, &connection, RANGE, request, timeouts).await?;
+        let first = self.send(member, &connection, STATUS, rpc::Status, timeouts).await?;
+        let second = self.send(member, &connection, STATUS, rpc::Status, timeouts).await?;
         let of = |status: &StatusResponse| {
-            let header = status.header.unwrap_or_default();
-            (header.member_id, RaftStatus { revision: header.revision, applied_index: status.raft_applied_index })
+            let header = status.response_header().unwrap_or_default();
+            (header.member_id, RaftStatus { revision: header.revision, applied_index: status.raft_applied_index() })
         };
         let (id, first) = of(&first);
         let (same, second) = of(&second);

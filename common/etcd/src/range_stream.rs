@@ -22,7 +22,7 @@ use crate::proto::{RangeRequest, RangeResponse, RangeStreamResponse};
 use crate::read::RANGE;
 
 /// The `RangeStream` RPC. Its chunks can reach twice etcd's `--max-request-bytes` (default 1.5 MiB).
-const RANGE_STREAM: Method = Method { path: "/etcdserverpb.KV/RangeStream", response_bytes_max: 4 << 20, ..RANGE };
+const RANGE_STREAM: Method = Method { response_bytes_max: 4 << 20, ..RANGE };
 
 /// Timeout for one chunk. Slower links fall back to pages, whose size adapts.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(4);
@@ -105,7 +105,9 @@ impl Cursor {
         let (key, range_end) = key_and_range_end(&request.range);
         let requests = [RangeRequest { key, range_end, revision, ..Default::default() }];
         let compresses = inner.dialer.compression.compresses();
-        let chunks = connection.streaming(RANGE_STREAM, futures_util::stream::iter(requests), token).await;
+        let chunks = connection
+            .streaming("/etcdserverpb.KV/RangeStream", RANGE_STREAM, futures_util::stream::iter(requests), token)
+            .await;
         let chunks = chunks.map_err(|status| error(etcd, &member, &status))?;
         Ok(Cursor { member, connection, chunks, revision, compresses })
     }

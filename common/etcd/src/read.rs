@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::proto::{RangeRequest, RangeResponse};
 use crate::timeouts::Timeouts;
 
-pub(crate) const RANGE: Method = Method { is_compressible: true, ..Method::new("/etcdserverpb.KV/Range", "a read") };
+pub(crate) const RANGE: Method = Method { is_compressible: true, ..Method::new("a read") };
 
 /// `RangeRequest.SortTarget.VALUE`.
 pub(crate) const SORT_BY_VALUE: i32 = 4;

@@ -19,8 +19,7 @@ use crate::read::SORT_BY_VALUE;
 use crate::timeouts::Timeouts;
 
 /// The RPC for batched reads. A batch whose response exceeds the limit is split and retried.
-const BATCH: Method =
-    Method { is_compressible: true, response_bytes_max: 2 << 20, ..Method::new("/etcdserverpb.KV/Txn", "a read") };
+const BATCH: Method = Method { is_compressible: true, response_bytes_max: 2 << 20, ..Method::new("a read") };
 
 /// Maximum concurrent transactions.
 const BATCHES_AT_ONCE: usize = 8;

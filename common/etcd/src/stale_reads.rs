@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::cluster::Inner;
 use crate::connection::Method;
 use crate::error::Error;
-use crate::proto::EtcdResponse;
+use crate::rpc::{EtcdResponse, Rpc};
 use crate::timeouts::Timeouts;
 
 /// The pause before a repeated read. It is two of etcd's default heartbeats, which tell an old leader of its successor.
@@ -16,21 +16,17 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 impl Inner {
     /// Sends a linearizable read, and repeats it if the response is stale.
-    pub(crate) async fn call_linearizable<Q, A>(
+    pub(crate) async fn call_linearizable<Q: Rpc>(
         &self,
         method: Method,
         request: Q,
         timeouts: Timeouts,
-    ) -> Result<A, Error>
-    where
-        Q: prost::Message + Clone + 'static,
-        A: EtcdResponse,
-    {
+    ) -> Result<Q::Response, Error> {
         let mut check = self.highest_revision.before_read();
         loop {
             // Without the box, the futures of callers exceed the compiler's depth limit.
-            let response: A = Box::pin(self.call(method, request.clone(), timeouts)).await?;
-            if response.header().is_none_or(|header| check.accepts(header.revision)) {
+            let response = Box::pin(self.call(method, request.clone(), timeouts)).await?;
+            if response.response_header().is_none_or(|header| check.accepts(header.revision)) {
                 return Ok(response);
             }
             tracing::debug!("a read returned an old revision, and is repeated");

@@ -3,16 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_client::AlarmType;
 use futures_util::future::join_all;
 
 use crate::cluster::{Etcd, Inner, STATUS};
 use crate::connection::Method;
 use crate::error::Error;
 use crate::pool::Member;
-use crate::proto::{ALARM_NOSPACE, AlarmRequest, AlarmResponse, StatusRequest, StatusResponse};
+use crate::rpc::{self, EtcdResponse};
 use crate::version::quota_bytes;
 
-const ALARM: Method = Method::new("/etcdserverpb.Maintenance/Alarm", "the alarm list");
+const ALARM: Method = Method::new("the alarm list");
 
 /// The status that a member reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,18 +57,17 @@ impl Etcd {
 
     /// Whether any member has raised the NOSPACE alarm, which blocks all writes.
     pub async fn has_nospace_alarm(&self) -> Result<bool, Error> {
-        let response: AlarmResponse = self.inner.call(ALARM, AlarmRequest {}, self.inner.request_timeout).await?;
-        Ok(response.alarms.iter().any(|member| member.alarm == ALARM_NOSPACE))
+        let response = self.inner.call(ALARM, rpc::Alarm, self.inner.request_timeout).await?;
+        Ok(response.alarms().iter().any(|member| member.alarm() == AlarmType::Nospace))
     }
 }
 
 impl Inner {
     async fn member_status(&self, member: &Arc<Member>) -> Result<MemberStatus, Error> {
         let mut may_retry = true;
-        let status: StatusResponse = loop {
+        let status = loop {
             let connection = member.connection().await;
-            let status_call =
-                self.send_unchecked(member, &connection, STATUS, StatusRequest {}, self.request_timeout).await;
+            let status_call = self.send_unchecked(member, &connection, STATUS, rpc::Status, self.request_timeout).await;
             match status_call {
                 Ok(status) => break status,
                 Err(fault) if may_retry && (fault.stale || fault.stale_token) => may_retry = false,
@@ -79,21 +79,21 @@ impl Inner {
         };
         // Do not pin a cluster ID here: the fastest of these concurrent responses would decide it.
         if self.pinned_cluster_id().is_some() {
-            self.check_cluster(member, status.header.as_ref())?;
+            self.check_cluster(member, status.response_header().as_ref())?;
         }
-        let header = status.header.unwrap_or_default();
+        let header = status.response_header().unwrap_or_default();
         Ok(MemberStatus {
-            db_quota_bytes: quota_bytes(&status.version, status.db_size_quota),
-            version: status.version,
+            db_quota_bytes: quota_bytes(status.version(), status.db_size_quota()),
+            version: status.version().to_owned(),
             cluster_id: header.cluster_id,
             member_id: header.member_id,
-            db_size_bytes: status.db_size,
-            db_size_in_use_bytes: status.db_size_in_use,
-            is_learner: status.is_learner,
-            leader: status.leader,
+            db_size_bytes: status.db_size(),
+            db_size_in_use_bytes: status.raft_used_db_size(),
+            is_learner: status.is_learner(),
+            leader: status.leader(),
             revision: header.revision,
             raft_term: header.raft_term,
-            errors: status.errors,
+            errors: status.errors().to_vec(),
         })
     }
 }

@@ -9,8 +9,8 @@ use crate::connection::{Connection, Method};
 use crate::error::Error;
 use crate::fault::Fault;
 use crate::pool::Member;
-use crate::proto::{RangeResponse, StatusRequest, StatusResponse};
 use crate::read::RANGE;
+use crate::rpc;
 use crate::version;
 
 /// Timeout for reading a member's cluster ID, which needs no disk or peer access.
@@ -36,27 +36,26 @@ impl Inner {
             let timeout = self.request_timeout.min(self.connect_timeout + VERIFY_TIMEOUT);
             // Name the caller's request in errors, instead of this internal status request.
             let method = Method { call, ..STATUS };
-            let status = self.send::<_, StatusResponse>(member, connection, method, StatusRequest {}, timeout);
+            let status = self.send(member, connection, method, rpc::Status, timeout);
             // Poll the status request first, so that it opens the connection and receives any connection error.
             let (mut response, no_proxy) =
                 tokio::join!(biased; status, self.check_no_proxy(member, connection, timeout));
             if matches!(&response, Err(fault) if fault.stale_token) {
-                response = self.send(member, connection, method, StatusRequest {}, timeout).await;
+                response = self.send(member, connection, method, rpc::Status, timeout).await;
             }
             if matches!(&response, Err(Fault { error: Error::PermissionDenied { .. }, .. })) {
                 // The user may not call Status, so verify with a read: its response also has the cluster ID, and a
                 // learner rejects it.
-                let read =
-                    self.send::<_, RangeResponse>(member, connection, Method { call, ..RANGE }, self.probe(), timeout);
+                let read = self.send(member, connection, Method { call, ..RANGE }, self.probe(), timeout);
                 read.await.map_err(|fault| Fault { no_effect: true, ..fault })?;
                 self.denies_status.store(true, Ordering::Relaxed);
                 self.omits_leases.store(true, Ordering::Relaxed);
                 return no_proxy;
             }
             let status = response.map_err(|fault| Fault { no_effect: true, ..fault })?;
-            self.omits_leases.fetch_or(version::omits_leases(&status.version), Ordering::Relaxed);
-            self.has_range_stream.fetch_or(version::has_range_stream(&status.version), Ordering::Relaxed);
-            if status.is_learner {
+            self.omits_leases.fetch_or(version::omits_leases(status.version()), Ordering::Relaxed);
+            self.has_range_stream.fetch_or(version::has_range_stream(status.version()), Ordering::Relaxed);
+            if status.is_learner() {
                 let endpoint = member.url().to_owned();
                 return Err(Fault::unsent(Error::Learner { labels: self.labels(), endpoint }));
             }

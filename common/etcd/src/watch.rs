@@ -148,7 +148,9 @@ impl Etcd {
                 futures_util::stream::unfold(queue, async |mut queue| queue.recv().await.map(|next| (next, queue)));
             let at = inner.call_context(member, WATCH.call);
             let opened = async {
-                let mut responses = connection.streaming::<_, WatchResponse, _>(WATCH, queue, token.clone()).await?;
+                let mut responses = connection
+                    .streaming::<_, WatchResponse, _>("/etcdserverpb.Watch/Watch", WATCH, queue, token.clone())
+                    .await?;
                 let created = responses.message().await?;
                 Ok((responses, created))
             };

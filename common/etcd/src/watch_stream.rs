@@ -18,8 +18,7 @@ use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchProgressRequest, WatchRequest, WatchResponse};
 use crate::watch_health::WatchHealth;
 
-pub(crate) const WATCH: Method =
-    Method { is_compressible: true, ..Method::new("/etcdserverpb.Watch/Watch", "a watch") };
+pub(crate) const WATCH: Method = Method { is_compressible: true, ..Method::new("a watch") };
 
 /// Number of progress requests per watch timeout. etcd responds only once the watch has caught up.
 const PROGRESS_REQUESTS: u32 = 15;

@@ -10,7 +10,7 @@ use crate::denial::KeySpan;
 use crate::error::{Error, WriteError};
 use crate::proto::TxnResponse;
 
-const TXN: Method = Method::new("/etcdserverpb.KV/Txn", "a transaction");
+const TXN: Method = Method::new("a transaction");
 
 impl Etcd {
     /// Runs a transaction. It is sent to one member, and sent again only where the first one cannot have had an
@@ -21,7 +21,7 @@ impl Etcd {
     /// else: read what it would have written before writing again.
     pub async fn txn(&self, txn: Txn) -> Result<TxnReply, WriteError> {
         let keys = KeySpan::of(&txn);
-        let sent = self.inner.call_once::<_, TxnResponse>(TXN, convert::txn(txn)).await;
+        let sent = self.inner.call_once(TXN, convert::txn(txn)).await;
         let response = sent.map_err(|fault| match fault.no_effect {
             true => WriteError::NotApplied(fault.error.with_denied_span(keys)),
             false => WriteError::Unknown(fault.error),
