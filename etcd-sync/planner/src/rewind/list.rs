@@ -75,7 +75,7 @@ impl Listing {
         let sort = |row: &Row| (row.at_ms / 1_000, row.change, row.resource.clone(), row.namespace.clone());
         match self.changes.back_mut().filter(|last| sort(last) == sort(&row)) {
             Some(last) => {
-                last.count = last.count + 1;
+                last.count += 1;
                 last.last_revision = row.last_revision;
             }
             None => self.changes.push_back(row),

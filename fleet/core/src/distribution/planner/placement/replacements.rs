@@ -12,11 +12,11 @@ use crate::distribution::model::SubscriptionSpec;
 /// Marks the clusters that join a sub-group while another one leaves it.
 pub fn mark(input: &Input, spec: &SubscriptionSpec, placement: &mut Placement) {
     let is_chosen = |namespace: &str| placement.get(namespace).is_some_and(|decision| decision.is_chosen);
-    let leaving = Vec::from_iter(input.installed.keys().filter(|it| !spec.is_dividing() && !is_chosen(it)));
+    let departing = Vec::from_iter(input.installed.keys().filter(|it| !spec.is_dividing() && !is_chosen(it)));
     for (&namespace, decision) in placement.iter_mut().filter(|(_, decision)| decision.is_chosen) {
         let was_marked = PlacementRecord::of(input.installed_in(namespace)).is_some_and(|old| old.is_replacement);
         decision.record.is_replacement = (was_marked || !decision.is_installed)
-            && leaving.iter().any(|old| share_sub_group(input, spec, old, namespace));
+            && departing.iter().any(|old| share_sub_group(input, spec, old, namespace));
     }
 }
 
