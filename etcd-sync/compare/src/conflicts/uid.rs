@@ -12,7 +12,7 @@ impl Uid {
             match digit {
                 Some(digit) if digits < 32 => {
                     bits = bits << 4 | u128::from(digit);
-                    digits = digits + 1;
+                    digits += 1;
                 }
                 _ => return Uid(hash(text)),
             }
