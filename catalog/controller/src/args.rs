@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use common_kube::election::ElectionArgs;
-use common_runtime::flags::{self, Switch};
+use common_runtime::flags::{self, Switch, ValueError};
 
 const PAGE_SIZE: u64 = 500;
 
@@ -132,7 +132,7 @@ impl ReplicaArgs {
     }
 }
 
-fn page_size(text: &str) -> Result<u64, String> {
+fn page_size(text: &str) -> Result<u64, ValueError> {
     flags::number(0, 10_000)(text).map(|size| if size == 0 { PAGE_SIZE } else { size })
 }
 

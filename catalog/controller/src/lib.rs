@@ -1,5 +1,7 @@
 //! The PediaCluster controller and its feeds, the election among replicas, and the role ConfigMap.
 //!
+//! These feeds read from API servers. Feeds that read from etcd belong in `etcd-sync-catalog-feeds`.
+//!
 //! | Module | Job |
 //! |---|---|
 //! | `replica` | Decides what runs in this process, from the Lease and the role |
@@ -19,5 +21,5 @@ mod replica;
 mod role;
 
 pub use args::{ControllerArgs, Gates, LeaseArgs, LimitArgs, ReplicaArgs, RoleArgs, RoleFrom, system_namespace};
-pub use cluster::{Address, PediaClusters};
+pub use cluster::{Address, AddressError, PediaClusters};
 pub use replica::{Context, Error, check_namespace, run, run_policies};

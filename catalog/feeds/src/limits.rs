@@ -1,6 +1,6 @@
 //! The rate limits of a cluster's fills.
 
-use common_runtime::flags;
+use common_runtime::flags::{self, ValueError};
 use etcd_sync_catalog_core::pace::Pace;
 use etcd_sync_reads::pace::{ReadCost, ReadLimiter, ReadThrottle};
 
@@ -34,7 +34,7 @@ impl RateLimit {
         RateLimit::parse(text, flags::bytes)
     }
 
-    fn parse(text: &str, parse_rate: impl Fn(&str) -> Result<u64, String>) -> Result<RateLimit, String> {
+    fn parse(text: &str, parse_rate: impl Fn(&str) -> Result<u64, ValueError>) -> Result<RateLimit, String> {
         match text {
             "auto" => Ok(RateLimit::Auto),
             _ => parse_rate(text).map(RateLimit::Fixed).map_err(|problem| format!("{problem}; or auto")),

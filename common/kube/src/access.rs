@@ -46,7 +46,7 @@ pub struct KubeconfigFile {
     pub authorities: Vec<Vec<u8>>,
     /// The client certificate in PEM, which may include its key, or the decoding error. `None` for other authentication
     /// methods.
-    pub client: Option<Result<Vec<u8>, String>>,
+    pub client: Option<Result<Vec<u8>, base64::DecodeError>>,
 }
 
 impl fmt::Debug for KubeconfigFile {
@@ -97,7 +97,7 @@ impl KubeconfigFile {
     pub(crate) fn new(file: &Path, config: &Config) -> KubeconfigFile {
         let auth = &config.auth_info;
         let inline = auth.client_certificate_data.as_ref();
-        let inline = inline.map(|text| STANDARD.decode(text.trim()).map_err(|error| error.to_string()));
+        let inline = inline.map(|text| STANDARD.decode(text.trim()));
         KubeconfigFile {
             file: file.to_owned(),
             url: config.cluster_url.to_string().trim_end_matches('/').to_owned(),

@@ -32,6 +32,8 @@ impl fmt::Display for YamlError {
     }
 }
 
+impl std::error::Error for YamlError {}
+
 /// Parses the only document of a text; `None` if there is none. Empty documents, as after a final `---`, are ignored.
 ///
 /// ```

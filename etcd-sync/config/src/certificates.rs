@@ -24,6 +24,22 @@ pub struct Certificate {
     pub not_after_s: i64,
 }
 
+/// A failure to read a certificate. Causes are kept as text, so that results can be cloned and compared.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CertificateError {
+    /// The file cannot be read, or the handshake with the server failed.
+    #[error("{0}")]
+    Unreadable(String),
+    /// The PEM or base64 encoding is invalid.
+    #[error("{0}")]
+    Encoding(String),
+    /// The decoded bytes are not an X.509 certificate.
+    #[error("{0}")]
+    Malformed(String),
+    #[error("it contains no certificate")]
+    Absent,
+}
+
 /// The certificate files whose expiry is exported as metrics: those for each side's etcd and its proxy.
 #[derive(Clone, Debug)]
 pub struct CertificateFiles(Sides<Vec<TlsFiles>>);
@@ -92,8 +108,8 @@ pub fn first_expiry(pem: &[u8]) -> Option<i64> {
 }
 
 /// Parses a DER certificate.
-pub fn parse(der: &[u8]) -> Result<Certificate, String> {
-    let (_, parsed) = parse_x509_certificate(der).map_err(|error| error.to_string())?;
+pub fn parse(der: &[u8]) -> Result<Certificate, CertificateError> {
+    let (_, parsed) = parse_x509_certificate(der).map_err(|error| CertificateError::Malformed(error.to_string()))?;
     let subject = parsed.subject().to_string();
     let validity = parsed.validity();
     Ok(Certificate {
@@ -105,18 +121,19 @@ pub fn parse(der: &[u8]) -> Result<Certificate, String> {
 }
 
 /// Every certificate of a PEM file. Blocks on the disk.
-pub fn read(file: &Path) -> Vec<Result<Certificate, String>> {
+pub fn read(file: &Path) -> Vec<Result<Certificate, CertificateError>> {
     match common_runtime::pem::read(file) {
-        Err(error) => vec![Err(error.to_string())],
+        Err(error) => vec![Err(CertificateError::Unreadable(error.to_string()))],
         Ok(pem) => parse_pem(pem.as_bytes()),
     }
 }
 
 /// Every certificate of a PEM text; at least one result.
-pub fn parse_pem(pem: &[u8]) -> Vec<Result<Certificate, String>> {
+pub fn parse_pem(pem: &[u8]) -> Vec<Result<Certificate, CertificateError>> {
     let found = CertificateDer::pem_slice_iter(pem);
-    let found: Vec<_> = found.map(|der| parse(&der.map_err(|error| error.to_string())?)).collect();
-    if found.is_empty() { vec![Err("it contains no certificate".to_owned())] } else { found }
+    let found: Vec<_> =
+        found.map(|der| parse(&der.map_err(|error| CertificateError::Encoding(error.to_string()))?)).collect();
+    if found.is_empty() { vec![Err(CertificateError::Absent)] } else { found }
 }
 
 #[cfg(test)]
@@ -149,13 +166,13 @@ mod tests {
     #[test]
     fn invalid_certificate_error_omits_the_file_content() {
         for der in [&b""[..], b"0\x82\xff\xff", b"secret words", &[0x30; 300]] {
-            let error = parse(der).unwrap_err();
+            let error = parse(der).unwrap_err().to_string();
             assert!(!error.contains("secret"), "{error}");
         }
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("empty.pem");
         std::fs::write(&file, "nothing").unwrap();
-        assert_eq!(read(&file), [Err("it contains no certificate".to_owned())]);
+        assert_eq!(read(&file), [Err(CertificateError::Absent)]);
         assert!(read(&folder.path().join("none.pem"))[0].is_err());
     }
 }

@@ -14,7 +14,7 @@ mod switch;
 pub use self::copy::{CopyReport, Prober, before_copy, overlap_failure};
 pub use self::options::{Clients, Limits, Monitor, NameServers, Purpose, ReadinessConfig, SwitchOptions};
 pub use self::reviewed::{apply_reviews, is_reviewed};
-pub use self::sources::comparison::{compare_values, fetch_last_comparison};
+pub use self::sources::comparison::{ComparisonError, MonitorError, compare_values, fetch_last_comparison};
 pub use self::sources::connections::responding_server;
 pub use self::sources::prefixes::is_plain_pair;
 pub use self::switch::{Readiness, before_switch};

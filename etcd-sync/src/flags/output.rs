@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use common_runtime::flags::{non_empty_text, number};
+use common_runtime::flags::{ValueError, non_empty_text, number};
 
 /// Form of a table's output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -32,13 +32,13 @@ pub enum BackupDestination {
     Stdout,
 }
 
-pub fn backup_destination(text: &str) -> Result<BackupDestination, String> {
+pub fn backup_destination(text: &str) -> Result<BackupDestination, ValueError> {
     let path = non_empty_text(text)?;
     Ok(if path == "-" { BackupDestination::Stdout } else { BackupDestination::File(path.into()) })
 }
 
 /// Parses `--limit`, where 0 means unlimited.
-pub fn limit(text: &str) -> Result<usize, String> {
+pub fn limit(text: &str) -> Result<usize, ValueError> {
     let keys = number(0, u64::MAX)(text)?;
     Ok(if keys == 0 { usize::MAX } else { usize::try_from(keys).unwrap_or(usize::MAX) })
 }

@@ -7,6 +7,8 @@ use common_runtime::logging::{LogArgs, LogConfig};
 use etcd_sync_fleet_core::names;
 use tracing::warn;
 
+use crate::error::SettingError;
+
 /// The environment variables and the configuration file of both programs.
 pub const SOURCES: Sources = Sources { confirmations: &["key"], ..Sources::new("ETCD_SYNC_") };
 
@@ -86,26 +88,24 @@ pub fn log_config(args: LogArgs) -> LogConfig {
 }
 
 /// Parses the name of a namespace.
-pub fn namespace(text: &str) -> Result<String, &'static str> {
-    let expected = "expected a namespace: at most 63 lower-case letters, digits and inner dashes";
-    names::is_dns_label(text).then(|| text.to_owned()).ok_or(expected)
+pub fn namespace(text: &str) -> Result<String, SettingError> {
+    names::is_dns_label(text).then(|| text.to_owned()).ok_or(SettingError::Namespace)
 }
 
 /// Parses a cluster ID.
-pub fn cluster_id(text: &str) -> Result<String, &'static str> {
-    let expected = "expected a UUID, as in the column CLUSTER ID of `kubectl get clsrr`";
-    Some(text.trim().to_ascii_lowercase()).filter(|id| names::is_cluster_id(id)).ok_or(expected)
+pub fn cluster_id(text: &str) -> Result<String, SettingError> {
+    Some(text.trim().to_ascii_lowercase()).filter(|id| names::is_cluster_id(id)).ok_or(SettingError::ClusterId)
 }
 
 /// Parses the hash of a CA's public key.
-pub fn ca_hash(text: &str) -> Result<String, &'static str> {
+pub fn ca_hash(text: &str) -> Result<String, SettingError> {
     let text = text.trim().to_ascii_lowercase();
     let digits = text.strip_prefix("sha256:").unwrap_or(&text);
     let is_valid = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-    is_valid.then(|| format!("sha256:{digits}")).ok_or("expected sha256: followed by 64 hexadecimal digits")
+    is_valid.then(|| format!("sha256:{digits}")).ok_or(SettingError::CaHash)
 }
 
 /// Parses hashes that are separated by commas or white space.
-pub fn ca_hashes(text: &str) -> Result<Vec<String>, &'static str> {
+pub fn ca_hashes(text: &str) -> Result<Vec<String>, SettingError> {
     text.split(',').flat_map(str::split_whitespace).map(ca_hash).collect()
 }

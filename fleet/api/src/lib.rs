@@ -1,7 +1,11 @@
 //! The custom resources, keys and flags that the hub and the agent share.
+//!
+//! Shared code belongs here if it needs Kubernetes' types or a client. Pure decisions belong in
+//! [`etcd_sync_fleet_core`].
 
 pub mod apps;
 pub mod cluster;
+mod error;
 mod events;
 pub mod flags;
 pub mod key;
@@ -16,6 +20,7 @@ pub mod url;
 mod watch_backoff;
 
 pub use cluster::ManagedCluster;
+pub use error::SettingError;
 pub use events::publish_event;
 pub use flags::Gates;
 pub use request::ClusterRegistrationRequest;

@@ -3,13 +3,13 @@
 use common_runtime::flags;
 use http::Uri;
 
+use crate::error::SettingError;
+
 /// Parses an HTTPS URL, and removes trailing slashes. The error does not repeat the text, which could contain credentials.
-pub fn https(text: &str) -> Result<String, &'static str> {
+pub fn https(text: &str) -> Result<String, SettingError> {
     let url = text.trim().trim_end_matches('/');
     let is_valid = url.starts_with("https://") && !url.contains(['?', '#']) && host_port(url).is_some();
-    is_valid
-        .then(|| url.to_owned())
-        .ok_or("expected an HTTPS URL without credentials, like https://api.example.com:6443")
+    is_valid.then(|| url.to_owned()).ok_or(SettingError::HttpsUrl)
 }
 
 /// The `host:port` of a URL.

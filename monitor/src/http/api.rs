@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{self, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use common_http::query::{QueryParameters, QueryParser, bad_request};
+use common_http::query::{QueryError, QueryParameters, QueryParser, bad_request};
 use common_http::response::{json, text};
 use common_runtime::clock::now_ms;
 use futures_util::stream::{self, StreamExt};
@@ -89,7 +89,7 @@ pub async fn begin(State(server): State<Arc<Server>>, headers: HeaderMap, parame
     json(StatusCode::ACCEPTED, "{}\n")
 }
 
-fn filter_of(parameters: QueryParameters) -> Result<Filter, String> {
+fn filter_of(parameters: QueryParameters) -> Result<Filter, QueryError> {
     let mut query = QueryParser::new(parameters);
     let ago = |seconds: usize| now_ms().saturating_sub(seconds as u64 * 1_000);
     let filter = Filter {

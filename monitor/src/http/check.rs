@@ -10,7 +10,7 @@ use axum::response::Response;
 use common_http::Peer;
 use common_http::auth::Authentication;
 use common_http::host::scheme;
-use common_http::query::{QueryParameters, QueryParser, bad_request};
+use common_http::query::{QueryError, QueryParameters, QueryParser, bad_request};
 use common_http::response::{json, text};
 use common_text::moment;
 use common_text::style::Palette;
@@ -108,13 +108,13 @@ pub async fn check(
 }
 
 impl CheckRequest {
-    fn new(parameters: QueryParameters, headers: &HeaderMap) -> Result<CheckRequest, String> {
+    fn new(parameters: QueryParameters, headers: &HeaderMap) -> Result<CheckRequest, QueryError> {
         let mut query = QueryParser::new(parameters);
         let json = match query.text("format").as_str() {
             "" => common_http::accept::prefers(headers, "application/json", "text/plain"),
             "json" => true,
             "text" => false,
-            _ => return Err("format: expected json or text".into()),
+            _ => return Err(QueryError::invalid("format", "json or text")),
         };
         // JSON has no limit by default.
         let default_limit = if json { None } else { Some(TEXT_LIMIT) };
@@ -221,7 +221,7 @@ mod tests {
 
     use super::*;
 
-    fn request(query: &str, accept: &str) -> Result<CheckRequest, String> {
+    fn request(query: &str, accept: &str) -> Result<CheckRequest, QueryError> {
         let uri: Uri = format!("/check?{query}").parse().unwrap();
         let headers = HeaderMap::from_iter([(ACCEPT, accept.parse().unwrap())]);
         CheckRequest::new(Query::try_from_uri(&uri).unwrap(), &headers)
@@ -252,7 +252,7 @@ mod tests {
             ("limit=-1", "limit: expected a whole number"),
             ("format=xml", "format: expected json or text"),
         ] {
-            let problem = request(query, "*/*").unwrap_err();
+            let problem = request(query, "*/*").unwrap_err().to_string();
             assert!(problem.contains(expected), "{query}: {problem}");
         }
     }

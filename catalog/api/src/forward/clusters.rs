@@ -70,7 +70,7 @@ impl Forwarder {
         let no_cluster = || Status::unavailable("the catalog has no local cluster; start it with --kubeconfig");
         let (target, proxy) = if feed.source == Source::Kubernetes {
             let pedia_clusters = pedia_clusters.as_ref().ok_or_else(no_cluster)?;
-            match pedia_clusters.address(&feed.cluster).await.map_err(Status::unavailable)? {
+            match pedia_clusters.address(&feed.cluster).await.map_err(|error| Status::unavailable(error.to_string()))? {
                 Address::Direct(target) => (*target, None),
                 Address::Hub(prefix) => {
                     return through_hub(&pedia_clusters.local, request, &(prefix + path), credentials, permit).await;

@@ -27,21 +27,41 @@ pub enum Address {
     Hub(String),
 }
 
+/// A failure to find the route to a PediaCluster.
+#[derive(Debug, thiserror::Error)]
+pub enum AddressError {
+    /// The local API server did not return the PediaCluster.
+    #[error("{0}")]
+    Unreadable(common_kube::Error),
+    #[error("the PediaCluster's spec does not match the schema of the CRD")]
+    SchemaMismatch,
+    /// The spec or one of its Secrets must be corrected.
+    #[error("cannot use the PediaCluster {name}: {message}")]
+    Invalid { name: String, message: String },
+    /// A Secret cannot be read at the moment.
+    #[error("cannot use the PediaCluster {name}: {message}")]
+    Transient { name: String, message: String },
+    /// The server cannot be verified, or its connection settings are invalid.
+    #[error("{0}")]
+    UnusableTarget(String),
+}
+
 impl PediaClusters {
     /// Reads the address and the CA of a PediaCluster. The result contains none of its credentials.
-    pub async fn address(&self, name: &str) -> Result<Address, String> {
+    pub async fn address(&self, name: &str) -> Result<Address, AddressError> {
         let PediaClusters { local, namespace, gates } = self;
         let api = Api::<DynamicObject>::all_with(local.clone(), &pedia_clusters());
         let found =
             common_kube::request("local cluster", &format!("read the PediaCluster {name}"), api.get(name)).await;
-        let spec = DesiredCluster::new(Arc::new(found.map_err(|error| error.to_string())?), |_| None).spec();
-        let spec = spec.ok_or("the PediaCluster's spec does not match the schema of the CRD")?;
+        let spec = DesiredCluster::new(Arc::new(found.map_err(AddressError::Unreadable)?), |_| None).spec();
+        let spec = spec.ok_or(AddressError::SchemaMismatch)?;
         match settings::endpoint(&Secrets { local, namespace }, *gates, &spec).await {
             Ok(endpoint) if endpoint.is_behind_hub() => Ok(Address::Hub(endpoint.url().to_owned())),
-            Ok(endpoint) => Ok(Address::Direct(Box::new(endpoint.target()?))),
-            Err(Failure::Refused(Refusal { message, .. }) | Failure::Transient(message)) => {
-                Err(format!("cannot use the PediaCluster {name}: {message}"))
+            Ok(endpoint) => Ok(Address::Direct(Box::new(endpoint.target().map_err(AddressError::UnusableTarget)?))),
+            Err(Failure::Refused(Refusal { message, .. })) => {
+                Err(AddressError::Invalid { name: name.to_owned(), message })
             }
+            Err(Failure::Transient(message)) => Err(AddressError::Transient { name: name.to_owned(), message }),
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-pub use self::address::{Address, PediaClusters};
+pub use self::address::{Address, AddressError, PediaClusters};
 use self::settings::{Refusal, Settings};
 pub use self::spec::{DesiredCluster, cluster_sync_resources, pedia_clusters};
 use self::status::{StatusWriter, Validation};

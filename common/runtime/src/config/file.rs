@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
-use common_text::yaml;
+use common_text::yaml::{self, YamlError};
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 
 use super::Settings;
@@ -15,12 +15,13 @@ use crate::input::{CONFIG_BYTES_MAX, read_text};
 pub fn read(file: &Path) -> Result<Settings, ConfigError> {
     let unreadable = |source| ConfigError::FileUnreadable { file: file.to_owned(), source };
     let text = read_text(file, CONFIG_BYTES_MAX).map_err(unreadable)?;
-    parse_settings(&text).map_err(|problem| ConfigError::FileMalformed { file: file.to_owned(), problem })
+    parse_settings(&text)
+        .map_err(|error| ConfigError::FileMalformed { file: file.to_owned(), problem: error.to_string() })
 }
 
 /// Parses the text of a configuration file. An error describes the problem and its position.
-pub fn parse_settings(text: &str) -> Result<Settings, String> {
-    let settings: Option<BTreeMap<String, Option<Values>>> = yaml::parse(text).map_err(|error| error.to_string())?;
+pub fn parse_settings(text: &str) -> Result<Settings, YamlError> {
+    let settings: Option<BTreeMap<String, Option<Values>>> = yaml::parse(text)?;
     // A key without a value, as when all entries of its list are commented out, is not set.
     Ok(settings.into_iter().flatten().filter_map(|(key, values)| Some((key, values?.0))).collect())
 }

@@ -5,5 +5,5 @@ mod values;
 
 pub use switch::Switch;
 pub use values::{
-    address, bytes, duration, duration_or_never, feature_gate, host_port, listen, non_empty_text, number,
+    ValueError, address, bytes, duration, duration_or_never, feature_gate, host_port, listen, non_empty_text, number,
 };

@@ -5,34 +5,62 @@ use std::time::Duration;
 
 use common_text::names::NameRule;
 
+/// An invalid value of a flag. Each variant names the form that was expected.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ValueError {
+    #[error("expected a duration from {least} to {most}")]
+    DurationInRange { least: &'static str, most: &'static str },
+    #[error("expected a duration from {least} to {most} with a unit, like {example}")]
+    DurationWithUnit { least: &'static str, most: &'static str, example: String },
+    /// An error of [`duration`], for a flag that also accepts `0`.
+    #[error("{0}, or 0 for never")]
+    DurationOrNever(Box<ValueError>),
+    #[error("expected a number of bytes, like 65536, 500K, 16M or 1G")]
+    Bytes,
+    #[error("expected a whole number, {least} or more")]
+    NumberAtLeast { least: u64 },
+    #[error("expected a whole number from {least} to {most}")]
+    NumberInRange { least: u64, most: u64 },
+    #[error("expected ADDR:PORT with an IP address, like 0.0.0.0:8080 or [::]:8080")]
+    SocketAddress,
+    #[error("expected an IP address, like 10.0.0.20 or fd00::20")]
+    IpAddress,
+    #[error("expected NAME=true or NAME=false")]
+    FeatureGate,
+    #[error("expected a value that is not empty")]
+    NonEmptyText,
+}
+
 /// Returns a parser for durations such as `1m30s`, between `least` and `most`.
-pub fn duration(least: &'static str, most: &'static str) -> impl Fn(&str) -> Result<Duration, String> + Clone {
+pub fn duration(least: &'static str, most: &'static str) -> impl Fn(&str) -> Result<Duration, ValueError> + Clone {
     move |text| {
         let bound = |text| humantime::parse_duration(text).expect("bounds are written in the source");
         let bounds = bound(least)..=bound(most);
-        let expected = format!("expected a duration from {least} to {most}");
         match (humantime::parse_duration(text.trim()), text.trim().parse().map(Duration::from_secs)) {
             (Ok(value), _) if bounds.contains(&value) => Ok(value),
-            (Ok(_), _) => Err(expected),
+            (Ok(_), _) => Err(ValueError::DurationInRange { least, most }),
             (Err(_), Ok(value)) if bounds.contains(&value) => {
-                Err(format!("{expected} with a unit, like {}s", value.as_secs()))
+                Err(ValueError::DurationWithUnit { least, most, example: format!("{}s", value.as_secs()) })
             }
-            (Err(_), _) => Err(format!("{expected} with a unit, like {most}")),
+            (Err(_), _) => Err(ValueError::DurationWithUnit { least, most, example: most.to_owned() }),
         }
     }
 }
 
 /// As [`duration`], or `0` for never.
-pub fn duration_or_never(least: &'static str, most: &'static str) -> impl Fn(&str) -> Result<Duration, String> + Clone {
+pub fn duration_or_never(
+    least: &'static str,
+    most: &'static str,
+) -> impl Fn(&str) -> Result<Duration, ValueError> + Clone {
     let within = duration(least, most);
     move |text| match text.trim_end_matches(char::is_alphabetic) {
         "0" => Ok(Duration::ZERO),
-        _ => within(text).map_err(|error| format!("{error}, or 0 for never")),
+        _ => within(text).map_err(|error| ValueError::DurationOrNever(Box::new(error))),
     }
 }
 
 /// A number of bytes, with or without a unit. `8G`, `8Gi`, `8GB` and `8 GiB` are the same power of 1024.
-pub fn bytes(text: &str) -> Result<u64, String> {
+pub fn bytes(text: &str) -> Result<u64, ValueError> {
     let upper = text.trim().to_ascii_uppercase();
     let digits = upper.trim_end_matches(char::is_alphabetic);
     let unit = &upper[digits.len()..];
@@ -46,41 +74,41 @@ pub fn bytes(text: &str) -> Result<u64, String> {
         let is_exact = shift? > 0 || fraction == "0";
         u64::try_from((u128::from(whole.parse::<u64>().ok()?) << shift?) + part).ok().filter(|_| is_exact)
     };
-    value().ok_or_else(|| "expected a number of bytes, like 65536, 500K, 16M or 1G".to_owned())
+    value().ok_or(ValueError::Bytes)
 }
 
 /// Returns a parser for integers between `least` and `most`.
-pub fn number(least: u64, most: u64) -> impl Fn(&str) -> Result<u64, String> + Clone {
+pub fn number(least: u64, most: u64) -> impl Fn(&str) -> Result<u64, ValueError> + Clone {
     move |text| match text.parse() {
         Ok(value) if (least..=most).contains(&value) => Ok(value),
-        _ if most == u64::MAX => Err(format!("expected a whole number, {least} or more")),
-        _ => Err(format!("expected a whole number from {least} to {most}")),
+        _ if most == u64::MAX => Err(ValueError::NumberAtLeast { least }),
+        _ => Err(ValueError::NumberInRange { least, most }),
     }
 }
 
 /// An address to listen on.
-pub fn listen(text: &str) -> Result<SocketAddr, String> {
-    text.parse().map_err(|_| "expected ADDR:PORT with an IP address, like 0.0.0.0:8080 or [::]:8080".to_owned())
+pub fn listen(text: &str) -> Result<SocketAddr, ValueError> {
+    text.parse().map_err(|_| ValueError::SocketAddress)
 }
 
-pub fn address(text: &str) -> Result<IpAddr, String> {
-    text.parse().map_err(|_| "expected an IP address, like 10.0.0.20 or fd00::20".to_owned())
+pub fn address(text: &str) -> Result<IpAddr, ValueError> {
+    text.parse().map_err(|_| ValueError::IpAddress)
 }
 
 /// A feature gate as `NAME=BOOL`.
-pub fn feature_gate(text: &str) -> Result<(String, bool), String> {
+pub fn feature_gate(text: &str) -> Result<(String, bool), ValueError> {
     let (name, value) = text.split_once('=').unwrap_or((text, ""));
     match value.trim().to_ascii_lowercase().as_str() {
         "true" | "t" | "1" => Ok((name.trim().to_owned(), true)),
         "false" | "f" | "0" => Ok((name.trim().to_owned(), false)),
-        _ => Err("expected NAME=true or NAME=false".to_owned()),
+        _ => Err(ValueError::FeatureGate),
     }
 }
 
 /// Parses a non-empty string.
-pub fn non_empty_text(text: &str) -> Result<String, String> {
+pub fn non_empty_text(text: &str) -> Result<String, ValueError> {
     match text.trim() {
-        "" => Err("expected a value that is not empty".to_owned()),
+        "" => Err(ValueError::NonEmptyText),
         _ => Ok(text.to_owned()),
     }
 }
@@ -127,8 +155,8 @@ mod tests {
         fn example_value_suggested_by_a_parse_error_is_itself_valid(text in "[0-9]{1,7}|\\PC{0,8}") {
             let parse = duration("1s", "1d");
             let _ = bytes(&text);
-            if let Some((_, example)) = parse(&text).err().as_deref().and_then(|error| error.split_once("like ")) {
-                prop_assert!(parse(example).is_ok());
+            if let Err(ValueError::DurationWithUnit { example, .. }) = parse(&text) {
+                prop_assert!(parse(&example).is_ok());
             }
         }
 

@@ -16,7 +16,7 @@ pub use connection::{CompressionArg, ConnectionArgs, PrimaryArgs, RangeStreamArg
 pub use kubernetes::KubernetesArgs;
 pub use proxy::PrimaryProxyArgs;
 pub use scope::{ScopeArgs, or_none};
-pub use values::link;
+pub use values::{InvalidLinkName, link};
 
 /// The flags of every command; they are allowed before and after its name.
 #[derive(Clone, Debug, clap::Args)]

@@ -3,11 +3,17 @@
 use common_runtime::flags::host_port;
 use common_text::names::NameRule;
 
-pub fn link(text: &str) -> Result<String, String> {
+/// A text that cannot be the name of a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected 1 to 40 lower-case letters, digits and dashes")]
+pub struct InvalidLinkName;
+
+/// Parses the name of a link.
+pub fn link(text: &str) -> Result<String, InvalidLinkName> {
     if NameRule::lower_case("-").max_len(40).matches(text) {
         return Ok(text.to_owned());
     }
-    Err("expected 1 to 40 lower-case letters, digits and dashes".to_owned())
+    Err(InvalidLinkName)
 }
 
 /// The address of an API server, completed to `host:port`; an IPv6 address comes out in brackets.

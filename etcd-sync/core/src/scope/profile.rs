@@ -2,10 +2,11 @@
 
 use std::sync::LazyLock;
 
+use common_text::yaml::{self, YamlError};
 use serde::{Deserialize, Serialize};
 
 use crate::scope::directory::directory_of;
-use crate::scope::policy::Policy;
+use crate::scope::policy::{PatternError, Policy};
 
 /// Maximum total number of resources, keys and kinds in one file.
 const NAMES_MAX: usize = 2_000;
@@ -56,26 +57,60 @@ pub struct Profile {
     pub source: String,
 }
 
+/// An invalid list of profiles.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ProfileError {
+    #[error(transparent)]
+    Yaml(#[from] YamlError),
+    #[error(
+        "it names {0} resources, keys and kinds, and the limit is {NAMES_MAX}: name whole groups, like *.example.com"
+    )]
+    TooManyNames(usize),
+    /// Entries are numbered from 1.
+    #[error("entry {number}: {problem}")]
+    Entry { number: usize, problem: EntryError },
+}
+
+/// A mistake in one profile.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EntryError {
+    #[error("{0:?} is not a resource: name it as kubectl does, like widgets.example.com")]
+    BadResource(String),
+    #[error("{pattern:?}: {problem}")]
+    BadPattern { pattern: String, problem: PatternError },
+    #[error("{0:?} is not a JSON pointer: write it like /spec/caBundle")]
+    BadPointer(String),
+    #[error("it matches nothing: set `resources`, `keys`, `kinds` or `lock-annotations`")]
+    MatchesNothing,
+    #[error("`lock-annotations` applies to all ConfigMaps and Endpoints: give it an entry of its own, without `class`")]
+    LockAnnotationsNotAlone,
+    #[error("`removable` needs `class: wait`")]
+    RemovableWithoutWait,
+    #[error("use `kinds` together with `own-fields` or `own-protobuf-fields`")]
+    UnpairedKinds,
+    #[error("use `resources` together with `class`, `turnover` or `grants-access`")]
+    UnpairedResources,
+    #[error("`keys` needs `class: local`: name `resources` instead")]
+    KeysNotLocal,
+    #[error("`class: wait` does not allow `*`: name each resource")]
+    WaitWithWildcard,
+}
+
 /// The entries that ship with the program.
 pub static BUILT_IN: LazyLock<Vec<Profile>> =
     LazyLock::new(|| parse(include_str!("profiles.yaml")).expect("the embedded profiles are read by a test"));
 
 /// Parses and validates a YAML list of entries.
-///
-/// # Errors
-/// Returns a message that names the invalid entry.
-pub fn parse(text: &str) -> Result<Vec<Profile>, String> {
-    let profiles: Option<Vec<Profile>> = common_text::yaml::parse(text).map_err(|error| error.to_string())?;
+pub fn parse(text: &str) -> Result<Vec<Profile>, ProfileError> {
+    let profiles: Option<Vec<Profile>> = yaml::parse(text)?;
     let profiles = profiles.unwrap_or_default();
     let names: usize =
         profiles.iter().map(|profile| profile.resources.len() + profile.keys.len() + profile.kinds.len()).sum();
     if names > NAMES_MAX {
-        return Err(format!(
-            "it names {names} resources, keys and kinds, and the limit is {NAMES_MAX}: name whole groups, like *.example.com"
-        ));
+        return Err(ProfileError::TooManyNames(names));
     }
     for (index, profile) in profiles.iter().enumerate() {
-        profile.validate().map_err(|problem| format!("entry {}: {problem}", index + 1))?;
+        profile.validate().map_err(|problem| ProfileError::Entry { number: index + 1, problem })?;
     }
     Ok(profiles)
 }
@@ -90,45 +125,40 @@ impl Profile {
         self.keys.iter().cloned().chain(self.resources.iter().flat_map(of_resource)).collect()
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), EntryError> {
         let is_resource = |name: &str| match name.strip_prefix("*.") {
             Some(group) => group.contains('.') && directory_of(group).is_some(),
             None => directory_of(name).is_some(),
         };
         if let Some(name) = self.resources.iter().find(|name| !is_resource(name)) {
-            return Err(format!("{name:?} is not a resource: name it as kubectl does, like widgets.example.com"));
+            return Err(EntryError::BadResource(name.clone()));
         }
         for pattern in &self.keys {
-            Policy::validate(pattern).map_err(|error| format!("{pattern:?}: {error}"))?;
+            Policy::validate(pattern)
+                .map_err(|problem| EntryError::BadPattern { pattern: pattern.clone(), problem })?;
         }
         if let Some(pointer) = self.own_fields.iter().find(|pointer| !pointer.starts_with('/')) {
-            return Err(format!("{pointer:?} is not a JSON pointer: write it like /spec/caBundle"));
+            return Err(EntryError::BadPointer(pointer.clone()));
         }
         let has_fields = !self.own_fields.is_empty() || !self.own_protobuf_fields.is_empty();
         let names_keys = !self.resources.is_empty() || !self.keys.is_empty();
         let has_group = self.resources.iter().any(|name| name.starts_with('*'));
         let mistakes = [
-            (
-                !names_keys && self.kinds.is_empty() && self.lock_annotations.is_empty(),
-                "it matches nothing: set `resources`, `keys`, `kinds` or `lock-annotations`",
-            ),
+            (!names_keys && self.kinds.is_empty() && self.lock_annotations.is_empty(), EntryError::MatchesNothing),
             (
                 !self.lock_annotations.is_empty() && (names_keys || !self.kinds.is_empty() || self.class.is_some()),
-                "`lock-annotations` applies to all ConfigMaps and Endpoints: give it an entry of its own, without `class`",
+                EntryError::LockAnnotationsNotAlone,
             ),
-            (self.removable && self.class != Some(Class::Wait), "`removable` needs `class: wait`"),
-            (has_fields == self.kinds.is_empty(), "use `kinds` together with `own-fields` or `own-protobuf-fields`"),
+            (self.removable && self.class != Some(Class::Wait), EntryError::RemovableWithoutWait),
+            (has_fields == self.kinds.is_empty(), EntryError::UnpairedKinds),
             (
                 names_keys != (self.class.is_some() || self.turnover || self.grants_access),
-                "use `resources` together with `class`, `turnover` or `grants-access`",
+                EntryError::UnpairedResources,
             ),
-            (
-                !self.keys.is_empty() && self.class != Some(Class::Local),
-                "`keys` needs `class: local`: name `resources` instead",
-            ),
-            (has_group && self.class == Some(Class::Wait), "`class: wait` does not allow `*`: name each resource"),
+            (!self.keys.is_empty() && self.class != Some(Class::Local), EntryError::KeysNotLocal),
+            (has_group && self.class == Some(Class::Wait), EntryError::WaitWithWildcard),
         ];
-        mistakes.into_iter().find(|(is_made, _)| *is_made).map_or(Ok(()), |(_, problem)| Err(problem.to_owned()))
+        mistakes.into_iter().find(|(is_made, _)| *is_made).map_or(Ok(()), |(_, problem)| Err(problem))
     }
 }
 
@@ -157,10 +187,10 @@ mod tests {
             ("{kinds: [Widget]}", "together with `own-fields`"),
             ("{kinds: [Widget], own-fields: [spec.ca]}", "JSON pointer"),
         ] {
-            let problem = parse(&format!("- {{resources: [a], turnover: true}}\n- {entry}")).unwrap_err();
+            let problem = parse(&format!("- {{resources: [a], turnover: true}}\n- {entry}")).unwrap_err().to_string();
             assert!(problem.starts_with("entry 2: ") && problem.contains(expected), "{problem}");
         }
-        assert!(parse("- {resource: [a]}").unwrap_err().contains("resources"));
+        assert!(parse("- {resource: [a]}").unwrap_err().to_string().contains("resources"));
         assert_eq!(parse("# nothing yet\n"), Ok(vec![]));
     }
 }

@@ -7,12 +7,13 @@ use anyhow::{Context as _, Result, bail};
 use axum::http::{Request, StatusCode};
 use common_kms::Encryption;
 use common_kube::ApiServer;
+use common_text::causes;
 use etcd_sync_compare::check::Report;
 use etcd_sync_compare::conflicts::ServedVersions;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Chunk;
 use etcd_sync_inspect::verdict::remove_arrived;
-use etcd_sync_pair::link::compare::{Baseline, CompareOptions};
+use etcd_sync_pair::link::compare::{Baseline, CheckError, CompareOptions};
 use etcd_sync_pair::link::follow::FollowError;
 use etcd_sync_pair::link::page_boundaries::PageBoundaries;
 use etcd_sync_pair::link::pair::Pair;
@@ -32,6 +33,31 @@ const MONITOR_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The longest wait for the standby to be consistent with a revision of the primary. During a copy, it never is.
 const CONSISTENCY_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// A failure to compare the clusters.
+#[derive(Debug, thiserror::Error)]
+pub enum ComparisonError {
+    #[error("the comparison did not finish within {0:?}; use a longer --timeout")]
+    TimedOut(Duration),
+    #[error("{0}")]
+    Failed(CheckError),
+}
+
+/// A failure to get the monitor's last comparison.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MonitorError {
+    #[error("timed out after {0:?}")]
+    TimedOut(Duration),
+    /// The request failed, or the response has no comparison. The text includes all causes.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<MonitorError> for String {
+    fn from(error: MonitorError) -> String {
+        error.to_string()
+    }
+}
 
 pub struct ComparisonOutcome {
     pub compared: Compared,
@@ -62,7 +88,7 @@ pub async fn read(
                     let conflicts = conflicts::build_conflict_report(search.end(), served.await);
                     return ComparisonOutcome { compared, report: Some(report), base, conflicts };
                 }
-                Err(why) => why,
+                Err(error) => error.to_string(),
             }
         }
     };
@@ -82,9 +108,10 @@ pub async fn read(
 pub async fn last_comparison(context: &SwitchOptions<'_>, pair: &Pair, etcds: &Etcds) -> LastComparison {
     let last = match &context.readiness.monitor {
         None => LastComparison::NoMonitor,
-        Some(monitor) => {
-            fetch_last_comparison(monitor).await.map_or_else(LastComparison::Unavailable, LastComparison::Available)
-        }
+        Some(monitor) => match fetch_last_comparison(monitor).await {
+            Ok(comparison) => LastComparison::Available(comparison),
+            Err(error) => LastComparison::Unavailable(error.to_string()),
+        },
     };
     let on_record = etcds.standby.as_ref().ok().and_then(|standby| standby.compared.clone());
     let mut last = match (last, on_record) {
@@ -107,7 +134,7 @@ pub async fn compare_values(
     scope: &Scope,
     encryption: &Encryption,
     limit: Duration,
-) -> Result<(Report, Result<Baseline, FollowError>), String> {
+) -> Result<(Report, Result<Baseline, FollowError>), ComparisonError> {
     compare(pair, scope, encryption, limit, &|_| {}).await
 }
 
@@ -117,7 +144,7 @@ async fn compare(
     encryption: &Encryption,
     limit: Duration,
     inspect: &(dyn Fn(&Chunk) + Sync),
-) -> Result<(Report, Result<Baseline, FollowError>), String> {
+) -> Result<(Report, Result<Baseline, FollowError>), ComparisonError> {
     let options = CompareOptions {
         scope,
         encryption,
@@ -130,13 +157,17 @@ async fn compare(
     let mut boundaries = PageBoundaries::default();
     let mismatched = BTreeSet::new();
     match tokio::time::timeout(limit, pair.compare_and_inspect(&options, &mut boundaries, &mismatched, inspect)).await {
-        Ok(compared) => compared.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("the comparison did not finish within {limit:?}; use a longer --timeout")),
+        Ok(compared) => compared.map_err(ComparisonError::Failed),
+        Err(_) => Err(ComparisonError::TimedOut(limit)),
     }
 }
 
-pub async fn fetch_last_comparison(monitor: &Monitor) -> Result<Comparison, String> {
-    within(MONITOR_TIMEOUT, query_monitor(monitor)).await
+/// Asks the monitor for its last comparison.
+pub async fn fetch_last_comparison(monitor: &Monitor) -> Result<Comparison, MonitorError> {
+    match tokio::time::timeout(MONITOR_TIMEOUT, query_monitor(monitor)).await {
+        Ok(response) => response.map_err(|error| MonitorError::Failed(causes(error.as_ref()))),
+        Err(_) => Err(MonitorError::TimedOut(MONITOR_TIMEOUT)),
+    }
 }
 
 /// Requests `/check?last=1`.

@@ -9,7 +9,7 @@ use axum::http::Uri;
 use common_net::Proxy;
 use common_runtime::pem;
 use etcd_sync_config::Config;
-use etcd_sync_config::certificates::{Certificate, parse};
+use etcd_sync_config::certificates::{Certificate, CertificateError, parse};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_pair::link::pair::Pair;
 use futures_util::future::join_all;
@@ -35,7 +35,7 @@ pub struct CertificateFact {
     /// The flag and file that hold the certificate, or the server that presents it.
     pub origin: String,
     pub usage: CertificateUse,
-    pub found: Result<Certificate, String>,
+    pub found: Result<Certificate, CertificateError>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -210,7 +210,9 @@ async fn inspect(server: &Server) -> Inspection {
     inspection.certificates.extend(presented.iter().map(|der| identity(parse(der))));
     match handshake {
         Ok(stream) => inspection.clocks.extend(measure_clock_offset(server, stream).await),
-        Err(why) if presented.is_empty() => inspection.certificates.push(identity(Err(why))),
+        Err(why) if presented.is_empty() => {
+            inspection.certificates.push(identity(Err(CertificateError::Unreadable(why))))
+        }
         // The handshake may have failed only because the server requires a client certificate. The server's certificate
         // was already recorded, so the error is ignored.
         Err(_) => {}

@@ -7,7 +7,7 @@ use common_kube::{Access, ApiServer, Cluster, KubeconfigFile, ca_file};
 use common_runtime::clock::now_ms;
 use common_text::{age, date};
 use etcd_sync_config::Config;
-use etcd_sync_config::certificates::{Certificate, parse, parse_pem, read};
+use etcd_sync_config::certificates::{Certificate, CertificateError, parse, parse_pem, read};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_planner::preflight::{Check, Finding, WarningId};
 
@@ -134,10 +134,10 @@ fn kubeconfig_certificates(kubeconfig: &KubeconfigFile, now_ms: u64) -> Vec<Cert
     let flag = "--standby-kubeconfig";
     let authorities = kubeconfig.authorities.iter().map(|der| parse(der)).collect();
     let mut facts = describe_ca_bundle(flag, &kubeconfig.file, authorities, now_ms);
-    let client = kubeconfig
-        .client
-        .as_ref()
-        .map(|pem| pem.as_ref().map_or_else(|why| vec![Err(why.clone())], |pem| parse_pem(pem)));
+    let client = kubeconfig.client.as_ref().map(|pem| match pem {
+        Ok(pem) => parse_pem(pem),
+        Err(error) => vec![Err(CertificateError::Encoding(error.to_string()))],
+    });
     let identity = |found| describe_certificate(flag, &kubeconfig.file, CertificateUse::Identity, found);
     facts.extend(client.into_iter().flatten().map(identity));
     facts
@@ -151,7 +151,7 @@ fn read_ca_bundle(flag: &str, file: &Path, now_ms: u64) -> Vec<CertificateFact> 
 fn describe_ca_bundle(
     flag: &str,
     file: &Path,
-    found: Vec<Result<Certificate, String>>,
+    found: Vec<Result<Certificate, CertificateError>>,
     now_ms: u64,
 ) -> Vec<CertificateFact> {
     let now_s = (now_ms / 1_000) as i64;
@@ -165,7 +165,7 @@ fn describe_certificate(
     flag: &str,
     file: &Path,
     usage: CertificateUse,
-    found: Result<Certificate, String>,
+    found: Result<Certificate, CertificateError>,
 ) -> CertificateFact {
     CertificateFact { origin: format!("{flag} {}", file.display()), usage, found }
 }

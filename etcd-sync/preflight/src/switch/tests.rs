@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use common_text::style::Palette;
-use etcd_sync_config::certificates::Certificate;
+use etcd_sync_config::certificates::{Certificate, CertificateError};
 use etcd_sync_core::etcd::accounts::Accounts;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::band::BAND;
@@ -511,7 +511,7 @@ fn expired_certificates_fail_and_expiring_ones_warn() {
     assert_found(&one(-2, CertificateUse::Authority { others_valid: false }), check, Level::Fail, &["Renew"]);
     let early = with(|case| case.certificates[0].found.as_mut().unwrap().not_before_s = NOW_S + 60);
     assert_found(&early, check, Level::Fail, &["not valid before"]);
-    let broken = with(|case| case.certificates[0].found = Err("not PEM".into()));
+    let broken = with(|case| case.certificates[0].found = Err(CertificateError::Encoding("not PEM".into())));
     assert_found(&broken, check, Level::Warn, &["not PEM"]);
     assert_found(&with(|case| case.certificates.clear()), check, Level::Pass, &["no TLS"]);
 }
