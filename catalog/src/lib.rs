@@ -1,4 +1,7 @@
 //! `etcd-sync-catalog`: keeps the objects of Kubernetes clusters in a SQL database, and searches them.
+//!
+//! This crate has the command line, and starts the components. The feeds, the controllers, the database and the API
+//! each have their own crate below `catalog/`.
 
 mod cli;
 mod commands;

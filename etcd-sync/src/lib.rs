@@ -1,4 +1,6 @@
 //! The commands of `etcd-sync`. They gather facts, let [`etcd_sync_planner`] decide, and execute its plans.
+//!
+//! Flags, prompts and output belong here. Continuous replication is in [`etcd_sync_daemon`].
 
 mod advice;
 mod cli;

@@ -1,5 +1,8 @@
 //! `etcd-sync-monitor` compares both etcds independently of the synchronizer. The only key that it writes holds its
 //! last result.
+//!
+//! The schedule of comparisons, the HTTP endpoints and the dashboard belong here. The comparison itself is in
+//! [`etcd_sync_pair`] and [`etcd_sync_compare`], which `etcd-sync check` uses too.
 
 mod board;
 mod checks;

@@ -3,6 +3,8 @@
 //! A request passes the size limits, [authentication](common_apiserver::auth), the user's rate limit and the check of its path. Its handler
 //! then asks [`access`] which clusters and kinds the user may read, and streams the rows as a [`list`]. Requests
 //! for a live cluster go to [`live`] instead.
+//!
+//! Parsers of queries belong in [`etcd_sync_catalog_core`], and SQL in [`etcd_sync_catalog_store`].
 
 mod access;
 mod args;

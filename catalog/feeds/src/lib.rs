@@ -1,4 +1,7 @@
 //! The feeds that copy the objects of a pair's clusters from their etcd into the catalog. They never write to etcd.
+//!
+//! Feeds that read from an API server belong in `etcd-sync-catalog-controller`. The decoding of rows and the order of a
+//! fill are in [`etcd_sync_catalog_core`].
 
 mod args;
 mod check;

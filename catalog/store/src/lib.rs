@@ -2,6 +2,8 @@
 //!
 //! Both engines share all decisions and most statements. Writers of one cluster take turns on its row in `catalog_feeds`,
 //! which also holds the feed's position and the cluster's counters.
+//!
+//! SQL and migrations belong here. The types of rows and queries are in [`etcd_sync_catalog_core`].
 
 mod args;
 mod config;

@@ -1,5 +1,7 @@
 //! Renders untrusted Go templates with a subset of the Sprig functions, in bounded time and memory.
 //!
+//! The data that a template receives, and the validation of its output, belong in `etcd-sync-catalog-policy`.
+//!
 //! ```
 //! use etcd_sync_catalog_template::Template;
 //!

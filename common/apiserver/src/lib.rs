@@ -1,5 +1,7 @@
 //! The parts of an extension API server, which kube-apiserver aggregates and clients can also call directly.
 //!
+//! Parts that the catalog and the hub share belong here. Each keeps its own routes and handlers.
+//!
 //! ```
 //! use common_apiserver::auth::Permission;
 //! use common_apiserver::path;

@@ -1,6 +1,8 @@
 //! An HTTP server for untrusted clients, and the parts that every web page needs: [login](auth), a [host check](host),
 //! [security headers](response::security_headers) and [shared assets](assets).
 //!
+//! Routes belong in each program, and the conventions of the Kubernetes API in `common-apiserver`.
+//!
 //! ```no_run
 //! use axum::Router;
 //! use axum::middleware::from_fn;

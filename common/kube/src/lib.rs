@@ -1,6 +1,8 @@
 //! Clients of Kubernetes API servers, with timeouts and errors that say what to do; discovery, paging, Leases, leader election and
 //! the role ConfigMap.
 //!
+//! Operations that only one product needs belong in its own crates, such as `etcd-sync-kube-api`.
+//!
 //! ```no_run
 //! use common_kube::Cluster;
 //!

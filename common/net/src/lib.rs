@@ -1,5 +1,7 @@
 //! Outgoing TCP connections, [direct](tcp) or through an HTTP CONNECT [`Proxy`].
 //!
+//! The protocols on these connections belong in their clients, such as `common-etcd` and `common-kube`.
+//!
 //! ```no_run
 //! use common_net::Proxy;
 //!

@@ -1,4 +1,8 @@
-//! Reads the facts about both clusters that sessions and commands decide on.
+//! Gathers the facts about both clusters that a replication session or a command needs for a decision.
+//!
+//! Code belongs here if it combines several reads to answer one question, such as [how replication can start](start) or
+//! [which keys others have changed](damage). Single operations belong in [`etcd_sync_pair`], and the decision in
+//! `etcd-sync-planner` or `etcd-sync-session`. Only [`saved`] writes: it keeps values that a cluster is about to lose.
 
 pub mod apiserver;
 pub mod changes;

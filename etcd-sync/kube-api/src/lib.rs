@@ -1,4 +1,9 @@
-//! Kubernetes API operations for the commands: restart pods, resolve names, list Machines and kinds, manage Secrets.
+//! The commands' operations on Kubernetes API servers: restart pods, resolve names, list Machines and kinds, and manage
+//! Secrets.
+//!
+//! Code belongs here if it reads or changes particular resources through an API server. Clients, discovery and paging
+//! are in [`common_kube`], and reads from etcd are in `etcd-sync-pair`. Decisions, such as which pods to restart,
+//! belong in [`etcd_sync_planner`].
 
 pub mod cert_manager;
 pub mod installed;

@@ -1,4 +1,9 @@
-//! Reads and writes that concern both etcds of a link: its record in the standby, the exact comparison, and the lag.
+//! Single operations on the two etcd clusters of a link: reading its record, comparing keys, and measuring the lag.
+//! [`Pair`](link::pair::Pair) holds both clients.
+//!
+//! Code belongs here if it calls etcd and knows the link's keys, but not the command that needs the result. Code that
+//! combines operations for one decision belongs in `etcd-sync-inspect`. Stored formats are in [`etcd_sync_core`], and
+//! calls that work on any etcd are in [`common_etcd`].
 
 pub mod link;
 

@@ -12,6 +12,25 @@
 //!
 //! A session is cheap to end: whenever something is unclear (an unknown outcome, a broken stream) the driver drops it,
 //! reads the stored state from the standby again, and starts a new one.
+//!
+//! Decisions about what to write, and when, belong here. Requests and timers belong in `etcd-sync-daemon`. For example,
+//! the batcher keeps a revision of the primary in one transaction if it fits:
+//!
+//! ```
+//! use etcd_sync_session::batch::{BatchLimits, Batcher, Write};
+//!
+//! let mut batcher = Batcher::resume(10, 0);
+//! for (revision, key) in [(11, "a"), (12, "b"), (12, "c")] {
+//!     batcher.push(revision, Some(Write::Delete { key: key.into() }));
+//! }
+//! batcher.end_revision();
+//!
+//! let limits = BatchLimits { ops: 2, ..BatchLimits::DEFAULT };
+//! let first = batcher.next(limits, |_| 1).unwrap();
+//! assert_eq!((first.revision, first.writes.len()), (11, 1));
+//! let second = batcher.next(limits, |_| 1).unwrap();
+//! assert_eq!((second.revision, second.writes.len()), (12, 2));
+//! ```
 
 pub mod batch;
 mod brake;

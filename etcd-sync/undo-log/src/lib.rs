@@ -6,6 +6,26 @@
 //! 3. [`Retention`] chooses the segments to delete. The [`Head`] says which moments remain.
 //! 4. [`UndoLog::resolve`] turns a time into a revision, and [`UndoLog::replay`] returns the values at that revision.
 //! 5. A resync, a gap or a promotion ends a [`Span`]. Its values stay, and a [`History`] reads across the ends.
+//!
+//! `etcd-sync-daemon` writes the log to the standby, `etcd-sync-pair` reads it, and `etcd-sync-planner` plans rewinds.
+//!
+//! ```
+//! use etcd_sync_undo_log::{Commit, Entry, Moment, Segment, UndoLog, Version};
+//!
+//! // Revision 11 replaced "red", and revision 12 replaced "green".
+//! let mut segment = Segment::default();
+//! for (revision, replaced) in [(11, "red"), (12, "green")] {
+//!     let previous = Some(Version { value: replaced.into(), is_waiting: false });
+//!     let entry = Entry { key: "/color".into(), revision, previous, ..Entry::default() };
+//!     segment.push(&Commit { entries: vec![entry], ..Commit::default() });
+//! }
+//! let earliest = Moment { revision: 10, at_ms: 0 };
+//! let log = UndoLog { earliest, latest: 12, complete_ms: 0, resync_revision: 0, segments: vec![segment.compress()] };
+//!
+//! let values = log.replay(11)?;
+//! assert_eq!(values["/color".as_bytes()].version.as_ref().unwrap().value, "green");
+//! # Ok::<_, etcd_sync_undo_log::Unreachable>(())
+//! ```
 
 mod assembler;
 mod entry;

@@ -1,4 +1,7 @@
 //! Registers its cluster with a parent, reports its state, and opens the tunnel.
+//!
+//! The agent runs in a child cluster. Its decisions belong in [`etcd_sync_fleet_core`], and the resources that it
+//! shares with the hub in [`etcd_sync_fleet_api`].
 
 mod cli;
 mod context;

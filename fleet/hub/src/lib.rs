@@ -1,4 +1,7 @@
 //! Registers child clusters, shows their links, and reaches them through tunnels.
+//!
+//! The hub runs in the parent cluster. Its controllers, aggregated API, web page and commands belong here, and their
+//! decisions in [`etcd_sync_fleet_core`].
 
 mod api;
 mod cache;
