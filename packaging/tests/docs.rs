@@ -123,13 +123,19 @@ fn rust_sources(paths: &[&str]) -> Result<Vec<String>> {
 /// Directories with the programs and their tests.
 const CODE: [&str; 8] = ["catalog", "common", "etcd-sync", "fleet", "monitor", "packaging", "tests", "benches"];
 
-/// Pages and headings named by the messages, charts and systemd units of earlier releases. Never remove one.
-const RELEASED_LINKS: [&str; 18] = [
+/// Pages and headings named by the messages, charts and systemd units of any release. Never remove one.
+const RELEASED_LINKS: [&str; 24] = [
+    "catalog/import-policies.md",
     "concepts.md",
     "distribution.md#service-discovery",
     "drills.md",
     "fleet.md#alerts",
+    "fleet/README.md#alerts",
+    "fleet/distribution.md#service-discovery",
+    "import-policies.md",
+    "install-platform.md#bare-metal-workload-clusters",
     "install.md",
+    "install.md#on-both-clusters",
     "monitor.md",
     "plain-etcd.md",
     "preflight.md",
@@ -146,7 +152,7 @@ const RELEASED_LINKS: [&str; 18] = [
 ];
 
 /// Anchors of `metrics.md` in the `runbook_url` of released alerts. Never remove one.
-const RELEASED_ALERTS: [&str; 21] = [
+const RELEASED_ALERTS: [&str; 22] = [
     "etcdsynccertificateexpires",
     "etcdsyncdaemonabsent",
     "etcdsyncdrillfails",
@@ -168,6 +174,7 @@ const RELEASED_ALERTS: [&str; 21] = [
     "etcdsyncrunopen",
     "etcdsyncstandbyunreachable",
     "etcdsyncsurpluskeys",
+    "etcdsyncundologfull",
 ];
 
 #[test]
@@ -340,9 +347,22 @@ fn every_shell_block_is_tested_or_marked_as_untested() -> Result<()> {
     Ok(())
 }
 
+/// Pages whose commands switch the roles, recover data, or prepare for that.
+const RECOVERY_PAGES: [&str; 9] = [
+    "README.md",
+    "docs/dns.md",
+    "docs/manual-steps.md",
+    "docs/prepare.md",
+    "docs/rewind.md",
+    "docs/runbook.md",
+    "docs/snapshots.md",
+    "docs/switchover.md",
+    "docs/way-back.md",
+];
+
 #[test]
-fn the_readme_and_the_runbook_have_no_untested_block() -> Result<()> {
-    for page in ["README.md", "docs/runbook.md"] {
+fn recovery_pages_have_no_untested_block() -> Result<()> {
+    for page in RECOVERY_PAGES {
         ensure!(
             !std::fs::read_to_string(root().join(page))?.contains("<!-- untested -->"),
             "{page} has an untested block"

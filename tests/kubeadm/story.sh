@@ -107,7 +107,7 @@ switch_over() {
 # Usage: rejoin OLD_PRIMARY NEW_PRIMARY
 rejoin() {
   operate "$2" "$1" rejoin
-  manual_block docs/runbook.md "mv /etc/kubernetes/stopped/" | run_on "$1"
+  manual_block docs/way-back.md "mv /etc/kubernetes/stopped/" | run_on "$1"
   await on "$1" kubectl get --raw /readyz
   screen | sed -n '/LEFT TO YOU/,$p' | printed_commands kubectl | run_on "$1"
   await_replication "$1"
@@ -124,11 +124,11 @@ fail_over() {
   echo $((SECONDS - began)) >"$LAB/recovery-seconds"
 }
 
-# The node starts without access to the storage, as the runbook demands.
+# The node starts without access to the storage, as docs/way-back.md demands.
 rejoin_after_failover() {
   power_on site-a
   await on site-a kubectl get --raw /readyz
-  manual_block docs/runbook.md "mkdir -p /etc/kubernetes/stopped" | run_on site-a
+  manual_block docs/way-back.md "mkdir -p /etc/kubernetes/stopped" | run_on site-a
   await must_fail on site-a pgrep -x kube-apiserver
   rejoin site-a site-b
   await prints "No resources" on site-a kubectl -n shop get pods -l app=orders --field-selector spec.nodeName=site-a

@@ -28,6 +28,12 @@ pub fn commands<const N: usize>(page: &Path, name: &str) -> Result<[String; N]> 
     split_commands(&block(page, name)?).try_into().map_err(|found| anyhow!("{name} must have {N} commands: {found:?}"))
 }
 
+/// Returns the arguments that follow `program` in a command without quotes. A comment or a redirection ends them.
+pub fn arguments<'a>(command: &'a str, program: &str) -> Result<Vec<&'a str>> {
+    let (_, rest) = command.split_once(&format!("{program} ")).with_context(|| format!("no {program} in {command}"))?;
+    Ok(rest.split_whitespace().take_while(|word| !matches!(*word, "#" | ">")).collect())
+}
+
 /// Runs a block with bash, with etcdctl pointing at `cluster`. Returns stdout and stderr.
 pub async fn run_block(page: &Path, name: &str, cluster: &Cluster, environment: &[(&str, &str)]) -> Result<String> {
     let block = block(page, name)?;

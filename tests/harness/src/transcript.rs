@@ -1,4 +1,5 @@
-//! Checks the command output quoted in docs/runbook.md after `<!-- transcript: NAME -->`. `UPDATE_DOCS=1` rewrites it.
+//! Checks the command output quoted in docs/reference/example-output.md after `<!-- transcript: NAME -->`.
+//! `UPDATE_DOCS=1` rewrites it.
 //!
 //! Numbers and line breaks vary between runs, so the comparison ignores them.
 
@@ -14,25 +15,25 @@ const COLUMNS: usize = 80;
 /// Rows of a small terminal, excluding the prompt.
 const ROWS: usize = 24;
 
-fn runbook() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs/runbook.md")
+fn examples_page() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/example-output.md")
 }
 
-/// Compares a transcript with the runbook, or updates it. `substitute` replaces the test's names with the runbook's.
+/// Compares a transcript with the manual, or updates it. `substitute` replaces the test's names with the manual's.
 ///
 /// # Errors
 /// The quotation is missing or different, or a line is too wide for a terminal.
-pub fn assert_matches_runbook(name: &str, text: &str, substitute: impl FnOnce(&str) -> String) -> Result<()> {
+pub fn assert_matches_manual(name: &str, text: &str, substitute: impl FnOnce(&str) -> String) -> Result<()> {
     assert_fits(text)?;
     let actual = substitute(text);
     let update = std::env::var_os("UPDATE_DOCS").is_some();
     // Lock the file, because several tests may update it at once.
-    let mut file = OpenOptions::new().read(true).write(update).open(runbook()).context("open the runbook")?;
-    file.lock().context("lock the runbook")?;
+    let mut file = OpenOptions::new().read(true).write(update).open(examples_page()).context("open the manual")?;
+    file.lock().context("lock the manual")?;
     let mut page = String::new();
-    file.read_to_string(&mut page).context("read the runbook")?;
+    file.read_to_string(&mut page).context("read the manual")?;
     let begin = format!("<!-- transcript: {name} -->\n```\n");
-    let (head, rest) = page.split_once(&begin).with_context(|| format!("the runbook quotes no {name}"))?;
+    let (head, rest) = page.split_once(&begin).with_context(|| format!("the manual quotes no {name}"))?;
     let (old, tail) = rest.split_once("```\n").context("a quotation ends")?;
     if update {
         file.rewind()?;
@@ -42,7 +43,7 @@ pub fn assert_matches_runbook(name: &str, text: &str, substitute: impl FnOnce(&s
     }
     ensure!(
         words(old) == words(&actual),
-        "the runbook quotes another {name} (UPDATE_DOCS=1 renews it):\n{old}\n--- now:\n{actual}"
+        "the manual quotes another {name} (UPDATE_DOCS=1 renews it):\n{old}\n--- now:\n{actual}"
     );
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Runs the runbook's commands for Kubernetes, as they are printed, on the installations of other tests.
 
 use anyhow::{Result, ensure};
-use etcd_sync_harness::docs::{Shell, commands, runbook};
+use etcd_sync_harness::docs::{Shell, commands, page, runbook};
 use etcd_sync_harness::sites::{Sites, decoded};
 use serde_json::json;
 
@@ -13,7 +13,7 @@ const MACHINES: &str = "machines.platform.tkestack.io";
 pub async fn prepare_node(sites: &Sites) -> Result<()> {
     let shell = Shell::start(&[])?;
     shell.run(&format!("cp '{}' /etc/kubernetes/admin.conf", sites.pair.standby.kubeconfig_file().display())).await?;
-    shell.run_block(&runbook(), "prepare-node").await?;
+    shell.run_block(&page("prepare.md"), "prepare-node").await?;
     // Runs the command from the cron entry, with an empty environment apart from `HOME`.
     let cron = r#"env -i HOME="$HOME" /bin/sh -ec "$(cut -d' ' -f7- /etc/cron.d/etcd-sync)""#;
     shell.run(cron).await?;
@@ -38,13 +38,13 @@ pub async fn fail_over_in_console(sites: &Sites) -> Result<String> {
 pub async fn run_kubectl_blocks(sites: &Sites) -> Result<()> {
     let shell = shell_with_contexts(&[("primary", &sites.pair.primary), ("standby", &sites.pair.standby)]).await?;
     create_machines_crd(sites, &shell).await?;
-    shell.run_block(&runbook(), "create-reader-token").await?;
+    shell.run_block(&page("prepare.md"), "create-reader-token").await?;
     let can_list =
         format!("kubectl auth can-i list {MACHINES} -A --as=system:serviceaccount:kube-system:etcd-sync-reader");
     shell.run_until(&can_list, "yes").await?;
 
     shell.run("kubectl config use-context standby").await?;
-    shell.run_block(&runbook(), "store-reader-token").await?;
+    shell.run_block(&page("prepare.md"), "store-reader-token").await?;
     let original = sites.pair.primary.api().need("/api/v1/namespaces/kube-system/secrets/etcd-sync-reader").await?;
     let copy =
         sites.pair.standby.api().need("/api/v1/namespaces/cpaas-system/secrets/etcd-sync-active-cluster-token").await?;
@@ -52,9 +52,9 @@ pub async fn run_kubectl_blocks(sites: &Sites) -> Result<()> {
         ensure!(decoded(&copy, key)? == decoded(&original, key)?, "{key} was not copied");
     }
 
-    let check = shell.run_block(&runbook(), "check-by-hand").await?;
+    let check = shell.run_block(&page("manual-steps.md"), "check-by-hand").await?;
     ensure!(check.contains("LOCAL ETCD missed keys: 0"), "{check}");
-    let restarts = shell.run_block(&runbook(), "restart-by-hand").await?;
+    let restarts = shell.run_block(&page("manual-steps.md"), "restart-by-hand").await?;
     ensure!(restarts.contains("transformer") && restarts.contains("deleted"), "{restarts}");
     Ok(())
 }

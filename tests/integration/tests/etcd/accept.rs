@@ -10,6 +10,7 @@ use etcd_sync_core::link::approval::{APPROVAL_TTL_MS, Approval, ApprovalRequest,
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::{Daemon, Output};
+use etcd_sync_harness::docs::{arguments, commands, page};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
@@ -242,7 +243,8 @@ async fn saved_values_can_be_piped_to_stdout() -> Result<()> {
     ensure!(document["refused"].is_string() && document["plan"].is_object(), "{document:#}");
     ensure!(stored_approval(link).await?.is_none());
 
-    let output = run(&["--yes", "--backup", "-"]).await?;
+    let [documented] = commands(&page("troubleshooting.md"), "accept-to-stdout")?;
+    let output = run(&arguments(&documented, "etcd-sync accept")?).await?;
     ensure!(output.code == Some(0), "{output:?}");
     ensure!(output.stderr.contains("20 keys (deleted)") && output.stderr.contains("Approved"), "{}", output.stderr);
     link.await_equal(WAIT_TIMEOUT).await.with_context(|| daemon.tail())?;

@@ -48,6 +48,7 @@ mod prune;
 mod range_stream;
 mod readiness;
 mod readme;
+mod recovery_blocks;
 mod rejoin;
 mod releases;
 mod request_faults;

@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::band::BAND;
 use etcd_sync_harness::daemon::{Daemon, Output};
+use etcd_sync_harness::docs;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready, config_keys};
@@ -76,6 +77,24 @@ async fn bump_standby_revision(link: &Link, daemon: Daemon) -> Result<Daemon> {
     ensure!(link.standby.get(&link.keys.revision_bump_marker).await?.is_none(), "the mark is used up once");
     ensure!(link.standby.get(&link.keys.approval_request).await?.is_none(), "something is asked");
     Ok(daemon)
+}
+
+#[tokio::test]
+async fn documented_rollback_starts_the_standby_with_its_old_data() -> Result<()> {
+    let (link, daemon) = start_synchronized_link().await?;
+    let (reported, _) = revisions(&link, &["--prepare"]).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    let mut steps = reported["steps"].as_array().context("the report has no steps")?.clone();
+    let replaces_data = |step: &Value| step["commands"].to_string().contains("member-before");
+    let restore = steps.iter().position(replaces_data).context("no step replaces the data")?;
+    steps.truncate(restore + 1);
+    let rollback: [String; 2] = docs::commands(&docs::page("preflight.md"), "roll-back-revisions")?;
+    steps.push(serde_json::json!({"on": steps[restore]["on"], "commands": rollback}));
+
+    link.standby.run_host_steps(&Value::Array(steps)).await?;
+    ensure!(link.standby.revision().await? < BAND, "the standby still has the raised revisions");
+    ensure!(link.standby.get(&config_keys(1)[0]).await?.is_some(), "the standby lost its data");
+    Ok(())
 }
 
 #[tokio::test]

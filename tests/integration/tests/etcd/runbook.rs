@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::bind::{Bind, Key, Zone};
-use etcd_sync_harness::docs::{Shell, commands, runbook};
+use etcd_sync_harness::docs::{Shell, commands, page, runbook};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 use serde_json::{Value, json};
@@ -57,16 +57,16 @@ async fn runbook_commands_abandon_a_run_switch_over_and_rejoin() -> Result<()> {
     shell.run(&abandon).await?;
     await_replication(&link, &link.primary, &link.standby, "/shop/second").await?;
 
-    let [switchover] = commands(&runbook(), "planned-switchover")?;
+    let [switchover] = commands(&page("switchover.md"), "planned-switchover")?;
     shell.run_expecting(&switchover, SWITCHED).await?;
     ensure_role(&link, &link.standby, "primary").await?;
 
     let manifest = "/etc/kubernetes/manifests/kube-apiserver.yaml";
     shell.run(&format!("touch {manifest}")).await?;
-    shell.run_block(&runbook(), "stop-api-server").await?;
+    shell.run_block(&page("way-back.md"), "stop-api-server").await?;
     shell.run(&format!("test ! -e {manifest}")).await?;
-    shell.run_block(&runbook(), "rejoin-old-primary").await?;
-    shell.run_block(&runbook(), "start-api-server").await?;
+    shell.run_block(&page("way-back.md"), "rejoin-old-primary").await?;
+    shell.run_block(&page("way-back.md"), "start-api-server").await?;
     shell.run(&format!("test -e {manifest}")).await?;
     await_replication(&link, &link.standby, &link.primary, "/shop/third").await
 }
@@ -76,14 +76,14 @@ async fn runbook_commands_undo_and_discard_a_promotion() -> Result<()> {
     let (link, _vips) = example_pair(true).await?;
     let shell = start_replication(&link).await?;
     fail_over(&shell, &link).await?;
-    let [preview, undo] = commands(&runbook(), "undo-promotion")?;
+    let [preview, undo] = commands(&page("way-back.md"), "undo-promotion")?;
     shell.run(&preview).await?;
     shell.run_expecting(&undo, SWITCHED).await?;
     await_replication(&link, &link.primary, &link.standby, "/shop/second").await?;
 
     fail_over(&shell, &link).await?;
     link.standby.put("/shop/test", "1").await?;
-    shell.run_block(&runbook(), "discard-promotion").await?;
+    shell.run_block(&page("way-back.md"), "discard-promotion").await?;
     ensure!(link.standby.get("/shop/test").await?.is_none(), "the promoted cluster's write was not discarded");
     shell.run("test -s test.jsonl").await?;
     await_replication(&link, &link.primary, &link.standby, "/shop/third").await
@@ -102,7 +102,7 @@ async fn runbook_commands_switch_and_verify_dns() -> Result<()> {
         "dns-server": bind.address(), "dns-resolver": [bind.address()], "dns-tsig-key-file": key_file,
     });
     configure(&shell, &config).await?;
-    let output = shell.run_block(&runbook(), "switch-and-verify-dns").await?;
+    let output = shell.run_block(&page("dns.md"), "switch-and-verify-dns").await?;
     ensure!(bind.lookup("global.example.test").await == [Ipv4Addr::new(10, 1, 0, 10)], "{output}");
     Ok(())
 }

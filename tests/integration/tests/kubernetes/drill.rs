@@ -67,7 +67,7 @@ async fn check_passing_drill(fixture: &Fixture, sites: &Sites<'_>) -> Result<()>
     println!("{}", output.stdout);
     ensure!(output.code == Some(0), "{output:?}");
     ensure!(output.stdout.contains("\nREADY: score "), "{}", output.stdout);
-    transcript::assert_matches_runbook("drill", &output.stdout, |text| sites.with_runbook_names(text))?;
+    transcript::assert_matches_manual("drill", &output.stdout, |text| sites.with_example_names(text))?;
 
     // The drill changes no objects and records nothing.
     for (before, after) in before.iter().zip(&after) {

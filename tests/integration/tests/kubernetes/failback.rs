@@ -191,8 +191,8 @@ impl Sites<'_> {
             let (_, end) = taken.split_once("\n  10  ").context("dns-switch is printed")?;
             // The skipped steps precede dns-switch, so they are not quoted.
             let end: String = end.split_inclusive('\n').filter(|line| !line.starts_with("  skipped  ")).collect();
-            transcript::assert_matches_runbook("switchover-end", &format!("  10  {end}"), |text| {
-                self.with_runbook_names(text).replace(&sentry, "sentry-7c644d9f64-x2x4k")
+            transcript::assert_matches_manual("switchover-end", &format!("  10  {end}"), |text| {
+                self.with_example_names(text).replace(&sentry, "sentry-7c644d9f64-x2x4k")
             })?;
         }
         Ok(())

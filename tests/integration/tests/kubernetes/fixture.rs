@@ -119,8 +119,8 @@ impl Sites<'_> {
         Daemon::start(&flags, &[])
     }
 
-    /// Substitutes the runbook's names into a transcript. `a` is the primary.
-    pub fn with_runbook_names(&self, text: &str) -> String {
+    /// Substitutes the manual's names into a transcript. `a` is the primary.
+    pub fn with_example_names(&self, text: &str) -> String {
         let mut replaced = text.to_owned();
         for (site, network) in [(self.a, "10.0.0"), (self.b, "10.1.0")] {
             replaced = replaced

@@ -201,7 +201,7 @@ async fn check_restarts(site: &Site, east: &Site) -> Result<()> {
     ] {
         ensure!(done.stdout.contains(part), "{part}: {}", done.stdout);
     }
-    transcript::assert_matches_runbook("restart-services", &done.stdout, |text| with_runbook_names(text, &names))?;
+    transcript::assert_matches_manual("restart-services", &done.stdout, |text| with_example_names(text, &names))?;
     for (site, selector, before, count) in
         [(site, ES, &es, 2), (site, "service_name=alertmanager", &alert, 1), (east, WARLOCK, &warlock, 2)]
     {
@@ -225,8 +225,8 @@ async fn all_names(api: &Api) -> Result<Vec<String>> {
     Ok(found.iter().filter_map(|pod| pod["metadata"]["name"].as_str().map(str::to_owned)).collect())
 }
 
-/// Replaces the random pod name suffixes in a transcript with the runbook's.
-fn with_runbook_names(text: &str, pods: &[String]) -> String {
+/// Replaces the random pod name suffixes in a transcript with the manual's.
+fn with_example_names(text: &str, pods: &[String]) -> String {
     let ends = ["4k7xz", "m2q9d", "x8x2p", "z5t4w", "zw6hn"];
     let generated_names =
         pods.iter().filter_map(|pod| Some((pod, pod.rsplit_once('-').filter(|(_, end)| end.len() == 5)?.0)));

@@ -22,13 +22,13 @@ async fn a_promotion_by_hand_is_respected_and_the_old_primary_rejoins() -> Resul
     let failed = run(&link, "switchover", folder.path(), &["--yes", FAILING_STOP_COMMAND]).await?;
     ensure!(failed.code == Some(1) && role(&link.primary, &link).await?.starts_with("demoted:"), "{failed:?}");
     daemon.terminate(WAIT_TIMEOUT).await?;
-    let printed = run_block(&page("runbook.md"), "promotion-by-hand", &link.standby, &[]).await?;
+    let printed = run_block(&page("manual-steps.md"), "promotion-by-hand", &link.standby, &[]).await?;
     ensure!(
         printed.split_whitespace().eq(["SUCCESS", "OK", "OK"]) && role(&link.standby, &link).await? == "primary",
         "{printed}"
     );
     // The documented transaction succeeds only on a standby.
-    let printed = run_block(&page("runbook.md"), "promotion-by-hand", &link.standby, &[]).await?;
+    let printed = run_block(&page("manual-steps.md"), "promotion-by-hand", &link.standby, &[]).await?;
     ensure!(printed.contains("FAILURE") && printed.trim_end().ends_with("primary"), "{printed}");
 
     let given_up = run(&link, "journal", folder.path(), &["--abandon"]).await?;

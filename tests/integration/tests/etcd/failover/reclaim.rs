@@ -1,6 +1,7 @@
 //! The new primary is lost after a switchover, and the demoted cluster is reclaimed.
 
 use anyhow::ensure;
+use etcd_sync_harness::docs::{arguments, commands, page};
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_planner::procedure::State;
 
@@ -23,7 +24,9 @@ async fn lose_new_primary(folder: &Path) -> Result<Link> {
 }
 
 async fn reclaim(link: &Link, more: &[&str]) -> Result<()> {
-    let output = link.run("undo", &[&["--reclaim", "--yes", "-o=json"], more].concat()).await?;
+    let [_, command] = commands(&page("way-back.md"), "reclaim-demoted-primary")?;
+    let flags = arguments(&command, "etcd-sync undo")?;
+    let output = link.run("undo", &[&flags[..], &["--yes", "-o=json"], more].concat()).await?;
     ensure!(output.code == Some(3) && json(&output)?["loss"]["known"] == false, "{output:?}");
     ensure!(role(&link.primary, link).await? == "primary");
     Ok(())
@@ -37,7 +40,8 @@ async fn advice_names_the_reclaim_and_a_new_standby_can_follow() -> Result<()> {
         let output = link.run(command, flags).await?;
         ensure!(!output.is_complete() && output.contains_text("etcd-sync undo --reclaim"), "{output:?}");
     }
-    let planned = link.run("undo", &["--reclaim", "--dry-run"]).await?;
+    let [preview, _] = commands(&page("way-back.md"), "reclaim-demoted-primary")?;
+    let planned = link.run("undo", &arguments(&preview, "etcd-sync undo")?).await?;
     ensure!(planned.code == Some(0) && planned.contains_text("LOSS: everything that was written"), "{planned:?}");
     assert_fits(&planned.stdout)?;
     ensure!(link.run("undo", &["--reclaim"]).await?.code == Some(1), "nobody confirmed it");

@@ -1,4 +1,4 @@
-//! Transcripts of the commands, which the runbook quotes. `UPDATE_DOCS=1 scripts/suite transcripts` updates them there.
+//! Transcripts of the commands, which the manual quotes. `UPDATE_DOCS=1 scripts/suite transcripts` updates them there.
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::bind::{Bind, Key, Zone};
@@ -7,7 +7,7 @@ use etcd_sync_pair::Side;
 
 use super::*;
 
-/// The test environment, and its names in the runbook.
+/// The test environment, and its names in the manual.
 struct Fixture {
     link: Link,
     daemon: Daemon,
@@ -61,7 +61,7 @@ impl Fixture {
         ]
     }
 
-    /// Formats a transcript for the runbook.
+    /// Formats a transcript for the manual.
     fn normalize(&self, text: &str) -> String {
         let bare = |cluster: &etcd_sync_harness::etcd::Cluster| cluster.endpoint(0).replace("http://", "");
         text.replace(&self.link.primary.endpoint(0), "https://10.0.0.1:2379")
@@ -74,9 +74,9 @@ impl Fixture {
             .replace(&self.folder.path().display().to_string(), "~/.local/state/etcd-sync")
     }
 
-    /// Compares a transcript with the runbook's, or writes it there.
+    /// Compares a transcript with the manual's, or writes it there.
     fn assert_transcript(&self, name: &str, text: &str) -> Result<()> {
-        transcript::assert_matches_runbook(name, text, |text| self.normalize(text))
+        transcript::assert_matches_manual(name, text, |text| self.normalize(text))
     }
 }
 

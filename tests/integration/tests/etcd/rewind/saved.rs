@@ -1,6 +1,7 @@
 //! `rewind restore --from`, the target of a restore, and the values that a rewind saves.
 
 use etcd_sync_core::etcd::kv::KeyRange;
+use etcd_sync_harness::docs::{arguments, commands, page};
 use etcd_sync_harness::load::load;
 
 use super::*;
@@ -23,7 +24,9 @@ async fn recover_lost_writes(file: Option<&str>) -> Result<()> {
     let rejoined = run_in_pod(&link, &[&["rejoin"], &backup[..]].concat()).await?;
     ensure!(rejoined.is_complete() && rejoined.contains_text("rewind restore --from"), "{rejoined:?}");
 
-    let command = ["rewind", "restore", "--from", file.unwrap_or("saved"), "--revert-edits"];
+    let [from_file, from_etcd] = commands(&page("troubleshooting.md"), "restore-lost-writes")?;
+    let documented = file.map_or(from_etcd, |file| from_file.replace("saved.jsonl", file));
+    let command = arguments(&documented, "etcd-sync")?;
     for _repeated in [false, true] {
         let output = run_in_pod(&link, &command).await?;
         ensure!(output.code == Some(0) && output.contains_text("not known to be lost writes"), "{output:?}");

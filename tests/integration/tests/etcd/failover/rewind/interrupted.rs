@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::mark;
-use etcd_sync_harness::docs::{run_block, runbook};
+use etcd_sync_harness::docs::{page, run_block};
 use etcd_sync_harness::load::load;
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::relay::{Relay, RelayOptions};
@@ -139,7 +139,7 @@ async fn unfinished_rewind_blocks_other_promotions_and_abandoning_it_forces_a_re
     let hook = link.run("before-uninstall", &[]).await?;
     ensure!(switchover.code == Some(1) && hook.code == Some(1), "{switchover:?}\n{hook:?}");
     ensure!(hook.contains_text("a failover is rewinding"), "{hook:?}");
-    run_block(&runbook(), "promotion-by-hand", &link.standby, &[]).await.ok();
+    run_block(&page("manual-steps.md"), "promotion-by-hand", &link.standby, &[]).await.ok();
     ensure!(role(&link.standby, &link).await? == "standby" && link.synchronized_state().await? == stopped);
 
     let mark = daemon.mark();
