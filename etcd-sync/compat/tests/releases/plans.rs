@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use etcd_sync_compat::{plans, records};
-use etcd_sync_planner::procedure::{Action, Command, Outcome, PlannedStep, Run, SkipReason, Step};
+use etcd_sync_planner::procedure::{Action, Command, Details, Outcome, PlannedStep, Run, SkipReason, Step};
 use serde_json::{Value, json};
 
 use crate::RELEASES;
@@ -79,7 +79,7 @@ fn written_phrases(run: &Run) -> Result<String> {
 
 fn finish(run: &mut Run, step: Step) {
     run.begin(step, 0);
-    run.end(Outcome::Done(String::new()), 0);
+    run.end(Outcome::done(Details::MessageOnly, String::new()), 0);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use etcd_sync_core::link::state::BadRecord;
 
 use super::*;
 use crate::fixture;
-use crate::procedure::{Command, Outcome, Run, Step};
+use crate::procedure::{Command, Details, Outcome, Run, Step};
 use crate::rejoin::KeyClass;
 
 const A: u64 = 0xa1;
@@ -176,7 +176,7 @@ fn discard_interrupted_before_the_role_change_repeats_earlier_steps() {
         run.attempt("ada", 0);
         for step in &Command::Discard.steps()[..taken] {
             run.begin(*step, 0);
-            run.end(Outcome::Done(String::new()), 0);
+            run.end(Outcome::done(Details::MessageOnly, String::new()), 0);
         }
         let mut resumed = run.clone();
         resumed.attempt("ada", 0);

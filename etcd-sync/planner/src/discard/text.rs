@@ -6,7 +6,7 @@ use etcd_sync_compare::check::CappedList;
 
 use super::{Plan, WritesSincePromotion};
 use crate::dns::list;
-use crate::procedure::{Outcome as Ended, Run, Step};
+use crate::procedure::{Run, Step, StepStatus};
 use crate::rejoin::{Change, FinalComparison, ListedKey, Note, Outcome};
 use crate::text::promotion_command;
 
@@ -65,7 +65,7 @@ impl WritesSincePromotion {
 /// The reminder to point the domain back, if the `promotion` run may have changed it.
 pub fn dns_reminder(promotion: &Run) -> Option<String> {
     let step = promotion.last(Step::DnsSwitch)?;
-    if matches!(step.outcome, Some(Ended::Skipped(_))) {
+    if step.status() == Some(StepStatus::Skipped) {
         return None;
     }
     let command = match promotion.previous_addresses() {

@@ -6,7 +6,7 @@ use etcd_sync_core::link::state::{Checkpoint, Phase};
 
 use super::liveness::{Alive, LOSE_ITS_WRITES, SERVES_NOTHING};
 use super::refusal::{Refusal, UncheckedReason};
-use super::{MissingKeys, MissingKeysRefusal, Outcome};
+use super::{Details, MissingKeys, MissingKeysRefusal, Outcome};
 use crate::preflight::switch::{Compared, Comparison, LastComparison};
 use crate::preflight::{Check, Finding, Level};
 use crate::verdict::is_old;
@@ -165,22 +165,30 @@ pub fn check_switchover_findings(findings: &[Finding], accepted: &[String]) -> R
 /// The outcome of the step `preflight`. `findings` is `None` if an earlier attempt ran the checks.
 pub fn preflight_outcome(findings: Option<&[Finding]>) -> Outcome {
     let Some(findings) = findings else {
-        return Outcome::Skipped("checked when the run started".into());
+        return Outcome::skipped(Details::EarlierAttempt, "checked when the run started");
     };
     let findings_at_level = |level| findings.iter().filter(move |finding| finding.level == level);
     let is_skipped = |finding: &&Finding| finding.is_expected_in_failover && finding.level == Level::Warn;
-    let mut parts = vec![format!("{} passed", findings_at_level(Level::Pass).count())];
-    for (level, label) in [(Level::Warn, "warnings"), (Level::Fail, "failed and accepted")] {
-        let mut names: Vec<&str> = findings_at_level(level)
+    let names_at_level = |level| {
+        let mut names: Vec<String> = findings_at_level(level)
             .filter(|finding| !is_skipped(finding))
-            .map(|finding| finding.check.name())
+            .map(|finding| finding.check.name().to_owned())
             .collect();
         names.dedup();
+        names
+    };
+    let passed = findings_at_level(Level::Pass).count() as u64;
+    let warnings = names_at_level(Level::Warn);
+    let accepted = names_at_level(Level::Fail);
+    let not_needed = findings.iter().filter(is_skipped).count() as u64;
+    let mut parts = vec![format!("{passed} passed")];
+    for (names, label) in [(&warnings, "warnings"), (&accepted, "failed and accepted")] {
         parts.extend((!names.is_empty()).then(|| format!("{label}: {}", names.join(", "))));
     }
-    let skipped = findings.iter().filter(is_skipped).count();
-    parts.extend((skipped > 0).then(|| format!("{skipped} not needed for a failover")));
-    if parts.len() == 1 { Outcome::Done(parts.join("; ")) } else { Outcome::Warned(parts.join("; ")) }
+    parts.extend((not_needed > 0).then(|| format!("{not_needed} not needed for a failover")));
+    let message = parts.join("; ");
+    let details = Details::Checked { passed, warnings, accepted, not_needed };
+    if parts.len() == 1 { Outcome::done(details, message) } else { Outcome::warned(details, message) }
 }
 
 #[cfg(test)]
@@ -311,18 +319,20 @@ mod tests {
 
     #[test]
     fn preflight_outcome_reports_warnings_and_accepted_failures() {
-        assert!(matches!(preflight_outcome(None), Outcome::Skipped(_)));
+        assert_eq!(preflight_outcome(None).name(), "skipped");
         let outcome = |levels: &[Level]| {
             preflight_outcome(Some(&levels.iter().map(|level| finding(Check::Lag, *level)).collect::<Vec<_>>()))
         };
-        assert_eq!(outcome(&[Level::Pass]), Outcome::Done("1 passed".into()));
-        assert!(matches!(outcome(&[Level::Pass, Level::Warn]), Outcome::Warned(_)));
+        let details = Details::Checked { passed: 1, warnings: vec![], accepted: vec![], not_needed: 0 };
+        assert_eq!(outcome(&[Level::Pass]), Outcome::done(details, "1 passed"));
+        assert_eq!(outcome(&[Level::Pass, Level::Warn]).name(), "warned");
         assert!(outcome(&[Level::Warn, Level::Fail]).message().contains("failed and accepted"));
         let silent = Finding { is_expected_in_failover: true, ..finding(Check::Role, Level::Warn) };
+        let details = Details::Checked { passed: 0, warnings: vec!["lag".into()], accepted: vec![], not_needed: 1 };
         let expected = "0 passed; warnings: lag; 1 not needed for a failover";
         assert_eq!(
             preflight_outcome(Some(&[finding(Check::Lag, Level::Warn), silent])),
-            Outcome::Warned(expected.into())
+            Outcome::warned(details, expected)
         );
     }
 }

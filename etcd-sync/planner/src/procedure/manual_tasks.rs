@@ -3,7 +3,7 @@
 use common_text::style::Palette;
 use serde::Deserialize;
 
-use super::{Action, Command, Outcome, RestartNote, Run, State, Step};
+use super::{Action, Command, Outcome, RestartNote, Run, State, Step, StepStatus};
 use crate::restart::{COMBINED_SELECTOR, ELASTICSEARCH};
 use crate::task::ManualTask;
 
@@ -24,7 +24,7 @@ impl Run {
 
         let is_not_planned = |step| self.plan.iter().any(|planned| planned.step == step && planned.is_skipped());
         let warned = |step| match self.outcome(step) {
-            Some(Outcome::Warned(description)) => Some(description.as_str()),
+            Some(Outcome { status: StepStatus::Warned, message, .. }) => Some(message.as_str()),
             _ => None,
         };
         if is_not_planned(Step::DnsSwitch) {
@@ -75,7 +75,7 @@ impl Run {
         if self.command == Command::Failover {
             tasks.push(ManualTask::later("If users stayed on the old primary, run `etcd-sync status`, not `rejoin`."));
         }
-        if !matches!(self.outcome(Step::StopWriters), Some(Outcome::Done(_))) {
+        if self.status(Step::StopWriters) != Some(StepStatus::Done) {
             tasks.extend(self.volume_pods.fencing_task());
         }
         tasks.push(match self.without_kubernetes {

@@ -9,7 +9,7 @@ use common_text::{moment, span, wrap};
 use serde_json::{Value, json};
 
 use super::account::Cause;
-use super::{Action, Command, Outcome, Replanned, Run, SkipReason, State, Step, StepRecord};
+use super::{Action, Command, Outcome, Replanned, Run, SkipReason, State, Step, StepRecord, StepStatus};
 
 /// The width of a step's name, which fits the longest one.
 const NAME_WIDTH: usize = 20;
@@ -49,9 +49,9 @@ impl Run {
     /// the preflight of a failover, whose result precedes the steps.
     pub fn progress_text(&self, record: &StepRecord, palette: Palette) -> String {
         let is_shown_above = self.command == Command::Failover && record.step == Step::Preflight;
-        match &record.outcome {
-            Some(Outcome::Skipped(_)) => String::new(),
-            Some(Outcome::Done(_) | Outcome::Warned(_)) if is_shown_above => String::new(),
+        match record.status() {
+            Some(StepStatus::Skipped) => String::new(),
+            Some(StepStatus::Done | StepStatus::Warned) if is_shown_above => String::new(),
             _ => self.step_text(record, self.progress_width(), palette),
         }
     }
@@ -60,10 +60,8 @@ impl Run {
     /// journal has the others.
     pub fn skipped_text(&self, earlier: usize) -> String {
         let records = self.steps.iter().skip(earlier);
-        let steps: Vec<Step> = records
-            .filter(|record| matches!(record.outcome, Some(Outcome::Skipped(_))))
-            .map(|record| record.step)
-            .collect();
+        let steps: Vec<Step> =
+            records.filter(|record| record.status() == Some(StepStatus::Skipped)).map(|record| record.step).collect();
         let mut text = steps.iter().map(|step| step.name()).collect::<Vec<_>>().join(", ");
         let mut errors = BTreeSet::new();
         for planned in self.plan.iter().filter(|planned| steps.contains(&planned.step)) {
@@ -81,11 +79,11 @@ impl Run {
         let took = record.ended_ms.map(|ended| Duration::from_millis(ended.saturating_sub(record.begun_ms)));
         let took = took.map_or_else(|| "-".into(), span);
         let label = format!("{:7}", record.outcome.as_ref().map_or("interrupted", Outcome::name));
-        let outcome = match &record.outcome {
-            Some(Outcome::Done(_)) => palette.paint(Tone::Good, &label),
-            Some(Outcome::Warned(_)) => palette.paint(Tone::Warning, &label),
-            Some(Outcome::Failed(_)) => palette.paint(Tone::Bad, &label),
-            Some(Outcome::Skipped(_)) | None => label,
+        let outcome = match record.status() {
+            Some(StepStatus::Done) => palette.paint(Tone::Good, &label),
+            Some(StepStatus::Warned) => palette.paint(Tone::Warning, &label),
+            Some(StepStatus::Failed) => palette.paint(Tone::Bad, &label),
+            Some(StepStatus::Skipped) | None => label,
         };
         let message = record.outcome.as_ref().map_or("", Outcome::message);
         let head = format!("  {number:2}  {:width$} {outcome} {took:>6}  ", record.step.name());
@@ -145,7 +143,7 @@ impl Run {
 
     /// Whether the latest execution of any step ended with a warning.
     pub fn has_warnings(&self) -> bool {
-        self.plan.iter().any(|planned| matches!(self.outcome(planned.step), Some(Outcome::Warned(_))))
+        self.plan.iter().any(|planned| self.status(planned.step) == Some(StepStatus::Warned))
     }
 
     /// Describes the data loss.
@@ -158,13 +156,13 @@ impl Run {
         }
         let is_verified = account.entry(&Cause::NotCompared).is_none();
         let headline = match (self.outcome(Step::Compare), self.outcome(Step::Promote)) {
-            (_, Some(Outcome::Warned(what))) => format!("writes may be lost: {what}"),
+            (_, Some(Outcome { status: StepStatus::Warned, message, .. })) => format!("writes may be lost: {message}"),
             (Some(compared), _) if is_verified => match (account.is_clean(), account.entries.is_empty()) {
                 (true, true) => format!("nothing was lost: {}", compared.message()),
                 (true, false) => format!("nothing in scope was lost: {}", compared.message()),
                 (false, _) => compared.message().to_owned(),
             },
-            (Some(Outcome::Warned(what)), _) => format!("not verified: {what}"),
+            (Some(Outcome { status: StepStatus::Warned, message, .. }), _) => format!("not verified: {message}"),
             _ => "not verified".into(),
         };
         // Omit causes that the headline already states.

@@ -28,7 +28,7 @@ mod tests {
     use common_text::style::Palette;
 
     use super::*;
-    use crate::procedure::{Action, Command, Outcome, PlannedStep, Run, Step};
+    use crate::procedure::{Action, Command, Details, Outcome, PlannedStep, Run, Step};
 
     /// The manual tasks after a failover that restarted `pods` Elasticsearch pods.
     fn tasks_text(pods: usize, prepared: Option<bool>) -> String {
@@ -45,7 +45,7 @@ mod tests {
         run.attempt("ada@bastion", 0);
         run.begin(Step::RestartServices, 1);
         run.set_note(serde_json::to_value(restart_note).unwrap());
-        run.end(Outcome::Done("restarted".into()), 2);
+        run.end(Outcome::done(Details::MessageOnly, "restarted"), 2);
         run.manual_tasks_text(Palette::PLAIN).split_whitespace().collect::<Vec<_>>().join(" ")
     }
 

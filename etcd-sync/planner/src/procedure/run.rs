@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::account::{Account, Cause};
-use super::{Action, Command, Loss, PlannedStep, Replanned, RewindTarget, SkipReason, Step};
+use super::{Action, Command, Loss, Outcome, PlannedStep, Replanned, RewindTarget, Step, StepStatus};
 use crate::volumes::VolumePods;
 
 /// The maximum size of the lost keys' names in a journal entry, which must fit into one etcd request.
@@ -114,19 +114,6 @@ pub struct StepRecord {
     pub note: Option<Value>,
 }
 
-/// The result of a step, with a message for the operator.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "outcome", content = "what")]
-pub enum Outcome {
-    Done(String),
-    /// There was nothing to do.
-    Skipped(String),
-    /// The run continues, but the operator should read the message.
-    Warned(String),
-    /// The run stops, and the next attempt repeats this step.
-    Failed(String),
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum State {
@@ -148,32 +135,10 @@ pub struct OutagePeriod {
     pub until_ms: u64,
 }
 
-impl From<SkipReason> for Outcome {
-    fn from(reason: SkipReason) -> Outcome {
-        Outcome::Skipped(reason.to_string())
-    }
-}
-
-impl Outcome {
-    /// The label in reports.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Outcome::Done(_) => "done",
-            Outcome::Skipped(_) => "skipped",
-            Outcome::Warned(_) => "warned",
-            Outcome::Failed(_) => "FAILED",
-        }
-    }
-
-    pub fn message(&self) -> &str {
-        match self {
-            Outcome::Done(what) | Outcome::Skipped(what) | Outcome::Warned(what) | Outcome::Failed(what) => what,
-        }
-    }
-
-    /// Whether the run continues after this outcome.
-    pub fn is_finished(&self) -> bool {
-        !matches!(self, Outcome::Failed(_))
+impl StepRecord {
+    /// `None` if the step is running or was interrupted.
+    pub fn status(&self) -> Option<StepStatus> {
+        self.outcome.as_ref().map(|outcome| outcome.status)
     }
 }
 
@@ -226,14 +191,14 @@ impl Run {
     pub fn account(&self) -> Account {
         let mut account = self.account.clone().unwrap_or_else(|| self.account_of_earlier_release());
         if account.position.is_none() {
-            let is_compared = match self.outcome(Step::Compare) {
-                Some(Outcome::Done(_)) => true,
-                Some(Outcome::Warned(_)) => account.entry(&Cause::Mismatched).is_some(),
+            let is_compared = match self.status(Step::Compare) {
+                Some(StepStatus::Done) => true,
+                Some(StepStatus::Warned) => account.entry(&Cause::Mismatched).is_some(),
                 _ => false,
             };
-            match self.outcome(Step::Promote) {
-                Some(Outcome::Done(_)) if is_compared => {}
-                Some(Outcome::Warned(_)) => account.add(Cause::LateWrites),
+            match self.status(Step::Promote) {
+                Some(StepStatus::Done) if is_compared => {}
+                Some(StepStatus::Warned) => account.add(Cause::LateWrites),
                 _ => account.add(Cause::NotCompared),
             }
         }
@@ -388,6 +353,11 @@ impl Run {
         self.last(step)?.outcome.as_ref()
     }
 
+    /// The status of a step's latest execution.
+    pub fn status(&self, step: Step) -> Option<StepStatus> {
+        self.last(step)?.status()
+    }
+
     pub fn last(&self, step: Step) -> Option<&StepRecord> {
         self.steps.iter().rev().find(|record| record.step == step)
     }
@@ -402,7 +372,7 @@ impl Run {
         let from_ms = stopped.map(|record| record.begun_ms).or(first_attempt_ms)?;
         let verified = |step| {
             let last: &StepRecord = self.last(step)?;
-            matches!(last.outcome, Some(Outcome::Done(_) | Outcome::Warned(_))).then_some(last.ended_ms?)
+            matches!(last.status(), Some(StepStatus::Done | StepStatus::Warned)).then_some(last.ended_ms?)
         };
         let until_ms = verified(Step::DnsInside).or(verified(Step::DnsVerify))?;
         Some(OutagePeriod { from_ms, until_ms: until_ms.max(from_ms) })

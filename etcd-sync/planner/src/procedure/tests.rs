@@ -44,7 +44,7 @@ fn run(command: Command) -> Run {
 }
 
 fn done() -> Outcome {
-    Outcome::Done("seen".into())
+    Outcome::done(Details::MessageOnly, "seen")
 }
 
 /// Completes the steps before `stop`.
@@ -108,7 +108,7 @@ fn resumed_run_repeats_checks_only_before_the_promotion() {
     assert_eq!(run.next(), Some(Step::StopWriters));
     finish_until(&mut run, Some(Step::DnsSwitch));
     run.begin(Step::DnsSwitch, 300);
-    run.end(Outcome::Failed("refused".into()), 310);
+    run.end(Outcome::failed(Details::MessageOnly, "refused"), 310);
     assert_eq!((run.next(), run.state), (Some(Step::DnsSwitch), State::Open));
     // After the promotion, the steps that prepared it are not repeated.
     run.attempt("bob@bastion", 400);
@@ -143,7 +143,7 @@ fn finished_step_with_changed_flags_is_repeated_and_reported() {
     let mut run = run(Command::Failover);
     finish_until(&mut run, Some(Step::DnsVerify));
     run.begin(Step::DnsVerify, 300);
-    run.end(Outcome::Failed("old".into()), 310);
+    run.end(Outcome::failed(Details::MessageOnly, "old"), 310);
     let before = run.clone();
     assert_eq!((run.replan(&before.plan.clone()), &run), (Ok(()), &before), "the same flags change nothing");
     assert_eq!(run.replan(&plan(Command::Failover, Some("10.9.9.9"))), Ok(()));
@@ -169,7 +169,7 @@ fn recovery_point_and_time_are_reported_only_if_verified() {
     let mut run = run(Command::Switchover);
     finish_until(&mut run, Some(Step::Promote));
     run.begin(Step::Promote, 1);
-    run.end(Outcome::Warned("the old primary took writes".into()), 2);
+    run.end(Outcome::warned(Details::MessageOnly, "the old primary took writes"), 2);
     finish_until(&mut run, None);
     assert!(!run.nothing_lost() && run.recovery_point().contains("took writes"), "{}", run.recovery_point());
     let mut run = self::run(Command::Switchover);
@@ -179,7 +179,7 @@ fn recovery_point_and_time_are_reported_only_if_verified() {
     let mut run = self::run(Command::Failover);
     while let Some(step) = run.next() {
         run.begin(step, 5);
-        run.end(Outcome::Skipped("nothing".into()), 6);
+        run.end(Outcome::skipped(Details::MessageOnly, "nothing"), 6);
     }
     assert_eq!(run.outage_period(), None);
 }
@@ -209,7 +209,10 @@ fn procedure_output_fits_the_terminal_width() {
     finish_until(&mut run, Some(Step::Compare));
     run.begin(Step::Compare, 10);
     run.end(
-        Outcome::Done("18204 keys and values are equal at revision 48211 of the primary, and it has none later".into()),
+        Outcome::done(
+            Details::MessageOnly,
+            "18204 keys and values are equal at revision 48211 of the primary, and it has none later",
+        ),
         412,
     );
     finish_until(&mut run, None);
@@ -476,7 +479,7 @@ fn recovery_time_excludes_failed_attempts_to_stop_writers() {
     let mut run = run(Command::Switchover);
     finish_until(&mut run, Some(Step::StopWriters));
     run.begin(Step::StopWriters, 1_000);
-    run.end(Outcome::Failed("written to".into()), 2_000);
+    run.end(Outcome::failed(Details::MessageOnly, "written to"), 2_000);
     run.attempt("ada@bastion", 90_000);
     finish_until(&mut run, Some(Step::StopWriters));
     run.begin(Step::StopWriters, 100_000);
@@ -499,7 +502,7 @@ fn repeating_the_role_change_also_repeats_the_preceding_steps() {
     run.attempt("ada@bastion", 1);
     for step in [Step::FindDivergence, Step::Save, Step::TakeRole] {
         run.begin(step, 1);
-        run.end(Outcome::Done("done".into()), 2);
+        run.end(Outcome::done(Details::MessageOnly, "done"), 2);
     }
     run.repeat(Step::TakeRole);
     run.attempt("ada@bastion", 3);

@@ -4,7 +4,7 @@ use common_text::{count, moment};
 use etcd_sync_core::link::rejoining::Rejoining;
 
 use super::{DisplayNames, FinalComparison, Outcome, Plan};
-use crate::procedure::{Action, Command, Outcome as Ended, PlannedStep, SkipReason, Step};
+use crate::procedure::{Action, Command, Details, Outcome as Ended, Place, PlannedStep, SkipReason, Step};
 use crate::switch_steps;
 
 impl Plan {
@@ -28,10 +28,18 @@ impl Plan {
             0 => "point of divergence unknown".into(),
             revision => format!("diverged after revision {revision}"),
         };
-        Ended::Done(format!(
+        let message = format!(
             "{after} (now at {}); on the old primary only: {} written, {} deleted, {} older",
             self.compared_revision, self.unreplicated.count, self.deleted_here.count, self.only_here.count
-        ))
+        );
+        let details = Details::Diverged {
+            revision: self.divergence.revision,
+            compared_revision: self.compared_revision,
+            written: self.unreplicated.count,
+            deleted: self.deleted_here.count,
+            older: self.only_here.count,
+        };
+        Ended::done(details, message)
     }
 }
 
@@ -51,11 +59,14 @@ pub fn recovered_outcome(rejoining: &Rejoining, step: Step) -> Option<Ended> {
     let at = moment(rejoining.at_ms);
     match step {
         Step::FindDivergence | Step::StopWriters | Step::ReturnToWaiting => {
-            Some(Ended::Done(format!("done by the attempt that changed the role at {at}")))
+            Some(Ended::done(Details::EarlierAttempt, format!("done by the attempt that changed the role at {at}")))
         }
-        Step::Save if rejoining.saved == 0 => Some(Ended::Skipped("nothing to save".into())),
+        Step::Save if rejoining.saved == 0 => Some(SkipReason::NothingToSave.into()),
         Step::Save => Some(saved(rejoining.saved, &rejoining.file)),
-        Step::TakeRole => Some(Ended::Done(format!("changed at {at} by an interrupted attempt"))),
+        Step::TakeRole => {
+            let message = format!("changed at {at} by an interrupted attempt");
+            Some(Ended::done(Details::BecameStandby { primary: rejoining.primary.clone() }, message))
+        }
         Step::ClearDemotion | Step::Converge | Step::Prove | switch_steps!() => None,
     }
 }
@@ -63,7 +74,7 @@ pub fn recovered_outcome(rejoining: &Rejoining, step: Step) -> Option<Ended> {
 impl Outcome {
     pub fn save_outcome(&self) -> Ended {
         match &self.file {
-            None => Ended::Skipped("nothing to save".into()),
+            None => SkipReason::NothingToSave.into(),
             Some(file) => saved(self.saved, file),
         }
     }
@@ -77,12 +88,22 @@ impl Outcome {
         if self.later_deleted > 0 {
             message += &format!("; {} deleted during the {command}", count(self.later_deleted, "key"));
         }
+        let details = Details::Converged {
+            revision: self.revision,
+            saved: self.later_saved,
+            place: self.later_file.as_deref().map(Place::from_name),
+            deleted: self.later_deleted,
+            compacted: self.compacted_range,
+        };
         match self.compacted_range {
-            None => Ended::Done(message),
-            Some((from, to)) => Ended::Warned(format!(
-                "{message}; writes to the {target} between revisions {from} and {to} were compacted before they \
-                 could be saved"
-            )),
+            None => Ended::done(details, message),
+            Some((from, to)) => {
+                let message = format!(
+                    "{message}; writes to the {target} between revisions {from} and {to} were compacted before they \
+                     could be saved"
+                );
+                Ended::warned(details, message)
+            }
         }
     }
 }
@@ -90,22 +111,29 @@ impl Outcome {
 impl FinalComparison {
     pub fn step_outcome(&self, DisplayNames { source, .. }: DisplayNames) -> Ended {
         match self {
-            FinalComparison::Complete { revision, compared } => Ended::Done(format!(
-                "{} compared at revision {revision} of the {source}, all equal",
-                count(*compared, "key")
-            )),
-            FinalComparison::Differs { revision, missed, mismatched } => Ended::Warned(format!(
-                "{} missing and {} different at revision {revision} of the {source}; `etcd-sync check --deep` \
-                 lists them",
-                count(*missed, "key"),
-                count(*mismatched, "value")
-            )),
+            FinalComparison::Complete { revision, compared } => {
+                let message =
+                    format!("{} compared at revision {revision} of the {source}, all equal", count(*compared, "key"));
+                let details = Details::Equal { revision: *revision, keys: *compared };
+                Ended::done(details, message)
+            }
+            FinalComparison::Differs { revision, missed, mismatched } => {
+                let message = format!(
+                    "{} missing and {} different at revision {revision} of the {source}; `etcd-sync check --deep` \
+                     lists them",
+                    count(*missed, "key"),
+                    count(*mismatched, "value")
+                );
+                let details = Details::Different { revision: *revision, missed: *missed, mismatched: *mismatched };
+                Ended::warned(details, message)
+            }
         }
     }
 }
 
 fn saved(values: u64, file: &str) -> Ended {
-    Ended::Done(format!("{} saved in {file}", count(values, "value")))
+    let message = format!("{} saved in {file}", count(values, "value"));
+    Ended::done(Details::Saved { values, place: Place::from_name(file) }, message)
 }
 
 fn planned(actions: [Action; 4]) -> Vec<PlannedStep> {

@@ -2,7 +2,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::fixture;
-use crate::procedure::{Command, Outcome as Ended, Run, State, Step};
+use crate::procedure::{Command, Details, Outcome as Ended, Place, Run, State, Step, StepStatus};
 use common_text::style::Palette;
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::history::Witness;
@@ -379,19 +379,22 @@ fn resumed_rejoin_reconstructs_unrecorded_step_results_up_to_the_role_change() {
     assert_eq!(steps, plan().steps("f").into_iter().map(|planned| planned.step).collect::<Vec<_>>());
     let settled: Vec<Step> = steps.into_iter().filter(|step| recovered_outcome(&rejoining, *step).is_some()).collect();
     assert_eq!(settled, [Step::FindDivergence, Step::Save, Step::TakeRole]);
-    assert_eq!(recovered_outcome(&rejoining, Step::Save), Some(Ended::Done("3 values saved in saved.jsonl".into())));
+    let saved = Details::Saved { values: 3, place: Place::File { path: "saved.jsonl".into() } };
+    assert_eq!(recovered_outcome(&rejoining, Step::Save), Some(Ended::done(saved, "3 values saved in saved.jsonl")));
     let nothing = Rejoining { saved: 0, file: String::new(), ..rejoining };
-    assert!(matches!(recovered_outcome(&nothing, Step::Save), Some(Ended::Skipped(_))));
+    assert_eq!(recovered_outcome(&nothing, Step::Save).unwrap().status, StepStatus::Skipped);
 }
 
 #[test]
 fn compaction_and_differences_are_journaled_as_warnings() {
     let compacted = Outcome { compacted_range: Some((5, 9)), ..Outcome::default() };
-    assert!(
-        matches!(compacted.converge_outcome(), Ended::Warned(words) if words.contains("between revisions 5 and 9"))
-    );
+    let converged = compacted.converge_outcome();
+    assert_eq!(converged.status, StepStatus::Warned);
+    assert!(converged.message.contains("between revisions 5 and 9"));
+    assert!(matches!(converged.details, Details::Converged { compacted: Some((5, 9)), .. }));
     let differs = FinalComparison::Differs { revision: 7, missed: 1, mismatched: 2 };
-    assert!(
-        matches!(differs.step_outcome(DisplayNames::REJOIN), Ended::Warned(words) if words.contains("1 key missing and 2 values different"))
-    );
+    let compared = differs.step_outcome(DisplayNames::REJOIN);
+    assert_eq!(compared.status, StepStatus::Warned);
+    assert!(compared.message.contains("1 key missing and 2 values different"));
+    assert_eq!(compared.details, Details::Different { revision: 7, missed: 1, mismatched: 2 });
 }

@@ -24,7 +24,7 @@ use etcd_sync_planner::before_uninstall::{Refusal, Task, WaitingState};
 use etcd_sync_planner::hook_record::HookResult;
 use etcd_sync_planner::preflight::switch::Comparison;
 use etcd_sync_planner::procedure::account::Account;
-use etcd_sync_planner::procedure::{self, Loss, Outcome as Ended};
+use etcd_sync_planner::procedure::{self, Loss, Outcome as Ended, StepStatus};
 use etcd_sync_planner::verdict::{CheckRecord, LastCheckSummary};
 use tracing::warn;
 
@@ -159,7 +159,7 @@ async fn promote(config: &Config, pair: &Pair, waiting: &WaitingState, silent_fo
         waiting.may_promote(checkpoint.phase, open_run, other).or_else(refuse)
     };
     match commit_promotion(pair, PromotionKind::Failover, Promotion::BY_UNINSTALLATION, precondition).await? {
-        Ended::Done(message) => Ok(format!("{}\n{compared}\n{message}", account.text())),
+        Ended { status: StepStatus::Done, message, .. } => Ok(format!("{}\n{compared}\n{message}", account.text())),
         other => bail!("{}", other.message()),
     }
 }

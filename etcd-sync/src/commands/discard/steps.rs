@@ -11,7 +11,7 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::WAITING_KEYS_MAX;
 use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::discard::{Plan, SavedLink, check_kept, take_role};
-use etcd_sync_planner::procedure::{Command, Outcome, Run, State as RunState, Step};
+use etcd_sync_planner::procedure::{Command, Details, Outcome, Run, SkipReason, State as RunState, Step};
 use etcd_sync_planner::rejoin::Outcome as Done;
 use etcd_sync_planner::switch_steps;
 
@@ -101,7 +101,7 @@ impl<'a> DiscardSteps<'a> {
         if let Err(refusal) =
             check_kept(&self.state.history, &plan.differences, self.shared.options.accept_other_history)
         {
-            return Ok(Outcome::Failed(refusal.to_string()));
+            return Ok(Outcome::failed(Details::Refused, refusal.to_string()));
         }
         ensure!(
             plan.objects_to_defer == to_wait.len() as u64,
@@ -117,8 +117,11 @@ impl<'a> DiscardSteps<'a> {
         // Record the local keys first, because moving them makes them look like a synchronizer's writes.
         self.shared.prepare_ledger(self.role.as_ref(), &saved.kept_local_keys).await?;
         Ok(match move_to_waiting(&self.shared.pair, self.role.as_ref(), to_wait).await? {
-            0 => Outcome::Skipped("no volume or deferred object is live".to_owned()),
-            moved => Outcome::Done(format!("{} waiting again", count(moved, "object"))),
+            0 => Outcome::skipped(Details::ReturnedToWaiting { objects: 0 }, "no volume or deferred object is live"),
+            moved => {
+                let message = format!("{} waiting again", count(moved, "object"));
+                Outcome::done(Details::ReturnedToWaiting { objects: moved }, message)
+            }
         })
     }
 
@@ -144,11 +147,12 @@ impl<'a> DiscardSteps<'a> {
         let runs::OtherLinks { saved: mut links, unsaved } = runs::other_links(pair, *promoted_at).await?;
         let discarded = self.state.discarded.name();
         if let Some(next) = unsaved.first() {
-            return Ok(Outcome::Failed(format!(
+            let message = format!(
                 "all links share the role, and these are not saved yet: {}. Run `etcd-sync discard --cluster \
                  {discarded}` with the configuration of each (--link {next}), or remove it with `etcd-sync unlink`",
                 unsaved.join(", ")
-            )));
+            );
+            return Ok(Outcome::failed(Details::LinksNotSaved { links: unsaved }, message));
         }
         let others: Vec<String> = links.iter().map(|other| other.link.clone()).collect();
         links.push(saved_link);
@@ -160,7 +164,7 @@ impl<'a> DiscardSteps<'a> {
         if !others.is_empty() {
             done += &format!(". Repeat this command for the other links to finish their runs: {}", others.join(", "));
         }
-        Ok(Outcome::Done(done))
+        Ok(Outcome::done(Details::BecameStandby { primary: state.clusters[1].clone() }, done))
     }
 
     /// Fails if a rejoin of the kept cluster has begun since the plan. A rejoin makes the same check on this cluster,
@@ -196,12 +200,12 @@ impl<'a> DiscardSteps<'a> {
         let mut ended = runs::all(pair).await?;
         ended.retain(|run| run.state != RunState::Open);
         let Some(token) = runs::own_demotion(&role, &ended) else {
-            return Ok(Outcome::Skipped("the primary has no demotion mark from this promotion".to_owned()));
+            let message = "the primary has no demotion mark from this promotion";
+            return Ok(Outcome::skipped(Details::Skipped { reason: SkipReason::NotDemoted }, message));
         };
         clear_demoted(pair, token).await?;
-        Ok(Outcome::Done(
-            "the primary is no longer marked as demoted. Start its writers if they are stopped".to_owned(),
-        ))
+        let message = "the primary is no longer marked as demoted. Start its writers if they are stopped";
+        Ok(Outcome::done(Details::DemotionCleared, message))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use common_text::wrap;
-use etcd_sync_planner::procedure::{Outcome, STOP_API_SERVER, command_text};
+use etcd_sync_planner::procedure::{Details, Outcome, STOP_API_SERVER, command_text};
 use etcd_sync_planner::redact::redacted_command;
 use etcd_sync_preflight::is_plain_pair;
 use tracing::warn;
@@ -40,7 +40,8 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &st
             shell::run(command, "stop-discarded-command", &[], &[("ETCD_SYNC_RUN", run.to_owned())], limit).await
     {
         let command = redacted_command(command);
-        return Ok(Outcome::Failed(format!("{command} {error}. Fix it, or stop the writers by hand")));
+        let message = format!("{command} {error}. Fix it, or stop the writers by hand");
+        return Ok(Outcome::failed(Details::CommandFailed, message));
     }
     let scope = &shared.config.scope;
     let api = shared.config.api_servers.standby.as_ref();
@@ -53,7 +54,12 @@ pub async fn stop_writers(shared: &Rejoin<'_>, options: &DiscardConfig, run: &st
     };
     let quiet = await_idle(&shared.pair.standby, scope.ranges(), api, &prefixes, command.is_some(), limit, report);
     Ok(match quiet.await? {
-        IdleResult::Idle(revision) => Outcome::Done(format!("writes stopped at revision {revision}")),
-        IdleResult::TimedOut(timed_out) => Outcome::Failed(timed_out.text_for(shared.display_names().target, limit)),
+        IdleResult::Idle(revision) => {
+            let message = format!("writes stopped at revision {revision}");
+            Outcome::done(Details::WritesStopped { revision }, message)
+        }
+        IdleResult::TimedOut(timed_out) => {
+            Outcome::failed(Details::NotIdle, timed_out.text_for(shared.display_names().target, limit))
+        }
     })
 }

@@ -7,7 +7,7 @@ use common_runtime::Shutdown;
 use etcd_sync_planner::dns::{Answer, Propagation, Records, list};
 use etcd_sync_planner::drill::{Part, PartName, Trial};
 use etcd_sync_planner::preflight::Level;
-use etcd_sync_planner::procedure::Outcome;
+use etcd_sync_planner::procedure::StepStatus;
 use etcd_sync_planner::redact::redacted_command;
 
 use super::trial::{part, trial};
@@ -138,9 +138,14 @@ async fn look_up_in_pod(context: &Context<'_>, scratch: &Dns) -> Part {
         return Part::skipped(PartName::DnsInside, "--lookup-pod is not set");
     };
     let looked_up = match await_lookup_in_pod(scratch, cluster, pod).await {
-        Ok(Outcome::Done(details) | Outcome::Skipped(details)) => trial(name, Level::Pass, details),
-        Ok(Outcome::Warned(details)) => trial(name, Level::Warn, details),
-        Ok(Outcome::Failed(details)) => trial(name, Level::Fail, details),
+        Ok(outcome) => {
+            let level = match outcome.status {
+                StepStatus::Done | StepStatus::Skipped => Level::Pass,
+                StepStatus::Warned => Level::Warn,
+                StepStatus::Failed => Level::Fail,
+            };
+            trial(name, level, outcome.message)
+        }
         Err(error) => trial(name, Level::Fail, format!("{error:#}")),
     };
     part(PartName::DnsInside, began, vec![looked_up])

@@ -11,7 +11,7 @@ use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::procedure::{Command, ManualTask, Outcome as StepOutcome, Run, State, Step, table};
+use etcd_sync_planner::procedure::{Command, ManualTask, Run, State, Step, StepStatus, table};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -190,8 +190,7 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
         if let Some(note) = rewind_note {
             append(note);
         }
-        if run.last(Step::MarkPrimaryDemoted).is_some_and(|step| !matches!(step.outcome, Some(StepOutcome::Skipped(_))))
-        {
+        if run.last(Step::MarkPrimaryDemoted).is_some_and(|step| step.status() != Some(StepStatus::Skipped)) {
             append(&clear_mark(pair, &run.id).await);
         }
         if run.last(Step::StopWriters).is_some() && !run.without_kubernetes {

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail};
 use common_runtime::Shutdown;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::rejoining::Rejoining;
-use etcd_sync_planner::procedure::{Outcome as Ended, Step};
+use etcd_sync_planner::procedure::{Details, Outcome as Ended, Step};
 use etcd_sync_planner::rejoin::{Outcome as Done, Plan, Refusal, recovered_outcome};
 use etcd_sync_planner::switch_steps;
 use serde_json::json;
@@ -102,11 +102,12 @@ impl<'a> RejoinSteps<'a> {
         let saved = self.saved.take().context("the values were not saved yet")?;
         let rejoining = match self.rejoin.take_role(self.state, &saved, plan.deletions(), run).await? {
             Ok(rejoining) => rejoining,
-            Err(refusal) => return Ok(Ended::Failed(refusal.to_string())),
+            Err(refusal) => return Ok(Ended::failed(Details::Refused, refusal.to_string())),
         };
         self.role_changed(rejoining, saved.recorder);
         let [old, new] = &self.state.clusters;
-        Ok(Ended::Done(format!("cluster {old} is now the standby of cluster {new}")))
+        let message = format!("cluster {old} is now the standby of cluster {new}");
+        Ok(Ended::done(Details::BecameStandby { primary: new.clone() }, message))
     }
 
     async fn converge(&mut self, journal: &mut Journal) -> Result<Ended> {
@@ -180,9 +181,9 @@ impl Steps for RejoinSteps<'_> {
             EntryPoint::End(_) if step == Step::Prove => {
                 let stored_note = journal.run().note(step).cloned().and_then(|note| serde_json::from_value(note).ok());
                 let unknown = "no comparison is recorded; run `etcd-sync check --deep`";
-                Some(stored_note.unwrap_or_else(|| Ended::Warned(unknown.into())))
+                Some(stored_note.unwrap_or_else(|| Ended::warned(Details::EarlierAttempt, unknown)))
             }
-            EntryPoint::End(reason) => Some(Ended::Skipped((*reason).to_owned())),
+            EntryPoint::End(reason) => Some(Ended::skipped(Details::EarlierAttempt, *reason)),
         })
     }
 
@@ -196,7 +197,10 @@ impl Steps for RejoinSteps<'_> {
             (Step::Converge, _) => Box::pin(self.converge(journal)).await,
             (Step::Prove, _) => unless_interrupted(stop, Box::pin(self.prove(journal))).await,
             (Step::FindDivergence | Step::StopWriters | Step::ReturnToWaiting | Step::ClearDemotion, _)
-            | (switch_steps!(), _) => Ok(Ended::Failed(format!("{} is not a step of this command", step.name()))),
+            | (switch_steps!(), _) => {
+                let message = format!("{} is not a step of this command", step.name());
+                Ok(Ended::failed(Details::MessageOnly, message))
+            }
         }
     }
 

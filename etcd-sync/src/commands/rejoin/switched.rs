@@ -5,7 +5,7 @@ use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, cluster_id_text};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::procedure::Outcome;
+use etcd_sync_planner::procedure::{Outcome, StepStatus};
 use etcd_sync_planner::rejoin::{ManualSwitch, Refusal};
 
 use super::context::Rejoin;
@@ -46,7 +46,7 @@ impl Rejoin<'_> {
             None => Ok(()),
         };
         let promoted = match commit_promotion(&pair, PromotionKind::Failover, Promotion::BY_HAND, precondition).await? {
-            Outcome::Done(message) => message,
+            Outcome { status: StepStatus::Done, message, .. } => message,
             other => bail!("{}", other.message()),
         };
         let activation_result = Activation {

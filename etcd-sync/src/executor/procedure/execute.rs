@@ -6,7 +6,7 @@ use anyhow::{Error, Result, bail};
 use common_runtime::traces::SPANS;
 use common_text::causes;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_planner::procedure::{Command, Outcome, PlannedStep, Refusal, Run, State, Step};
+use etcd_sync_planner::procedure::{Command, Details, Outcome, PlannedStep, Refusal, Run, State, Step};
 use tracing::{Instrument, info_span, warn};
 
 use super::Context;
@@ -15,7 +15,7 @@ use super::lock::RunLock;
 use super::report::{JournalCopy, SwitchReport};
 use crate::executor::undo_log::expire_if_promoted;
 use crate::output;
-use crate::output::{Ending, OnRefusal, palette, refuse, show};
+use crate::output::{Ending, OnRefusal, is_refusal, palette, refuse, show};
 
 /// The steps of one command.
 pub trait Steps {
@@ -25,7 +25,7 @@ pub trait Steps {
     /// Returns the outcome of a step that an earlier attempt executed but could not record.
     async fn recover_outcome(&mut self, step: Step, journal: &mut Journal) -> Result<Option<Outcome>>;
 
-    /// Executes a step, idempotently. An error stops the run, like [`Outcome::Failed`].
+    /// Executes a step, idempotently. An error stops the run, like [`Outcome::failed`].
     async fn execute(&mut self, step: Step, journal: &mut Journal) -> Result<Outcome>;
 
     /// Stops the background work of the steps. Called once after every attempt, with the run lock taken.
@@ -149,7 +149,8 @@ impl Executor<'_> {
             journal.start_step(step).await?;
             let span = info_span!(target: SPANS, "step", otel.name = step.name());
             let outcome = steps.execute(step, &mut journal).instrument(span).await.unwrap_or_else(|failure| {
-                let outcome = Outcome::Failed(causes(failure.as_ref()));
+                let details = if is_refusal(&failure) { Details::Refused } else { Details::MessageOnly };
+                let outcome = Outcome::failed(details, causes(failure.as_ref()));
                 error = Some(failure);
                 outcome
             });

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::*;
 use crate::fixture::checkpoint;
 use crate::preflight::switch::{Cause as FilterCause, Comparison, FilteredFact};
-use crate::procedure::{Action, Command, Outcome, PlannedStep, Run};
+use crate::procedure::{Action, Command, Details, Outcome, PlannedStep, Run};
 
 fn caught_up() -> Account {
     Account::at(Loss::new(&checkpoint(), Some(PrimaryContact { revision: 1, at_ms: 0, stalled: false }), 0))
@@ -21,7 +21,7 @@ fn completed(command: Command, account: Option<Account>) -> Run {
     run.attempt("ada", 0);
     while let Some(step) = run.next() {
         run.begin(step, 0);
-        run.end(Outcome::Done("equal".into()), 0);
+        run.end(Outcome::done(Details::MessageOnly, "equal"), 0);
     }
     run
 }

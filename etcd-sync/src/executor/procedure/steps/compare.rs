@@ -5,7 +5,7 @@ use common_text::count;
 use etcd_sync_compare::check::{Finding, Report};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_inspect::comparison::compare as compare_pair;
-use etcd_sync_planner::procedure::{Outcome, Run, Step};
+use etcd_sync_planner::procedure::{Details, Outcome, Run, Step};
 use serde::{Deserialize, Serialize};
 
 use super::since::written_since;
@@ -46,7 +46,8 @@ pub async fn compare(
     };
     journal.update(record).await?;
     if let Some(write) = written_since(context, report.at.primary_revision).await? {
-        return Ok(Outcome::Failed(format!("the primary accepted another write ({write}). Stop its API servers")));
+        let message = format!("the primary accepted another write ({write}). Stop its API servers");
+        return Ok(Outcome::failed(Details::NotIdle, message));
     }
     Ok(comparison_outcome(&report, accept_mismatched, &method))
 }
@@ -59,12 +60,13 @@ pub async fn refresh_comparison(
     incremental: &mut IncrementalComparison,
     outcome: Outcome,
 ) -> Outcome {
-    if !matches!(outcome, Outcome::Failed(_))
+    if outcome.is_finished()
         && let Some(report) = incremental.restart_if_lost(context).await
-        && let failed @ Outcome::Failed(_) =
-            comparison_outcome(&report, accept_mismatched, "the preflight's comparison was repeated")
     {
-        return failed;
+        let repeated = comparison_outcome(&report, accept_mismatched, "the preflight's comparison was repeated");
+        if !repeated.is_finished() {
+            return repeated;
+        }
     }
     outcome
 }
@@ -83,37 +85,47 @@ fn comparison_outcome(report: &Report, accept_mismatched: Option<u64>, method: &
     let is_or_are = |number: u64| if number == 1 { "is" } else { "are" };
     let at = &report.at;
     if let Some(paused) = &at.paused {
-        return Outcome::Failed(format!("replication is paused: {paused}"));
+        return Outcome::failed(Details::Paused, format!("replication is paused: {paused}"));
     }
+    let revision = at.primary_revision;
+    let different = Details::Different { revision, missed: report.missed.count, mismatched: report.mismatched.count };
     if report.missed.count > 0 {
-        return Outcome::Failed(format!(
+        let message = format!(
             "{} {} missing ({}); {method}. Restart a synchronizer pod to start a repair",
             count(report.missed.count, "key"),
             is_or_are(report.missed.count),
             key_list(&report.missed.first, report.missed.count)
-        ));
+        );
+        return Outcome::failed(different, message);
     }
     if report.unproved > 0 {
-        return Outcome::Failed(format!(
+        let message = format!(
             "the comparison did not examine {}; {method}. Increase --timeout",
             count(report.unproved, "difference")
-        ));
+        );
+        return Outcome::failed(Details::Unexamined { differences: report.unproved }, message);
     }
     let keys = count(report.compared, "key");
     let verb = is_or_are(report.compared);
     let values = count(report.mismatched.count, "value");
     let equal = format!("{keys} {verb} equal at the primary's last revision in scope ({})", at.primary_revision);
     match report.mismatched.count {
-        0 => Outcome::Done(format!("{equal}, values included; {method}")),
-        differ if accept_mismatched == Some(differ) => {
-            Outcome::Warned(format!("{equal}, except for {values} that you accepted; {method}"))
+        0 => {
+            let message = format!("{equal}, values included; {method}");
+            Outcome::done(Details::Equal { revision, keys: report.compared }, message)
         }
-        differ => Outcome::Failed(format!(
-            "{values} {} ({}); {method}. See `etcd-sync check --deep`. To continue anyway, pass \
-             --accept-mismatched {differ}",
-            if differ == 1 { "differs" } else { "differ" },
-            key_list(&report.mismatched.first, differ)
-        )),
+        differ if accept_mismatched == Some(differ) => {
+            Outcome::warned(different, format!("{equal}, except for {values} that you accepted; {method}"))
+        }
+        differ => {
+            let message = format!(
+                "{values} {} ({}); {method}. See `etcd-sync check --deep`. To continue anyway, pass \
+                 --accept-mismatched {differ}",
+                if differ == 1 { "differs" } else { "differ" },
+                key_list(&report.mismatched.first, differ)
+            );
+            Outcome::failed(different, message)
+        }
     }
 }
 

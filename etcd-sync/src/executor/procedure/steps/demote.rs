@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::request::Txn;
 use etcd_sync_core::link::role::{self, Role};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::stored_roles;
-use etcd_sync_planner::procedure::{Action, Outcome, SkipReason};
+use etcd_sync_planner::procedure::{Action, Details, Outcome, SkipReason};
 
 use crate::executor::procedure::journal::Journal;
 use crate::flags::procedure::WriterFlags;
@@ -54,25 +54,27 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome>
     loop {
         match Role::of_key(found.as_ref()) {
             Role::Demoted { token: other } if other == token => {
-                return Ok(Outcome::Done("the primary is marked as demoted".into()));
+                return Ok(Outcome::done(Details::Demoted, "the primary is marked as demoted"));
             }
             Role::Demoted { token: other } => {
-                return Ok(Outcome::Failed(format!(
+                let message = format!(
                     "run {other} marked the primary as demoted. Finish that run. If it was abandoned, `etcd-sync \
                      journal --abandon` clears its mark"
-                )));
+                );
+                return Ok(Outcome::failed(Details::OtherRun { run: other }, message));
             }
             Role::Standby => {
-                return Ok(Outcome::Failed(
-                    "the primary is itself a standby of this link. Check --primary-endpoints and --standby-endpoints"
-                        .into(),
-                ));
+                let message =
+                    "the primary is itself a standby of this link. Check --primary-endpoints and --standby-endpoints";
+                return Ok(Outcome::failed(Details::UnexpectedRole, message));
             }
             Role::Other(other) => {
-                return Ok(Outcome::Failed(format!("the primary has the unknown role \"{other}\"")));
+                let message = format!("the primary has the unknown role \"{other}\"");
+                return Ok(Outcome::failed(Details::UnexpectedRole, message));
             }
             Role::None | Role::Primary if tries == TRIES => {
-                return Ok(Outcome::Failed("another client keeps changing the primary's role".into()));
+                let message = "another client keeps changing the primary's role";
+                return Ok(Outcome::failed(Details::RetriesExhausted, message));
             }
             Role::None | Role::Primary => {}
         }
@@ -81,23 +83,24 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<Outcome>
         // primary and the journal is in the standby.
         let open = pair.standby.get(&pair.keys.open_run).await.context("the journal cannot be read")?.0;
         if open.is_none_or(|open| open.value != token) {
-            return Ok(Outcome::Failed("this run was abandoned".into()));
+            return Ok(Outcome::failed(Details::Abandoned, "this run was abandoned"));
         }
         match write(primary, role::mark_primary_demoted(keys, found.as_ref(), &token)).await? {
             WriteResult::Sent => {}
             WriteResult::Forbidden => {
-                return Ok(Outcome::Failed(format!(
+                let message = format!(
                     "the primary's user may not write the role key. Grant it readwrite {} (docs/security.md), or \
                      pass --mark-primary-demoted=false",
                     printable(&keys.role)
-                )));
+                );
+                return Ok(Outcome::failed(Details::PermissionDenied, message));
             }
             // A primary that is out of space must not block the switchover. etcd still applies the first write that
             // exceeds its quota, so read the role to see whether the mark was written.
             WriteResult::Full if read(pair).await? == found => {
-                return Ok(Outcome::Warned(
-                    "the primary is not marked: its etcd is out of space (alarm NOSPACE) and accepts no writes".into(),
-                ));
+                let message =
+                    "the primary is not marked: its etcd is out of space (alarm NOSPACE) and accepts no writes";
+                return Ok(Outcome::warned(Details::NoSpace, message));
             }
             WriteResult::Full => {}
         }

@@ -10,7 +10,7 @@ use etcd_sync_kube_api::lookup::LookupError;
 use etcd_sync_kube_api::restart::restart_coredns;
 use etcd_sync_planner::dns::{list, without_synthesized};
 use etcd_sync_planner::nslookup::{LookupFailure, PodRef};
-use etcd_sync_planner::procedure::{Action, Outcome, SkipReason};
+use etcd_sync_planner::procedure::{Action, Details, Outcome, SkipReason};
 use etcd_sync_planner::redact::redacted_command;
 use serde_json::json;
 use tracing::info;
@@ -74,11 +74,16 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
         Err(error) if !matches!(error, DnsError::Command(_)) && dns.is_switched().await => Switched::AlreadyAtTarget,
         Err(error) => {
             instruct(&dns.describe(None).text());
-            return Ok(Outcome::Failed(format!(
+            let details = match error {
+                DnsError::Command(_) => Details::CommandFailed,
+                _ => Details::MessageOnly,
+            };
+            let message = format!(
                 "{error}. To send users to this cluster now, point {} at {} by hand",
                 target.name,
                 list(&target.addresses)
-            )));
+            );
+            return Ok(Outcome::failed(details, message));
         }
     };
     // The read above may have failed.
@@ -87,17 +92,26 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
     {
         journal.note(json!({ "was": before.addresses })).await?;
     }
-    Ok(Outcome::Done(match switched {
-        Switched::AlreadyAtTarget => format!("already set: {target}"),
-        Switched::Updated { before, after } => {
-            format!("{} changed from {} to {}", target.name, list(&before.addresses), list(&after.addresses))
+    Ok(match switched {
+        Switched::AlreadyAtTarget => {
+            let message = format!("already set: {target}");
+            let details = Details::DnsAlreadySet { addresses: target.addresses.clone() };
+            Outcome::done(details, message)
         }
-        Switched::CommandSucceeded { command } => format!("{} succeeded", redacted_command(&command)),
+        Switched::Updated { before, after } => {
+            let message =
+                format!("{} changed from {} to {}", target.name, list(&before.addresses), list(&after.addresses));
+            Outcome::done(Details::DnsUpdated { before: before.addresses, after: after.addresses }, message)
+        }
+        Switched::CommandSucceeded { command } => {
+            let message = format!("{} succeeded", redacted_command(&command));
+            Outcome::done(Details::CommandSucceeded, message)
+        }
         Switched::Manual(text) => {
             instruct(&text);
-            "make the change shown above; the next step waits for it".to_owned()
+            Outcome::done(Details::DnsManual, "make the change shown above; the next step waits for it")
         }
-    }))
+    })
 }
 
 /// Waits until all name servers and reachable resolvers return the new addresses.
@@ -113,10 +127,13 @@ pub async fn dns_verify(context: &Context<'_>) -> Result<Outcome> {
     };
     Ok(match dns.verify(&progress).await {
         Ok(answers) if dns.target().propagation(&answers) == etcd_sync_planner::dns::Propagation::Complete => {
-            Outcome::Done(dns.report(&answers).summary_with_servers())
+            Outcome::done(Details::DnsChecked { complete: true }, dns.report(&answers).summary_with_servers())
         }
-        Ok(answers) => Outcome::Warned(dns.report(&answers).summary_with_servers()),
-        Err(stale) => Outcome::Failed(stale.to_string()),
+        Ok(answers) => {
+            let details = Details::DnsChecked { complete: false };
+            Outcome::warned(details, dns.report(&answers).summary_with_servers())
+        }
+        Err(stale) => Outcome::failed(Details::DnsChecked { complete: false }, stale.to_string()),
     })
 }
 
@@ -144,7 +161,9 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
                     } else {
                         String::new()
                     };
-                    return Ok(Outcome::Done(format!("{} in {} has the new address{again}", target.name, lookup.pod)));
+                    let message = format!("{} in {} has the new address{again}", target.name, lookup.pod);
+                    let details = Details::ResolvedInPod { pod: lookup.pod, coredns_restarts: restarts };
+                    return Ok(Outcome::done(details, message));
                 }
                 let is_negative = addresses.is_empty()
                     && matches!(lookup.response.trouble, Some(LookupFailure::NoSuchName | LookupFailure::NoAnswer));
@@ -154,21 +173,24 @@ pub async fn await_lookup_in_pod(dns: &Dns, cluster: &Cluster, pod: &PodRef) -> 
                 list(addresses)
             }
             Err(LookupError::NoPod { .. }) => {
-                return Ok(Outcome::Warned(format!(
-                    "no ready pod {pod} for the lookup. Pass another --lookup-pod, or run nslookup in any pod"
-                )));
+                let message =
+                    format!("no ready pod {pod} for the lookup. Pass another --lookup-pod, or run nslookup in any pod");
+                return Ok(Outcome::warned(Details::NoPod, message));
             }
             // A retry cannot fix a missing permission.
-            Err(LookupError::Api(error @ Error::Forbidden { .. })) => return Ok(Outcome::Failed(error.to_string())),
+            Err(LookupError::Api(error @ Error::Forbidden { .. })) => {
+                return Ok(Outcome::failed(Details::PermissionDenied, error.to_string()));
+            }
             Err(error) => error.to_string(),
         };
         if began.elapsed() >= dns.verify_timeout() {
-            return Ok(Outcome::Failed(format!(
+            let message = format!(
                 "inside the cluster, {} is still {resolved} after {} of CoreDNS. Check the upstream \
                  servers of CoreDNS (kubectl -n kube-system get configmap coredns)",
                 target.name,
                 count(restarts, "restart")
-            )));
+            );
+            return Ok(Outcome::failed(Details::NotResolvedInPod { coredns_restarts: restarts }, message));
         }
         if !dns.is_drill() && restarted_at.elapsed() >= COREDNS_RESTART_INTERVAL {
             info!("inside the cluster {} is {resolved}: restarting CoreDNS", target.name);
@@ -185,16 +207,22 @@ async fn explain_missing_drill_name(dns: &Dns, cluster: &Cluster, pod: &PodRef) 
     let domain = dns.domain();
     let lookup = lookup::nslookup(cluster, pod, domain).await?;
     Ok(match lookup.response.addresses.is_empty() {
-        true => Outcome::Failed(format!(
-            "{} resolves neither this name nor {domain}. Check the upstream servers of CoreDNS (kubectl -n kube-system \
-             get configmap coredns)",
-            lookup.pod
-        )),
-        false => Outcome::Warned(format!(
-            "{} resolves {domain}, but not this name. Its resolver may have cached that the name is missing, which \
-             does not affect the domain. To check, repeat the drill with another --drill-name",
-            lookup.pod
-        )),
+        true => {
+            let message = format!(
+                "{} resolves neither this name nor {domain}. Check the upstream servers of CoreDNS (kubectl -n \
+                 kube-system get configmap coredns)",
+                lookup.pod
+            );
+            Outcome::failed(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
+        }
+        false => {
+            let message = format!(
+                "{} resolves {domain}, but not this name. Its resolver may have cached that the name is missing, \
+                 which does not affect the domain. To check, repeat the drill with another --drill-name",
+                lookup.pod
+            );
+            Outcome::warned(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
+        }
     })
 }
 

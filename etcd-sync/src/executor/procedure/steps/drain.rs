@@ -10,7 +10,7 @@ use etcd_sync_core::link::state::Phase;
 use etcd_sync_inspect::links::{from_same_primary, is_streaming};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::procedure::Outcome;
+use etcd_sync_planner::procedure::{Details, Outcome};
 
 use crate::executor::procedure::Context;
 
@@ -35,22 +35,25 @@ pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_ti
         if checkpoint.phase == Phase::Streaming && checkpoint.offset == 0 && checkpoint.revision >= head {
             let behind = await_other_links(pair, streaming.clone(), head, deadline).await?;
             if let Some(link) = behind.awaited {
-                return Ok(Outcome::Failed(format!(
+                let message = format!(
                     "the link {link} has not reached revision {head}, and the promotion would end it. Check \
                      `etcd-sync status --link {link}`, or increase --drain-timeout"
-                )));
+                );
+                return Ok(Outcome::failed(Details::LinkBehind { link, target: head }, message));
             }
             let took = span(began.elapsed());
             let stopped = behind.stopped.iter().map(|link| format!("; the link {link} is not streaming and is behind"));
-            return Ok(Outcome::Done(format!("caught up to revision {head} in {took}{}", String::from_iter(stopped))));
+            let message = format!("caught up to revision {head} in {took}{}", String::from_iter(stopped));
+            return Ok(Outcome::done(Details::Drained { revision: head, links_behind: behind.stopped }, message));
         }
         if let Some(condition) = &record.condition {
-            return Ok(Outcome::Failed(format!("replication is paused: {}", condition.paused)));
+            return Ok(Outcome::failed(Details::Paused, format!("replication is paused: {}", condition.paused)));
         }
         match record.candidates.is_empty() {
             false => leader_seen_at = Instant::now(),
             true if leader_seen_at.elapsed() > NO_LEADER_MAX => {
-                return Ok(Outcome::Failed("no synchronizer is running. Start `etcd-sync run`".into()));
+                let message = "no synchronizer is running. Start `etcd-sync run`";
+                return Ok(Outcome::failed(Details::NoSynchronizer, message));
             }
             true => {}
         }
@@ -59,11 +62,12 @@ pub async fn drain(context: &Context<'_>, streaming: &BTreeSet<String>, drain_ti
         // Wait in short intervals, to notice a lost leader or a pause.
         pair.wait_for_checkpoint_write(record.revision + 1, deadline.min(Instant::now() + POLL_INTERVAL)).await?;
         if Instant::now() >= deadline {
-            return Ok(Outcome::Failed(format!(
+            let message = format!(
                 "the standby is at revision {revision} of {head} ({phase}) after {}. Check `etcd-sync status` and \
                  the synchronizer's log, or increase --drain-timeout",
                 span(drain_timeout)
-            )));
+            );
+            return Ok(Outcome::failed(Details::Behind { revision, target: head, phase: checkpoint.phase }, message));
         }
     }
 }

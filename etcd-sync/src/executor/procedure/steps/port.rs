@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common_net::Proxy;
-use etcd_sync_planner::procedure::Outcome;
+use etcd_sync_planner::procedure::{Details, Outcome};
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
@@ -22,13 +22,14 @@ pub async fn client_port(context: &Context<'_>) -> Outcome {
         tried.await.into_iter().filter(|(open, _)| *open).map(|(_, at)| at.authority().to_owned()).collect();
     if open.is_empty() {
         let route = proxy.map(|proxy| format!(" through the proxy {}", proxy.url)).unwrap_or_default();
-        return Outcome::Done(format!("the old primary's etcd is unreachable{route}"));
+        return Outcome::done(Details::PortChecked { open }, format!("the old primary's etcd is unreachable{route}"));
     }
-    Outcome::Warned(format!(
+    let message = format!(
         "the old primary's client port is still open at {} (possibly only its load balancer). No synchronizer \
          can write to the new primary",
         open.join(", ")
-    ))
+    );
+    Outcome::warned(Details::PortChecked { open }, message)
 }
 
 async fn is_open(proxy: Option<&Proxy>, host: &str, port: u16) -> bool {

@@ -19,7 +19,9 @@ use etcd_sync_inspect::links::{Link, leaders, links};
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_pair::link::role::migrate;
-use etcd_sync_planner::procedure::{AcceptedRisks, Liveness, Loss, Outcome, Refusal, Run, Step, decide};
+use etcd_sync_planner::procedure::{
+    AcceptedRisks, Details, LateWrites, Liveness, Loss, Outcome, Refusal, Run, Step, decide,
+};
 use etcd_sync_planner::rewind::standby::record as rewind_record;
 use etcd_sync_undo_log::Moment;
 use tracing::warn;
@@ -57,22 +59,27 @@ pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal
         },
     )
     .await?;
-    let Outcome::Done(what) = outcome else { return Ok(outcome) };
-    Ok(warn_of_late_writes(context, verified, what).await)
+    Ok(warn_of_late_writes(context, verified, outcome).await)
 }
 
 /// Adds a warning if the old primary accepted writes between the last check and the promotion. These writes are lost.
-async fn warn_of_late_writes(context: &Context<'_>, verified: Revision, what: String) -> Outcome {
-    match written_since(context, verified).await {
-        Ok(None) => Outcome::Done(what),
-        Ok(Some(lost)) => Outcome::Warned(format!(
-            "{what}. The old primary accepted writes after the comparison ({lost}). They are missing here; \
-             `etcd-sync rejoin` finds and saves them"
-        )),
-        Err(error) => Outcome::Warned(format!(
-            "{what}. The old primary could not be checked for writes after the comparison ({error:#})"
-        )),
-    }
+async fn warn_of_late_writes(context: &Context<'_>, verified: Revision, mut outcome: Outcome) -> Outcome {
+    let Details::Promoted { late_writes, .. } = &mut outcome.details else { return outcome };
+    let warning = match written_since(context, verified).await {
+        Ok(None) => {
+            *late_writes = LateWrites::Absent;
+            return outcome;
+        }
+        Ok(Some(lost)) => {
+            *late_writes = LateWrites::Found;
+            format!(
+                "The old primary accepted writes after the comparison ({lost}). They are missing here; \
+                 `etcd-sync rejoin` finds and saves them"
+            )
+        }
+        Err(error) => format!("The old primary could not be checked for writes after the comparison ({error:#})"),
+    };
+    Outcome::warned(outcome.details, format!("{}. {warning}", outcome.message))
 }
 
 /// Promotes a standby whose primary is down, and updates the loss report.
@@ -111,9 +118,10 @@ pub async fn promote_for_failover(
 pub async fn promoted_already(context: &Context<'_>, journal: &mut Journal) -> Result<Option<Outcome>> {
     let Some(record) = promoted_by(context, journal.run()).await? else { return Ok(None) };
     record_final_loss(context, journal).await?;
-    Ok(Some(match (existing_promotion_outcome(&record, &journal.run().id)?, compared_revisions(journal)) {
-        (Outcome::Done(what), Some(verified)) => warn_of_late_writes(context, verified.primary, what).await,
-        (outcome, _) => outcome,
+    let outcome = existing_promotion_outcome(&record, &journal.run().id)?;
+    Ok(Some(match compared_revisions(journal) {
+        Some(verified) => warn_of_late_writes(context, verified.primary, outcome).await,
+        None => outcome,
     }))
 }
 
@@ -187,7 +195,8 @@ pub(super) async fn commit_promotion_at(
             Role::Primary => return existing_promotion_outcome(&record, run),
             Role::None | Role::Demoted { .. } | Role::Other(_) => {
                 let found = other_role(record.role.as_ref().map(|role| &role.value[..])).unwrap_or_default();
-                return Ok(Outcome::Failed(format!("the role of this cluster is {found}, not \"standby\"")));
+                let message = format!("the role of this cluster is {found}, not \"standby\"");
+                return Ok(Outcome::failed(Details::UnexpectedRole, message));
             }
         }
         let checkpoint = record.checkpoint()?.context("this standby was never synchronized")?;
@@ -237,15 +246,15 @@ pub(super) async fn commit_promotion_at(
             Err(failure) => return Err(failure.error().clone()).context("the standby cannot be promoted"),
         }
     }
-    Ok(Outcome::Failed(format!("the standby was not promoted: {last_error}. Run the same command again")))
+    let message = format!("the standby was not promoted: {last_error}. Run the same command again");
+    Ok(Outcome::failed(Details::RetriesExhausted, message))
 }
 
 /// The outcome for a cluster that is already the primary. It is a failure unless this run promoted it.
 fn existing_promotion_outcome(record: &Record, run: &str) -> Result<Outcome> {
     let Some(found) = &record.promotion else {
-        return Ok(Outcome::Failed(
-            "the standby has the role primary, but no promotion record. Find out who wrote the role".into(),
-        ));
+        let message = "the standby has the role primary, but no promotion record. Find out who wrote the role";
+        return Ok(Outcome::failed(Details::UnexpectedRole, message));
     };
     let promotion = Promotion::decode(&found.value)?;
     Ok(match promotion.run == run {
@@ -254,7 +263,10 @@ fn existing_promotion_outcome(record: &Record, run: &str) -> Result<Outcome> {
             let phase = record.checkpoint()?.map_or(Phase::Streaming, |checkpoint| checkpoint.phase);
             promotion_outcome((phase, promotion.revision, promotion.offset), Promotion::promoted_at(found))
         }
-        false => Outcome::Failed(format!("the standby was already promoted by run {}", promotion.run)),
+        false => {
+            let message = format!("the standby was already promoted by run {}", promotion.run);
+            Outcome::failed(Details::OtherRun { run: promotion.run }, message)
+        }
     })
 }
 
@@ -269,5 +281,13 @@ fn promotion_outcome((phase, revision, offset): (Phase, Revision, u64), promoted
         }
         _ => format!("during a {}, so not consistent with any single revision of the old primary", phase.name()),
     };
-    Outcome::Done(format!("promoted at its revision {promoted_at}, {position}"))
+    let message = format!("promoted at its revision {promoted_at}, {position}");
+    let details = Details::Promoted {
+        promoted_revision: promoted_at,
+        revision,
+        offset,
+        phase,
+        late_writes: LateWrites::Unchecked,
+    };
+    Outcome::done(details, message)
 }

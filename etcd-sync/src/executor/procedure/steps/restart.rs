@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use common_text::count;
 use etcd_sync_kube_api::restart::{self, Search};
-use etcd_sync_planner::procedure::{Action, Outcome, RestartNote, SkipReason, Step};
+use etcd_sync_planner::procedure::{Action, Details, Outcome, RestartNote, SkipReason, Step};
 use etcd_sync_planner::redact::redacted_command;
 use etcd_sync_planner::restart::{ELASTICSEARCH, OwnerReport};
 use tracing::info;
@@ -62,7 +62,7 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
         journal.note(serde_json::to_value(&restart_note)?).await?;
     }
     if restart_note.plan.finds_nothing() {
-        return Ok(Outcome::Skipped(format!("no pods match {}", labels.join("; "))));
+        return Ok(Outcome::skipped(Details::NoPod, format!("no pods match {}", labels.join("; "))));
     }
     let hook_error = before_elasticsearch(context, &mut restart_note, journal).await?;
     let plan = restart_note.plan;
@@ -86,10 +86,15 @@ pub async fn restart_services(context: &Context<'_>, step: Step, journal: &mut J
             problems.join("; ")
         ),
     };
+    let details = Details::Restarted {
+        pods: plan.count(),
+        problems: problems.len() as u64,
+        command_failed: hook_error.is_some(),
+    };
     Ok(match hook_error {
-        Some(error) => Outcome::Warned(format!("{error}; {restarted}")),
-        None if problems.is_empty() => Outcome::Done(restarted),
-        None => Outcome::Warned(restarted),
+        Some(error) => Outcome::warned(details, format!("{error}; {restarted}")),
+        None if problems.is_empty() => Outcome::done(details, restarted),
+        None => Outcome::warned(details, restarted),
     })
 }
 

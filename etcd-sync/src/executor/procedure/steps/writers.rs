@@ -3,7 +3,7 @@
 use anyhow::Result;
 use common_text::wrap;
 use etcd_sync_inspect::links::{Link, others, ranges_of_all_links};
-use etcd_sync_planner::procedure::{Action, Outcome, STOP_API_SERVER, command_text};
+use etcd_sync_planner::procedure::{Action, Details, Outcome, STOP_API_SERVER, command_text};
 use etcd_sync_planner::redact::redacted_command;
 use tracing::info;
 
@@ -25,7 +25,7 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     let WriterFlags { stop_writers_command: command, writers_timeout, .. } = flags;
     let volumes = Box::pin(SharedVolumes::read(context)).await?;
     if let Confirmation::No(reason) = Box::pin(volumes.ask_to_stop_pods(command.is_some())).await? {
-        return Ok(Outcome::Failed(reason.to_string()));
+        return Ok(Outcome::failed(Details::NotConfirmed, reason.to_string()));
     }
     match command {
         // Run it in every attempt, because the writers may have been started again.
@@ -33,7 +33,8 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             let variables = [("ETCD_SYNC_RUN", journal.run().id.clone())];
             if let Err(reason) = shell::run(command, "stop-writers-command", &[], &variables, *writers_timeout).await {
                 let command = redacted_command(command);
-                return Ok(Outcome::Failed(format!("{command} {reason}. Fix it, or stop the API servers by hand")));
+                let message = format!("{command} {reason}. Fix it, or stop the API servers by hand");
+                return Ok(Outcome::failed(Details::CommandFailed, message));
             }
         }
         None => {
@@ -48,7 +49,7 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
             instruct(&text);
             let prompt = "Type stopped when you have done that: ";
             if let Confirmation::No(reason) = context.procedure.confirm.ask(prompt, "stopped")? {
-                return Ok(Outcome::Failed(reason.to_string()));
+                return Ok(Outcome::failed(Details::NotConfirmed, reason.to_string()));
             }
         }
     }
@@ -66,10 +67,18 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
         .await?;
     let revision = match quiet {
         IdleResult::Idle(revision) => revision,
-        IdleResult::TimedOut(timed_out) => return Ok(Outcome::Failed(timed_out.text(*writers_timeout))),
+        IdleResult::TimedOut(timed_out) => {
+            return Ok(Outcome::failed(Details::NotIdle, timed_out.text(*writers_timeout)));
+        }
     };
     Ok(match Box::pin(volumes.confirm_pods_stopped(journal)).await? {
-        Confirmation::Yes => Outcome::Done(format!("writes stopped at revision {revision}")),
-        Confirmation::No(reason) => Outcome::Failed(format!("pods may still use the volumes: {reason}")),
+        Confirmation::Yes => {
+            let message = format!("writes stopped at revision {revision}");
+            Outcome::done(Details::WritesStopped { revision }, message)
+        }
+        Confirmation::No(reason) => {
+            let message = format!("pods may still use the volumes: {reason}");
+            Outcome::failed(Details::NotConfirmed, message)
+        }
     })
 }

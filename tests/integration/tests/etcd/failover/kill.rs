@@ -13,7 +13,7 @@ use etcd_sync_harness::process::Process;
 use etcd_sync_harness::tools;
 use etcd_sync_planner::procedure::Command as Procedure;
 use etcd_sync_planner::procedure::Command::{Failover, Switchover};
-use etcd_sync_planner::procedure::{Outcome, State};
+use etcd_sync_planner::procedure::{State, StepStatus};
 use tempfile::TempDir;
 
 use super::*;
@@ -143,7 +143,7 @@ async fn killed_at_every_step(procedure: Procedure, link: &Link) -> Result<bool>
     let attempts = runs[0].attempts.len();
     // Ignore skipped steps, because they end too quickly to be interrupted.
     let taken = runs[0].plan.iter().map(|planned| planned.step);
-    let taken = taken.filter(|step| !matches!(runs[0].outcome(*step), Some(Outcome::Skipped(_))));
+    let taken = taken.filter(|step| runs[0].status(*step) != Some(StepStatus::Skipped));
     let uninterrupted: Vec<Step> = taken.filter(|step| !hit.contains(step)).collect();
     println!("never interrupted: {uninterrupted:?}");
     ensure!(role(&link.standby, link).await? == "primary");

@@ -17,7 +17,8 @@ use etcd_sync_pair::link::record::{Record, waiting_keys};
 use etcd_sync_pair::link::undo_log::{ForeignWatch, LoadedLog};
 use etcd_sync_planner::procedure::account::Cause;
 use etcd_sync_planner::procedure::{
-    AcceptedRisks, Action, Outcome, PlannedStep, REWIND_STEPS, Refusal, RewindTarget, SkipReason, Step, decide,
+    AcceptedRisks, Action, Details, Outcome, Place, PlannedStep, REWIND_STEPS, Refusal, RewindTarget, SkipReason, Step,
+    decide,
 };
 use etcd_sync_planner::rewind::standby::{Facts, Plan, Stored};
 use etcd_sync_planner::write_back::key_value;
@@ -200,7 +201,9 @@ impl<'a> RewindSteps<'a> {
             // A live primary may have written more since the first check.
             self.check_room(context, &planned.plan, &removed).await?;
             let location = backup.save(&pair.standby, &removed, Reason::Rewound, &is_standby(&pair.keys)).await?;
-            Outcome::Done(format!("{} saved in {}", count(removed.len() as u64, "value"), location.describe()))
+            let values = removed.len() as u64;
+            let message = format!("{} saved in {}", count(values, "value"), location.describe());
+            Outcome::done(Details::Saved { values, place: Place::from_name(location.name()) }, message)
         };
         self.saved = Some(planned);
         Ok(outcome)
@@ -251,10 +254,13 @@ impl<'a> RewindSteps<'a> {
             journal.update(|run| run.set_account(account)).await?;
         }
         let done = format!("{} returned to revision {}", count(rewound, "key"), self.target.moment.revision);
-        Ok(match changes.len() as u64 {
-            0 => Outcome::Done(done),
-            contested => {
-                Outcome::Warned(format!("{done}; the standby's controllers keep changing {}", count(contested, "key")))
+        let contested = changes.len() as u64;
+        let details = Details::Rewound { revision: self.target.moment.revision, keys: rewound, contested };
+        Ok(match contested {
+            0 => Outcome::done(details, done),
+            _ => {
+                let message = format!("{done}; the standby's controllers keep changing {}", count(contested, "key"));
+                Outcome::warned(details, message)
             }
         })
     }

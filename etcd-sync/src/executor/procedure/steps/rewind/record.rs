@@ -7,7 +7,7 @@ use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::migrate;
 use etcd_sync_pair::link::undo_log::{LoadedLog, LogPart, NewSegment, commit};
-use etcd_sync_planner::procedure::Outcome;
+use etcd_sync_planner::procedure::{Details, Outcome};
 use etcd_sync_planner::rewind::standby::record::{abandoned, resumed, stop_ops};
 use etcd_sync_undo_log::{LogKeys, Moment, Target};
 
@@ -27,7 +27,8 @@ pub(super) async fn stop_replication(context: &Context<'_>, run: &str, target: M
         let LoadedLog { log, record, head: stored, recorder, .. } =
             undo_log::load_part(context.config, &context.pair, LogPart::Unstored).await?;
         let checkpoint = recorder.checkpoint();
-        let stopped = Outcome::Done(format!("stopped at revision {} of the primary", checkpoint.revision));
+        let message = format!("stopped at revision {} of the primary", checkpoint.revision);
+        let stopped = Outcome::done(Details::ReplicationStopped { revision: checkpoint.revision }, message);
         if checkpoint.is_rewinding() {
             return Ok(stopped);
         }
@@ -52,7 +53,8 @@ pub(super) async fn stop_replication(context: &Context<'_>, run: &str, target: M
             return Ok(stopped);
         }
     }
-    Ok(Outcome::Failed("the synchronizer keeps applying changes. Stop it, or wait until it has caught up".into()))
+    let message = "the synchronizer keeps applying changes. Stop it, or wait until it has caught up";
+    Ok(Outcome::failed(Details::RetriesExhausted, message))
 }
 
 /// The state of the standby when its rewind was given up.

@@ -1,6 +1,6 @@
 //! Promotions of other origins: a switchover, unfinished runs, and a cluster with two links.
 
-use etcd_sync_planner::procedure::{Command, Outcome};
+use etcd_sync_planner::procedure::{Command, Details, Outcome};
 use serde_json::json;
 
 use super::*;
@@ -22,7 +22,7 @@ async fn an_unfinished_switchover_and_rejoin_are_discarded() -> Result<()> {
     let mut unfinished = journal(&link).await?.pop().context("the switchover is in the journal")?;
     unfinished.begin(Step::DnsSwitch, 1);
     unfinished.set_note(json!({ "was": ["10.0.0.10"] }));
-    unfinished.end(Outcome::Done("changed".into()), 2);
+    unfinished.end(Outcome::done(Details::MessageOnly, "changed"), 2);
     leave_open(&link.standby, &link, &Run { state: State::Open, ..unfinished }).await?;
     leave_open(&link.primary, &link, &Run::new("r1".into(), Command::Rejoin, "default", Vec::new())).await?;
     link.primary.put(key("order"), "production").await?;

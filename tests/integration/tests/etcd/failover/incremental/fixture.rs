@@ -8,7 +8,7 @@ use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 use etcd_sync_harness::terminal::Terminal;
-use etcd_sync_planner::procedure::{Outcome, Step};
+use etcd_sync_planner::procedure::{Outcome, Step, StepStatus};
 use tempfile::TempDir;
 
 use crate::failover::{command, journal, role};
@@ -50,7 +50,8 @@ impl<'a> Switchover<'a> {
         let (_, shown) = self.terminal.wait(WAIT_TIMEOUT).await?;
         let run = journal(self.link).await?.pop().context("the journal is empty")?;
         ensure!(
-            matches!(run.outcome(Step::Preflight), Some(Outcome::Failed(what)) if what.contains(expected)),
+            run.outcome(Step::Preflight)
+                .is_some_and(|outcome| outcome.status == StepStatus::Failed && outcome.message.contains(expected)),
             "{shown}"
         );
         ensure!(run.last(Step::MarkPrimaryDemoted).is_none(), "{shown}");
