@@ -47,10 +47,14 @@ impl PodKind {
     }
 }
 
-impl FromStr for PodRef {
-    type Err = String;
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected NAMESPACE/KIND/NAME with the kind pods, deployments, statefulsets or daemonsets")]
+pub struct InvalidPodRef;
 
-    fn from_str(text: &str) -> Result<PodRef, String> {
+impl FromStr for PodRef {
+    type Err = InvalidPodRef;
+
+    fn from_str(text: &str) -> Result<PodRef, InvalidPodRef> {
         let parts: Vec<&str> = text.split('/').collect();
         let kind = match parts.get(1).copied().unwrap_or_default() {
             "pods" | "pod" => Some(PodKind::Pod),
@@ -63,7 +67,7 @@ impl FromStr for PodRef {
             ([namespace, _, name], Some(kind)) if !namespace.is_empty() && !name.is_empty() => {
                 Ok(PodRef { namespace: (*namespace).to_owned(), kind, name: (*name).to_owned() })
             }
-            _ => Err("expected NAMESPACE/KIND/NAME with the kind pods, deployments, statefulsets or daemonsets".into()),
+            _ => Err(InvalidPodRef),
         }
     }
 }

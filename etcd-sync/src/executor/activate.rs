@@ -22,6 +22,7 @@ use etcd_sync_planner::activate::{
 use etcd_sync_planner::removable::is_in_place;
 use etcd_sync_planner::write_back::families::{GENERATION_DELAY, Item, order};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+use etcd_sync_planner::procedure::Details;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -50,6 +51,11 @@ impl Activated {
     /// Whether there were no waiting objects.
     pub fn is_empty(&self) -> bool {
         self.is_complete() && self.activated + self.dropped == 0
+    }
+
+    pub fn details(&self, other_links: Vec<String>) -> Details {
+        let waiting = self.kept.values().map(|(count, _)| count).sum();
+        Details::Activated { activated: self.activated, discarded: self.dropped, waiting, other_links }
     }
 
     pub fn json(&self) -> Value {

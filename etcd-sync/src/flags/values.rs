@@ -4,7 +4,7 @@ use bytes::Bytes;
 use common_runtime::flags::host_port;
 use etcd_sync_core::etcd::kv::from_printable;
 use etcd_sync_planner::dns::{self, NameServer};
-use etcd_sync_planner::nslookup::PodRef;
+use etcd_sync_planner::nslookup::{InvalidPodRef, PodRef};
 
 pub fn name_server(text: &str) -> Result<NameServer, String> {
     let (host, port) = host_port(text, dns::PORT)
@@ -48,6 +48,6 @@ pub fn key(text: &str) -> Result<Bytes, String> {
 }
 
 /// A reference to a pod or a workload.
-pub fn pod(text: &str) -> Result<PodRef, String> {
+pub fn pod(text: &str) -> Result<PodRef, InvalidPodRef> {
     text.parse()
 }

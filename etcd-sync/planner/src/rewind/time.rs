@@ -53,12 +53,16 @@ pub enum BadTime {
     UnknownZone { text: String },
 }
 
-impl FromStr for When {
-    type Err = String;
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{EXPECTED}")]
+pub struct InvalidWhen;
 
-    fn from_str(text: &str) -> Result<When, String> {
+impl FromStr for When {
+    type Err = InvalidWhen;
+
+    fn from_str(text: &str) -> Result<When, InvalidWhen> {
         let text = text.trim();
-        let form = Some(text).filter(|text| text.len() <= TEXT_BYTES_MAX).and_then(parse).ok_or(EXPECTED)?;
+        let form = Some(text).filter(|text| text.len() <= TEXT_BYTES_MAX).and_then(parse).ok_or(InvalidWhen)?;
         Ok(When { text: text.to_owned(), form })
     }
 }

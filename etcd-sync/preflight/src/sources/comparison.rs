@@ -53,12 +53,6 @@ pub enum MonitorError {
     Failed(String),
 }
 
-impl From<MonitorError> for String {
-    fn from(error: MonitorError) -> String {
-        error.to_string()
-    }
-}
-
 pub struct ComparisonOutcome {
     pub compared: Compared,
     pub report: Option<Report>,

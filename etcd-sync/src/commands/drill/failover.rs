@@ -20,7 +20,7 @@ pub async fn failover(context: &Context<'_>, preflight: &Readiness) -> Part {
             Ok(compared) => {
                 trial("monitor", Level::Pass, format!("the monitor compared {}", count(compared.keys, "key")))
             }
-            Err(why) => trial("monitor", Level::Fail, why),
+            Err(why) => trial("monitor", Level::Fail, why.to_string()),
         });
     }
     trials.push(history(context).await);

@@ -5,9 +5,9 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::links::others;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::waiting_keys;
-use etcd_sync_planner::procedure::{Details, Outcome};
+use etcd_sync_planner::procedure::Outcome;
 
-use crate::executor::activate::{Activated, Activation};
+use crate::executor::activate::Activation;
 use crate::executor::procedure::Context;
 
 pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
@@ -15,7 +15,7 @@ pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
     let done = Activation { etcd: &pair.standby, keys: &pair.keys, scope, encryption }.run().await?;
     let left =
         other_links_with_waiting_objects(pair).await.context("the waiting objects of other links cannot be read")?;
-    let details = activation_details(&done, left.clone());
+    let details = done.details(left.clone());
     if !left.is_empty() {
         let links = left.join(", ");
         let message = format!(
@@ -29,18 +29,6 @@ pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
         true => Outcome::done(details, done.to_string()),
         false => Outcome::warned(details, done.to_string()),
     })
-}
-
-/// Takes the counts that `etcd-sync activate` reports as JSON.
-fn activation_details(done: &Activated, other_links: Vec<String>) -> Details {
-    let report = done.json();
-    let waiting = report["waiting"].as_array().into_iter().flatten();
-    Details::Activated {
-        activated: report["activated"].as_u64().unwrap_or_default(),
-        discarded: report["discarded"].as_u64().unwrap_or_default(),
-        waiting: waiting.filter_map(|group| group["count"].as_u64()).sum(),
-        other_links,
-    }
 }
 
 /// The cluster's other links that have waiting objects. A promotion applies to all links.
