@@ -120,7 +120,7 @@ impl Plan {
         let mut text = format!("{count} of {total} of link {} {verb} selected", self.at.link);
         text.push_str(match count {
             0 => ".\n",
-            _ => ", to be saved in a file and deleted from the standby:\n",
+            _ => ", to be saved and deleted from the standby:\n",
         });
         let shown = &self.selected[..limit.min(count)];
         table(&mut text, shown, self.at.now_s);

@@ -124,7 +124,7 @@ fn plan_shows_keys_and_warnings_but_no_values() {
     let plan = plan(candidates, Selection { namespaces, below: key_prefixes, ..Selection::default() });
     assert_eq!(
         plan.text(usize::MAX),
-        "4 of 9 surplus keys of link default are selected, to be saved in a file and deleted from the standby:
+        "4 of 9 surplus keys of link default are selected, to be saved and deleted from the standby:
   ORIGIN    KIND        NAMESPACE  AGE      KEY
   local     Namespace   shop       61m      /registry/namespaces/shop
   leftover  secrets     apps       unknown  /registry/secrets/apps/encrypted
