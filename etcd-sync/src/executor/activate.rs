@@ -19,10 +19,10 @@ use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_planner::activate::{
     ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim,
 };
+use etcd_sync_planner::procedure::Details;
 use etcd_sync_planner::removable::is_in_place;
 use etcd_sync_planner::write_back::families::{GENERATION_DELAY, Item, order};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use etcd_sync_planner::procedure::Details;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
