@@ -347,7 +347,7 @@ async fn check_lookups(site: &Site) -> Result<()> {
     site.await_ready("app=sentry", 1).await?;
     let before = site.await_ready("k8s-app=kube-dns", 2).await?;
     let cluster = site.cluster().await?;
-    let pod = format!("{SYSTEM}/deployments/sentry").parse().map_err(|error: String| anyhow!(error))?;
+    let pod = format!("{SYSTEM}/deployments/sentry").parse()?;
 
     let lacking = nslookup(&cluster, &pod, "acp.example.com").await.unwrap_err();
     println!("{lacking}");
@@ -363,7 +363,7 @@ async fn check_lookups(site: &Site) -> Result<()> {
         found.response.trouble == Some(LookupFailure::NoSuchName) && found.response.addresses.is_empty(),
         "{found:?}"
     );
-    let absent = format!("{SYSTEM}/deployments/absent").parse().map_err(|error: String| anyhow!(error))?;
+    let absent = format!("{SYSTEM}/deployments/absent").parse()?;
     let absent = nslookup(&cluster, &absent, "a").await.unwrap_err();
     ensure!(absent.to_string().contains("has no ready pod"), "{absent}");
 
