@@ -15,6 +15,7 @@ mod options;
 mod pair;
 mod plane;
 pub mod pod;
+mod samples;
 mod volumes;
 
 pub use api::{Api, ApiResponse, collection, path};
@@ -26,4 +27,5 @@ pub use kwok::{Kwok, NODE, STUCK};
 pub use options::PlaneOptions;
 pub use pair::{KubePair, PairOptions};
 pub use plane::ControlPlane;
+pub use samples::{Sample, built_in_samples};
 pub use volumes::{DRIVER, DriverCall, VolumeDriver, static_volume, storage_class};

@@ -3,28 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::scope::directory::{is_cluster_scoped, keys_omit_group};
 use etcd_sync_harness::docs;
 use etcd_sync_harness::kube::objects::{APPS, namespace};
-use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions};
+use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions, built_in_samples};
 use etcd_sync_harness::tools::KubernetesVersion;
-use serde::Deserialize;
 use serde_json::{Value, json};
-
-/// A sample object.
-#[derive(Debug, Deserialize)]
-struct SampleObject {
-    group: String,
-    version: String,
-    resource: String,
-    /// The etcd key. Empty if the object is only a prerequisite of another.
-    key: String,
-    object: Value,
-}
 
 /// The releases that store a resource, whether it is synchronized, and the reason.
 type Row = (BTreeSet<&'static str>, bool, String);
@@ -132,17 +119,8 @@ async fn sync_outcomes(version: KubernetesVersion) -> Result<BTreeMap<String, (b
 
 /// Creates an object of every served kind, and returns the resource and key of each.
 async fn create_every_kind(plane: &ControlPlane, version: KubernetesVersion) -> Result<Vec<(String, String)>> {
-    let output = Command::new(version.program("objects")?).arg(APPS).output()?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let mut all: Vec<SampleObject> = serde_json::from_slice(&output.stdout)?;
-    // Create prerequisites first.
-    all.sort_by_key(|one| (!one.key.is_empty(), one.key.clone()));
     let mut created_objects = Vec::new();
-    for one in all {
-        // Custom resources are covered in scope.md.
-        if one.group.contains('.') && !one.group.ends_with(".k8s.io") {
-            continue;
-        }
+    for one in built_in_samples(version)? {
         let group = if one.group.is_empty() { "/api".to_owned() } else { format!("/apis/{}", one.group) };
         let base = format!("{group}/{}", one.version);
         // A resource that is not served is not stored.

@@ -1,7 +1,6 @@
 //! Every value that a real API server stores decodes to the JSON that the same server returns.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use common_kms::Kms;
@@ -16,7 +15,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kms_plugin::KmsPlugin;
 use etcd_sync_harness::kube::objects::{APPS, namespace};
-use etcd_sync_harness::kube::{Api, ControlPlane, PlaneOptions};
+use etcd_sync_harness::kube::{Api, ControlPlane, PlaneOptions, built_in_samples};
 use etcd_sync_harness::tools::{self, KubernetesVersion};
 use serde_json::{Value, json};
 
@@ -247,21 +246,14 @@ async fn discover(api: &Api, resource: &GroupResource) -> Result<Option<Kind>> {
 
 /// Creates the objects with which Kubernetes tests its own storage.
 async fn create_built_in(api: &Api, version: KubernetesVersion) -> Result<()> {
-    let output = Command::new(version.program("objects")?).arg(APPS).output()?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let mut all: Vec<Value> = serde_json::from_slice(&output.stdout)?;
-    // Entries without an etcd key are prerequisites of the others, so sort them first.
-    all.sort_by_key(|entry| entry["key"].as_str().map(str::to_owned));
-    for entry in all {
-        let text = |key: &str| entry[key].as_str().unwrap_or_default();
-        let base = base(text("group"), text("version"));
-        let is_custom = text("group").contains('.') && !text("group").ends_with(".k8s.io");
-        let Some(resource) = served(api, &base, text("resource")).await?.filter(|_| !is_custom) else { continue };
-        let mut object = entry["object"].clone();
+    for sample in built_in_samples(version)? {
+        let base = base(&sample.group, &sample.version);
+        let Some(resource) = served(api, &base, &sample.resource).await? else { continue };
+        let mut object = sample.object;
         object["kind"] = resource["kind"].clone();
-        object["apiVersion"] = format!("{}/{}", text("group"), text("version")).trim_start_matches('/').into();
+        object["apiVersion"] = format!("{}/{}", sample.group, sample.version).trim_start_matches('/').into();
         let namespace = if resource["namespaced"] == true { format!("/namespaces/{APPS}") } else { String::new() };
-        let collection = format!("{base}{namespace}/{}", text("resource"));
+        let collection = format!("{base}{namespace}/{}", sample.resource);
         let answer = api.request("POST", &collection, Some(&object)).await?;
         ensure!([201, 409].contains(&answer.status), "{collection}: {}", answer.text());
     }
