@@ -92,14 +92,20 @@ pub async fn read(
             Err(_) => Err(ReadFailure::Failed("the standby does not answer".to_owned())),
         }
     };
-    let (last, conflicts) = tokio::join!(last_comparison(context, pair, etcds), conflicts);
+    let on_record = etcds.standby.as_ref().ok().and_then(|standby| standby.compared.clone());
+    let (last, conflicts) = tokio::join!(last_comparison(context, pair, etcds, on_record), conflicts);
     let conflicts = conflicts::build_conflict_report(conflicts, served.await);
     let base = Err(FollowError::Inconclusive("the preflight could not compare the clusters"));
     ComparisonOutcome { compared: Compared::Failed { why: reason_text, last }, report: None, base, conflicts }
 }
 
 /// The comparison to use without the primary: the monitor's, or else the recorded one.
-pub async fn last_comparison(context: &SwitchOptions<'_>, pair: &Pair, etcds: &Etcds) -> LastComparison {
+pub async fn last_comparison(
+    context: &SwitchOptions<'_>,
+    pair: &Pair,
+    etcds: &Etcds,
+    on_record: Option<Comparison>,
+) -> LastComparison {
     let last = match &context.readiness.monitor {
         None => LastComparison::NoMonitor,
         Some(monitor) => match fetch_last_comparison(monitor).await {
@@ -107,7 +113,6 @@ pub async fn last_comparison(context: &SwitchOptions<'_>, pair: &Pair, etcds: &E
             Err(error) => LastComparison::Unavailable(error.to_string()),
         },
     };
-    let on_record = etcds.standby.as_ref().ok().and_then(|standby| standby.compared.clone());
     let mut last = match (last, on_record) {
         (LastComparison::NoMonitor | LastComparison::Unavailable(_), Some(on_record)) => {
             LastComparison::Available(on_record)

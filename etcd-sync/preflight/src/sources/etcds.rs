@@ -101,7 +101,7 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
     )?;
     let checkpoint = record.checkpoint().map_err(|error| error.to_string());
     let at = checkpoint.as_ref().ok().and_then(Option::as_ref);
-    let verdict = CheckRecord::decode_if_current(record.verdict.as_ref(), record.role.as_ref(), at);
+    let compared = recorded_comparison(&record);
     // Links from the same primary switch together, so only links from other primaries are listed.
     let is_other_primary = |primary: &String| at.is_some_and(|at| at.primary != *primary);
     let receiving_links =
@@ -118,12 +118,18 @@ async fn standby(pair: &Pair) -> Result<StandbyFact, Error> {
         paused_kinds: record.paused_kinds.clone(),
         unreadable: record.read_back.as_ref().and_then(read_back::unreadable),
         primary_contact: record.primary_contact,
-        compared: verdict
-            .map(|verdict| Comparison { ended_ms: Some(verdict.ended_ms), ..Comparison::of(&verdict.report()) }),
+        compared,
         open_run: record.open_run.map(|run| printable(&run.value)),
         receiving_links,
         saved: saved.len() as u64,
     })
+}
+
+/// The monitor's last comparison, if it is recorded and still valid.
+pub fn recorded_comparison(record: &Record) -> Option<Comparison> {
+    let checkpoint = record.checkpoint().ok()?;
+    let result = CheckRecord::decode_if_current(record.verdict.as_ref(), record.role.as_ref(), checkpoint.as_ref())?;
+    Some(Comparison { ended_ms: Some(result.ended_ms), ..Comparison::of(&result.report()) })
 }
 
 async fn primary(pair: &Pair, scope: &Scope, purpose: Purpose) -> Result<PrimaryFact, Error> {

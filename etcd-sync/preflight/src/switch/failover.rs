@@ -2,6 +2,7 @@
 
 use common_text::count;
 use etcd_sync_inspect::damage::History;
+use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::preflight::switch::{Compared, LastComparison};
 use etcd_sync_planner::preflight::{Check, Finding, WarningId};
 use etcd_sync_planner::verdict::is_old;
@@ -11,6 +12,7 @@ use super::facts::Facts;
 use crate::options::{Purpose, SwitchOptions};
 use crate::reads::within;
 use crate::sources::comparison::last_comparison;
+use crate::sources::etcds::recorded_comparison;
 
 const START_MONITOR: &str = "start `etcd-sync-monitor` with the same configuration, and keep it running. It must be \
                              able to write to the standby, and its --check-interval must be below 10 minutes";
@@ -30,13 +32,24 @@ pub struct FailoverFact {
 pub async fn gather(context: &SwitchContext<'_>) -> Option<FailoverFact> {
     let SwitchContext { options, pair, purpose, .. } = context;
     let etcds = context.etcds().await;
-    if options.is_emergency || matches!(purpose, Purpose::Switchover | Purpose::Drill) || etcds.standby.is_err() {
+    let standby = etcds.standby.as_ref().ok()?;
+    if options.is_emergency || matches!(purpose, Purpose::Switchover | Purpose::Drill) {
         return None;
     }
     let SwitchOptions { config, encryption, .. } = options;
     let history = History { standby: &pair.standby, keys: &pair.keys, scope: &config.scope, encryption };
-    let (last, has_history) =
-        tokio::join!(last_comparison(options, pair, etcds), within(options.check_timeout(), history.is_complete()));
+    // A resync completes the history, but deletes the recorded comparison. If the comparison were read first, both
+    // could seem usable although they never were at the same time.
+    let read = async {
+        let is_complete = history.is_complete().await?;
+        let record = Record::read(&pair.standby, &pair.keys).await?;
+        anyhow::Ok((is_complete, recorded_comparison(&record)))
+    };
+    let (has_history, on_record) = match within(options.check_timeout(), read).await {
+        Ok((is_complete, on_record)) => (Ok(is_complete), on_record),
+        Err(error) => (Err(error), standby.compared.clone()),
+    };
+    let last = last_comparison(options, pair, etcds, on_record).await;
     Some(FailoverFact { last, has_history, proxy: config.primary.proxy().map(|proxy| proxy.url.to_string()) })
 }
 
