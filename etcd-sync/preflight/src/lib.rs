@@ -13,8 +13,9 @@ mod switch;
 
 pub use self::copy::{CopyReport, Prober, before_copy, overlap_failure};
 pub use self::options::{Clients, Limits, Monitor, NameServers, Purpose, ReadinessConfig, SwitchOptions};
+pub use self::reads::FactError;
 pub use self::reviewed::{apply_reviews, is_reviewed};
-pub use self::sources::comparison::{ComparisonError, MonitorError, compare_values, fetch_last_comparison};
+pub use self::sources::comparison::{ComparisonError, compare_values, fetch_last_comparison};
 pub use self::sources::connections::responding_server;
 pub use self::sources::prefixes::is_plain_pair;
 pub use self::switch::{Readiness, before_switch};

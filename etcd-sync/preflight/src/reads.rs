@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use common_etcd::Error;
 use common_text::causes;
+use etcd_sync_core::link::side::Side;
 use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
+use futures_util::TryFutureExt;
 
 /// A check whose reads failed or timed out.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,15 +72,36 @@ impl Reads {
     }
 }
 
-/// Applies a timeout, and converts any error to text.
-pub async fn within<T, E: Into<anyhow::Error>>(
+/// The reason why a fact is unknown.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FactError {
+    #[error("timed out after {0:?}")]
+    TimedOut(Duration),
+    /// A request failed. The text includes all causes.
+    #[error("{0}")]
+    Failed(String),
+    /// Nothing was requested, because an earlier read of this cluster had failed.
+    #[error("the {} does not answer", .0.name())]
+    Unreachable(Side),
+}
+
+/// Reads a fact within a time limit.
+pub async fn read_fact<T, E: Into<anyhow::Error>>(
     limit: Duration,
     request: impl Future<Output = Result<T, E>>,
-) -> Result<T, String> {
+) -> Result<T, FactError> {
     match tokio::time::timeout(limit, request).await {
-        Ok(answer) => answer.map_err(|error| causes(error.into().as_ref())),
-        Err(_) => Err(format!("timed out after {limit:?}")),
+        Ok(answer) => answer.map_err(|error| FactError::Failed(causes(error.into().as_ref()))),
+        Err(_) => Err(FactError::TimedOut(limit)),
     }
+}
+
+/// Like [`read_fact`], for a check that only prints the error.
+pub fn within<T, E: Into<anyhow::Error>>(
+    limit: Duration,
+    request: impl Future<Output = Result<T, E>>,
+) -> impl Future<Output = Result<T, String>> {
+    read_fact(limit, request).map_err(|error| error.to_string())
 }
 
 /// Replaces the passing findings of each unfinished check with the cause. Other checks keep their findings. Before a

@@ -18,7 +18,7 @@ use etcd_sync_pair::link::saved::count_saved;
 use etcd_sync_pair::link::undo_log;
 use etcd_sync_planner::hook_record::HookRecord;
 use etcd_sync_planner::situation::Report as Advice;
-use etcd_sync_planner::status::{Candidate, Head, Status};
+use etcd_sync_planner::status::{Candidate, Head, HeadError, Status};
 use etcd_sync_planner::verdict::CheckRecord;
 use etcd_sync_planner::volumes::VolumePods;
 use serde_json::{Value, json};
@@ -87,10 +87,10 @@ pub async fn run(config: Config) -> Result<Ending> {
 }
 
 /// Reads the primary's position and, for a standby, whether that primary was demoted.
-async fn read_primary(pair: &Pair, is_standby: bool) -> Result<(Head, Option<String>), String> {
+async fn read_primary(pair: &Pair, is_standby: bool) -> Result<(Head, Option<String>), HeadError> {
     let identity = tokio::time::timeout(PRIMARY_TIMEOUT, pair.primary.identity()).await;
-    let identity = identity.map_err(|_| format!("the primary did not answer within {PRIMARY_TIMEOUT:?}"))?;
-    let identity = identity.map_err(|error| error.to_string())?;
+    let identity = identity.map_err(|_| HeadError::TimedOut(PRIMARY_TIMEOUT))?;
+    let identity = identity.map_err(|error| HeadError::Failed(error.to_string()))?;
     let head = Head { cluster: cluster_id_text(identity.cluster_id), revision: identity.revision };
     if !is_standby {
         return Ok((head, None));
@@ -99,7 +99,7 @@ async fn read_primary(pair: &Pair, is_standby: bool) -> Result<(Head, Option<Str
         Ok(demoted) => Ok((head, demoted)),
         // The primary's etcd user may be limited to the synchronized prefixes.
         Err(common_etcd::Error::PermissionDenied { .. }) => Ok((head, None)),
-        Err(error) => Err(error.to_string()),
+        Err(error) => Err(HeadError::Failed(error.to_string())),
     }
 }
 

@@ -2,7 +2,7 @@
 
 mod report;
 
-pub use report::{Candidate, Head, Status};
+pub use report::{Candidate, Head, HeadError, Status};
 
 use common_text::style::{Palette, Tone};
 use common_text::{moment, wrap};

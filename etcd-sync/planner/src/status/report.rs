@@ -63,7 +63,7 @@ pub struct Status {
     /// The stored progress of a running copy.
     pub copied: Option<Value>,
     /// The primary's current revision, or the error of reading it.
-    pub primary: Result<Head, String>,
+    pub primary: Result<Head, HeadError>,
     /// When the synchronizer saw the primary last, in Unix milliseconds.
     pub contact_ms: Option<u64>,
     /// Why the source is no longer the primary.
@@ -89,6 +89,16 @@ pub struct Head {
     /// The cluster's id, in hexadecimal.
     pub cluster: String,
     pub revision: Revision,
+}
+
+/// A failure to read the primary's [`Head`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HeadError {
+    #[error("the primary did not answer within {0:?}")]
+    TimedOut(Duration),
+    /// A request failed, with this error.
+    #[error("{0}")]
+    Failed(String),
 }
 
 /// The primary counts as unreachable after this time without contact. A leader records contact every five seconds.
@@ -155,7 +165,7 @@ impl Status {
             "lagRevisions": self.lag(),
             "primary": match &self.primary {
                 Ok(head) => json!({ "cluster": head.cluster, "revision": head.revision }),
-                Err(error) => json!({ "error": error }),
+                Err(error) => json!({ "error": error.to_string() }),
             },
             "standbyRevision": self.standby_revision,
         })

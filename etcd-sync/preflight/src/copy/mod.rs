@@ -103,7 +103,7 @@ pub struct Compatibility {
 pub async fn compatibility(options: &SwitchOptions<'_>, pair: &Pair, etcds: &Etcds, purpose: Purpose) -> Compatibility {
     let is_first_sync = match &etcds.standby {
         Ok(standby) => matches!(standby.checkpoint, Ok(None)),
-        Err(reason) => return without_standby(reason, purpose),
+        Err(reason) => return without_standby(&reason.to_string(), purpose),
     };
     let clients = Clients::new(options.config, pair, options.encryption, is_first_sync);
     let allow_unproved = options.readiness.allow_unproved_encryption;
@@ -129,8 +129,10 @@ pub async fn compatibility(options: &SwitchOptions<'_>, pair: &Pair, etcds: &Etc
     report_unfinished(&mut findings, &unfinished, purpose == Purpose::Failover);
     if let Err(reason) = &etcds.primary {
         findings.retain(|finding| finding.check != Check::Prefix);
-        findings
-            .push(Finding { is_expected_in_failover: purpose == Purpose::Failover, ..prefix::without_primary(reason) });
+        findings.push(Finding {
+            is_expected_in_failover: purpose == Purpose::Failover,
+            ..prefix::without_primary(&reason.to_string())
+        });
     }
     let samples = match unfinished.iter().find(|unfinished| unfinished.check == Check::Encryption) {
         Some(unfinished) => Err(format!("the search for resources {}", unfinished.cause)),

@@ -7,7 +7,6 @@ use anyhow::{Context as _, Result, bail};
 use axum::http::{Request, StatusCode};
 use common_kms::Encryption;
 use common_kube::ApiServer;
-use common_text::causes;
 use etcd_sync_compare::check::Report;
 use etcd_sync_compare::conflicts::ServedVersions;
 use etcd_sync_core::scope::Scope;
@@ -26,7 +25,7 @@ use super::conflicts;
 use super::conflicts::{ConflictsFact, Search};
 use super::etcds::Etcds;
 use crate::options::{Monitor, SwitchOptions};
-use crate::reads::{ReadFailure, within};
+use crate::reads::{FactError, ReadFailure, read_fact, within};
 
 /// The timeout for querying the monitor, which answers from memory.
 const MONITOR_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,16 +40,6 @@ pub enum ComparisonError {
     TimedOut(Duration),
     #[error("{0}")]
     Failed(CheckError),
-}
-
-/// A failure to get the monitor's last comparison.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum MonitorError {
-    #[error("timed out after {0:?}")]
-    TimedOut(Duration),
-    /// The request failed, or the response has no comparison. The text includes all causes.
-    #[error("{0}")]
-    Failed(String),
 }
 
 pub struct ComparisonOutcome {
@@ -162,11 +151,8 @@ async fn compare(
 }
 
 /// Asks the monitor for its last comparison.
-pub async fn fetch_last_comparison(monitor: &Monitor) -> Result<Comparison, MonitorError> {
-    match tokio::time::timeout(MONITOR_TIMEOUT, query_monitor(monitor)).await {
-        Ok(response) => response.map_err(|error| MonitorError::Failed(causes(error.as_ref()))),
-        Err(_) => Err(MonitorError::TimedOut(MONITOR_TIMEOUT)),
-    }
+pub async fn fetch_last_comparison(monitor: &Monitor) -> Result<Comparison, FactError> {
+    read_fact(MONITOR_TIMEOUT, query_monitor(monitor)).await
 }
 
 /// Requests `/check?last=1`.

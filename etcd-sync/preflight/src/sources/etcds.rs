@@ -19,7 +19,7 @@ use etcd_sync_planner::read_back;
 use etcd_sync_planner::verdict::CheckRecord;
 
 use crate::options::Purpose;
-use crate::reads::within;
+use crate::reads::{FactError, read_fact};
 
 /// The read timeout, after which a cluster counts as down.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,8 +29,8 @@ const HUNG_MEMBER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The state of both etcd clusters, or the errors from reading it.
 #[derive(Clone)]
 pub struct Etcds {
-    pub standby: Result<StandbyFact, String>,
-    pub primary: Result<PrimaryFact, String>,
+    pub standby: Result<StandbyFact, FactError>,
+    pub primary: Result<PrimaryFact, FactError>,
 }
 
 /// The state of the link in the standby's etcd.
@@ -78,8 +78,8 @@ impl Etcds {
     pub async fn read(pair: &Pair, scope: &Scope, purpose: Purpose) -> Etcds {
         let limit = if pair.standby.addresses().len() > 1 { READ_TIMEOUT + HUNG_MEMBER_TIMEOUT } else { READ_TIMEOUT };
         let (standby, primary) = tokio::join!(
-            within(limit, retry_broken(|| standby(pair))),
-            within(READ_TIMEOUT, retry_broken(|| primary(pair, scope, purpose)))
+            read_fact(limit, retry_broken(|| standby(pair))),
+            read_fact(READ_TIMEOUT, retry_broken(|| primary(pair, scope, purpose)))
         );
         Etcds { standby, primary }
     }

@@ -10,6 +10,7 @@ use etcd_sync_planner::revisions::Revisions;
 use etcd_sync_planner::situation::Situation;
 
 use crate::options::{Limits, Purpose};
+use crate::reads::FactError;
 use crate::sources::etcds::{PrimaryFact, StandbyFact};
 
 #[derive(Clone, Debug)]
@@ -22,11 +23,11 @@ pub struct Facts {
     /// The overall state of the pair, which selects the remedy of some findings.
     pub situation: Situation,
     pub compared: Compared,
-    pub standby: Result<StandbyFact, String>,
-    pub primary: Result<PrimaryFact, String>,
+    pub standby: Result<StandbyFact, FactError>,
+    pub primary: Result<PrimaryFact, FactError>,
     /// `None` if the lag could not be measured.
     pub lag: Option<LagFact>,
-    pub filtered: Result<FilteredFact, String>,
+    pub filtered: Result<FilteredFact, FactError>,
     /// Whether each etcd holds Kubernetes data. True if that is unknown.
     pub kubernetes: Sides<bool>,
     /// The scope has plain prefixes, and the standby holds no Kubernetes data.
@@ -73,7 +74,7 @@ impl Facts {
     }
 
     pub(super) fn standby_unreadable(&self, check: Check) -> Vec<Finding> {
-        let reason_text = self.standby.as_ref().err().map_or("", String::as_str);
+        let reason_text = self.standby.as_ref().err().map(FactError::to_string).unwrap_or_default();
         let fix = "check --standby-endpoints and the standby's certificates. No switch is possible without the \
                    standby's etcd";
         vec![Finding::fail(check, format!("the standby's etcd cannot be read ({reason_text})"), fix)]

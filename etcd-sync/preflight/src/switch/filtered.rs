@@ -8,6 +8,7 @@ use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
+use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::{Decision, Reason, STATE_ROOT, Scope};
 use etcd_sync_inspect::links::{from_same_primary, is_streaming, other_ranges};
 use etcd_sync_pair::link::COMPACTOR;
@@ -20,7 +21,7 @@ use self::by_content::Candidates;
 use super::context::SwitchContext;
 use super::facts::Facts;
 use crate::options::SwitchOptions;
-use crate::reads::within;
+use crate::reads::{FactError, read_fact};
 
 /// Keys read at once.
 const PAGE: i64 = 10_000;
@@ -34,12 +35,12 @@ const DIRECTORIES_MAX: usize = 10;
 /// The maximum number of directories to search for. Keys in later directories are still counted.
 const DIRECTORIES_SEARCHED: usize = 200;
 
-pub async fn gather(context: &SwitchContext<'_>) -> Result<FilteredFact, String> {
+pub async fn gather(context: &SwitchContext<'_>) -> Result<FilteredFact, FactError> {
     let etcds = context.etcds().await;
     let pair = &context.pair;
     let SwitchOptions { config, encryption, readiness, .. } = context.options;
-    etcds.primary.as_ref().map_err(|_| "the primary does not answer")?;
-    etcds.standby.as_ref().map_err(|_| "the standby does not answer")?;
+    etcds.primary.as_ref().map_err(|_| FactError::Unreachable(Side::Primary))?;
+    etcds.standby.as_ref().map_err(|_| FactError::Unreachable(Side::Standby))?;
     let count = async {
         let other_link_ranges = other_ranges(&pair.standby, &pair.keys).await?;
         let mut fact = count_filtered_keys(&pair.primary, &config.scope, encryption, &other_link_ranges).await?;
@@ -48,7 +49,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Result<FilteredFact, String>
         }
         Ok::<_, Error>(fact)
     };
-    within(readiness.timeout, count).await
+    read_fact(readiness.timeout, count).await
 }
 
 pub fn decide(facts: &Facts) -> Vec<Finding> {

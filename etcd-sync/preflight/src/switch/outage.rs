@@ -49,7 +49,7 @@ pub async fn gather(context: &SwitchContext<'_>) -> Result<Option<OutageFact>> {
         Ok(None) => HistoryCheck::Unread("no synchronizer has examined it, and it is too long for a preflight".into()),
         Err(why) => HistoryCheck::Unread(why),
     };
-    Ok(Some(OutageFact { error: error.clone(), checks: checks?, history }))
+    Ok(Some(OutageFact { error: error.to_string(), checks: checks?, history }))
 }
 
 pub fn decide(preflight: &Readiness, fact: OutageFact) -> Outage {

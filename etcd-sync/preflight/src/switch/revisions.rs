@@ -6,17 +6,17 @@ use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
 use super::context::SwitchContext;
 use super::facts::Facts;
 use crate::options::{CHECK_TIMEOUT, Purpose};
-use crate::reads::within;
+use crate::reads::{FactError, read_fact};
 use crate::sources::prefixes::is_plain_pair;
 
 /// Whether this is a plain etcd pair.
-pub async fn is_plain(context: &SwitchContext<'_>) -> Result<bool, String> {
+pub async fn is_plain(context: &SwitchContext<'_>) -> Result<bool, FactError> {
     let etcds = context.etcds().await;
     let pair = &context.pair;
     let scope = &context.options.config.scope;
     let ask = || is_plain_pair(&pair.standby, scope);
-    etcds.standby.as_ref()?;
-    within(CHECK_TIMEOUT, retry_broken(ask)).await
+    etcds.standby.as_ref().map_err(FactError::clone)?;
+    read_fact(CHECK_TIMEOUT, retry_broken(ask)).await
 }
 
 /// Reports a standby revision that is too low. This fails only a switchover of Kubernetes clusters.

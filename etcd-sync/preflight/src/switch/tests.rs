@@ -26,6 +26,7 @@ use super::{
     machines, members, outside, paused_kinds, revisions, role, synchronizer, users,
 };
 use crate::options::{Limits, Purpose};
+use crate::reads::FactError;
 use crate::reads::ReadFailure;
 use crate::reviewed::apply_reviews;
 use crate::sources::conflicts::ConflictsFact;
@@ -398,7 +399,7 @@ fn unreachable_primary_fails_except_before_a_failover() {
     let silent = |purpose| {
         with(|case| {
             case.facts.purpose = purpose;
-            case.facts.primary = Err("no answer within 5s".into());
+            case.facts.primary = Err(FactError::Failed("no answer within 5s".into()));
             case.facts.lag = None;
             case.history = None;
             let seen = PrimaryContact { revision: 48_220, at_ms: NOW_S as u64 * 1_000 - 60_000, stalled: false };
@@ -418,7 +419,8 @@ fn unreachable_primary_fails_except_before_a_failover() {
 #[test]
 fn unreachable_standby_fails_even_before_a_failover() {
     for purpose in [Purpose::Standalone, Purpose::Failover] {
-        let case = with(|case| (case.facts.standby, case.facts.purpose) = (Err("refused".into()), purpose));
+        let case =
+            with(|case| (case.facts.standby, case.facts.purpose) = (Err(FactError::Failed("refused".into())), purpose));
         for check in [Check::Synchronizer, Check::Lag, Check::Role] {
             assert_found(&case, check, Level::Fail, &["refused", "--standby-endpoints"]);
         }
@@ -659,7 +661,7 @@ fn low_standby_revision_fails_only_a_switchover() {
     assert_found(&at(Purpose::Switchover), Check::Revisions, Level::Fail, &["must be restarted", "--accept revisions"]);
     assert_found(&at(Purpose::Standalone), Check::Revisions, Level::Warn, &["`etcd-sync revisions`"]);
     let mut gone = at(Purpose::Failover);
-    gone.facts.primary = Err("refused".into());
+    gone.facts.primary = Err(FactError::Failed("refused".into()));
     assert_found(&gone, Check::Revisions, Level::Warn, &["primary 48211", "after the failover"]);
     let mut plain = at(Purpose::Switchover);
     plain.facts.kubernetes = Sides { primary: false, standby: false };

@@ -62,7 +62,7 @@ Revisions        clients with watches must be restarted after a switch. A resume
 
 #[test]
 fn link_with_a_silent_primary_is_not_replicating() {
-    let unreachable_status = Status { primary: Err("refused".into()), ..streaming() };
+    let unreachable_status = Status { primary: Err(HeadError::Failed("refused".into())), ..streaming() };
     assert!(unreachable_status.is_replicating(), "the synchronizer has seen it just now");
     let silent = Status { now_ms: 62_000, ..unreachable_status };
     assert!(!silent.is_replicating());
@@ -76,7 +76,7 @@ fn link_with_a_silent_primary_is_not_replicating() {
 #[test]
 fn last_primary_contact_time_falls_back_to_the_checkpoint_time() {
     let started = Status { contact_ms: None, ..streaming() };
-    let unreachable = Status { primary: Err("refused".into()), ..started.clone() };
+    let unreachable = Status { primary: Err(HeadError::Failed("refused".into())), ..started.clone() };
     for (status, row) in [(started, "STALLED"), (unreachable, "SILENT")] {
         assert!(status.is_replicating(), "{}", status.table(Palette::PLAIN));
         let later = Status { now_ms: 62_000, ..status };
@@ -103,8 +103,12 @@ fn paused_copy_shows_its_cause_and_progress() {
     let copying = Checkpoint { phase: Phase::FirstSync, revision: 0, offset: 2, ..checkpoint() };
     let paused =
         Condition { reason: Default::default(), paused: "no space".into(), since_ms: 500, holder: "pod-a".into() };
-    let status =
-        Status { checkpoint: Some(copying), condition: Some(paused), primary: Err("no answer".into()), ..streaming() };
+    let status = Status {
+        checkpoint: Some(copying),
+        condition: Some(paused),
+        primary: Err(HeadError::Failed("no answer".into())),
+        ..streaming()
+    };
     assert!(!status.is_replicating());
     let table = status.table(Palette::PLAIN);
     for row in [
