@@ -200,6 +200,11 @@ pub fn namespace_key(scope: &Scope, key: &[u8]) -> Option<Bytes> {
     Some(format!("{prefix}{NAMESPACES}{}", ObjectKey::parse(relative)?.namespace?).into())
 }
 
+/// The key of the Namespace `kube-system`, which every kube-apiserver creates below its prefix.
+pub fn kube_system_key(prefix: impl AsRef<[u8]>) -> Bytes {
+    [prefix.as_ref(), NAMESPACES.as_bytes(), b"kube-system"].concat().into()
+}
+
 /// The relative key of an object that this object refers to, and without which the API server refuses requests. For the
 /// parameters of an admission policy, the kind is unknown here, so the key of their namespace is returned.
 fn reference(header: &Header) -> Option<String> {

@@ -9,7 +9,7 @@ use etcd_sync_compare::check::{Difference, SurplusReason, Suspect};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::object::object_key::{namespace_of, resource_of};
-use etcd_sync_core::scope::content::{NAMESPACES, namespace_key};
+use etcd_sync_core::scope::content::{NAMESPACES, kube_system_key, namespace_key};
 use etcd_sync_core::scope::{Decision, Reason, Scope};
 
 const PAGE: i64 = 5_000;
@@ -62,8 +62,8 @@ impl Namespaces {
     pub(super) fn missing_namespace_of(&self, scope: &Scope, key: &[u8]) -> Option<Bytes> {
         let namespace = namespace_key(scope, key).filter(|key| !self.keys.contains(key) && scope.in_scope(key))?;
         // If kube-system is absent too, this prefix stores no namespaces at all, so none counts as missing.
-        let kube_system = format!("{}{NAMESPACES}kube-system", scope.split(key)?.0);
-        self.keys.contains(kube_system.as_bytes()).then_some(namespace)
+        let kube_system = kube_system_key(scope.split(key)?.0);
+        self.keys.contains(&kube_system).then_some(namespace)
     }
 
     /// Whether a key is cluster-local and has no lease that would expire it. Its resource is remembered for

@@ -3,12 +3,10 @@
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::scope::STATE_ROOT;
+use etcd_sync_core::scope::content::kube_system_key;
 use futures_util::future::join_all;
 
 use super::directories::{directory, directory_end, first_keys};
-
-/// A key that every API server creates.
-const MARKER_KEY: &[u8] = b"namespaces/kube-system";
 
 /// The key of an API server's compactor, which is outside its prefix.
 pub const COMPACTOR: &[u8] = b"compact_rev_key";
@@ -24,13 +22,13 @@ const DEPTH_MAX: usize = 2;
 
 /// Whether an API server stores data under this prefix, which must end with a slash.
 pub async fn holds_kubernetes(etcd: &Etcd, prefix: &[u8]) -> Result<bool, Error> {
-    Ok(etcd.get(&[prefix, MARKER_KEY].concat()).await?.0.is_some())
+    Ok(etcd.get(&kube_system_key(prefix)).await?.0.is_some())
 }
 
 /// Whether an API server stores below one of the usual prefixes, or compacts this etcd. It reads only single keys.
 pub async fn holds_usual_kubernetes(etcd: &Etcd) -> Result<bool, Error> {
-    let marks = USUAL_PREFIXES.map(|prefix| [prefix.as_bytes(), MARKER_KEY].concat());
-    let reads: Vec<_> = marks.iter().map(Vec::as_slice).chain([COMPACTOR]).map(|key| etcd.get(key)).collect();
+    let marks = USUAL_PREFIXES.map(kube_system_key);
+    let reads: Vec<_> = marks.iter().map(|key| &key[..]).chain([COMPACTOR]).map(|key| etcd.get(key)).collect();
     for read in join_all(reads).await {
         match read {
             Ok((Some(_), _)) => return Ok(true),
@@ -54,7 +52,7 @@ pub async fn other_prefixes(etcd: &Etcd, known: &[&str]) -> Result<Vec<String>, 
         let is_other = |child: &&[u8]| *child != STATE_ROOT && known.iter().all(|known| known.as_bytes() != *child);
         let children: Vec<&[u8]> =
             keys.iter().filter_map(|key| directory(key, parent(key))).filter(is_other).take(FOLDERS_MAX).collect();
-        let marks = children.iter().map(|child| [child, MARKER_KEY].concat().into()).collect();
+        let marks = children.iter().map(kube_system_key).collect();
         let marked = etcd.exist(marks).await?;
         for (child, is_marked) in children.into_iter().zip(marked) {
             match is_marked {

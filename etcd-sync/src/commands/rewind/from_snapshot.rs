@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use anyhow::{Context, Result};
 use common_text::escape;
 use etcd_sync_core::object::object_key::namespace_of;
+use etcd_sync_core::scope::content::kube_system_key;
 use etcd_sync_core::scope::{Decision, Reason};
 use etcd_sync_planner::write_back::plan::{Candidate, Origin};
 use etcd_sync_planner::write_back::{Selection, is_release_record};
@@ -12,7 +13,7 @@ use etcd_sync_snapshot_file::Index;
 use etcd_sync_undo_log::REPLAY_BYTES_MAX;
 
 use super::flags::RestoreArgs;
-use super::snapshot::{OpenSnapshot, system_namespace};
+use super::snapshot::OpenSnapshot;
 use super::source::Offer;
 use super::target::Target;
 use crate::output::refuse;
@@ -51,7 +52,7 @@ pub(super) async fn read(mut snapshot: OpenSnapshot, target: &Target, options: &
     }
     for prefix in snapshot.cluster_prefixes().filter(|prefix| has_keys_below(&selected, prefix)) {
         let (system, _) =
-            target.pair.primary.get(&system_namespace(prefix)).await.context("the primary cannot be read")?;
+            target.pair.primary.get(&kube_system_key(prefix)).await.context("the primary cannot be read")?;
         if system.is_none() {
             return refuse(Refusal::UnusedPrefix(escape(prefix)));
         }

@@ -88,7 +88,7 @@ impl OpenSnapshot {
             if has_several && !self.selection.below.iter().any(|below| overlaps(prefix.as_bytes(), below)) {
                 continue;
             }
-            let key = system_namespace(prefix);
+            let key = content::kube_system_key(prefix);
             let live = etcd.get(&key).await.context("the cluster's identity cannot be read")?.0;
             self.encryption.unwrap_keys(live.as_slice()).await;
             let uid = |kv: &KeyValue| self.header(kv).map(|header| header.uid);
@@ -141,9 +141,4 @@ fn contradicts(configured: &Scope, guessed: &str) -> bool {
     let start = guessed.as_bytes();
     !configured.kubernetes_prefixes().any(|prefix| prefix == guessed)
         && configured.ranges().iter().any(|range| range.contains(start) || range.start.starts_with(start))
-}
-
-/// The key of the Namespace that every kube-apiserver creates below its prefix.
-pub(super) fn system_namespace(prefix: &str) -> Bytes {
-    format!("{prefix}{}kube-system", content::NAMESPACES).into()
 }

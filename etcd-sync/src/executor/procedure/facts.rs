@@ -64,7 +64,7 @@ pub async fn check_api_server(context: &Context<'_>) -> Result<()> {
     };
     let request = Request::get("/api/v1/namespaces?fieldSelector=metadata.name%3Dkube-system").body(Vec::new())?;
     let Ok(Ok(listed)) = timeout(API_TIMEOUT, cluster.client().request::<Value>(request)).await else { return Ok(()) };
-    let key = Bytes::from(format!("{prefix}namespaces/kube-system"));
+    let key = content::kube_system_key(prefix);
     let is_served_from = async |etcd: &Etcd| {
         let (namespace, _) = timeout(API_TIMEOUT, etcd.get(&key)).await??;
         let header = namespace.and_then(|namespace| content::header(&context.encryption.keyring, &namespace));

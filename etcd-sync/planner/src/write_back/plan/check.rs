@@ -334,7 +334,7 @@ impl<'a> Outlook<'a> {
 
 /// The key of `kube-system`, which exists below every prefix that kube-apiserver uses.
 fn system_namespace(scope: &Scope, key: &[u8]) -> Option<Bytes> {
-    Some(format!("{}{}kube-system", scope.split(key)?.0, content::NAMESPACES).into())
+    Some(content::kube_system_key(scope.split(key)?.0))
 }
 
 /// The key of the APIService of an object that is not built in.
