@@ -263,6 +263,10 @@ impl Rpc for LeaseKeepAlive {
                     Ok(Renewal::Renewed)
                 }
                 Err(etcd_client::Error::LeaseKeepAliveError(_)) => Ok(Renewal::LeaseGone),
+                // `etcd-client` calls this a watch error.
+                Err(etcd_client::Error::WatchError(_)) => {
+                    Err(tonic::Status::unavailable("the stream ended without a response").into())
+                }
                 Err(error) => Err(error),
             }
         })

@@ -71,6 +71,24 @@ async fn all_members_are_discovered_and_compared_despite_compaction() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn member_without_a_leader_reports_its_status_and_no_agreement() -> Result<()> {
+    let cluster = Cluster::start(ClusterOptions::three()).await?;
+    cluster.kill_member(1)?;
+    cluster.kill_member(2)?;
+    let etcd = store(vec![cluster.endpoint(0)])?;
+    await_until("the status names no leader", WAIT_TIMEOUT, || async {
+        Ok(match etcd.member_statuses().await.remove(0) {
+            (_, Ok(status)) if status.leader == 0 => None,
+            other => Some(format!("{other:?}")),
+        })
+    })
+    .await?;
+    let agreement = etcd.members_agree().await?;
+    ensure!(matches!(agreement, Agreement::NotCompared(_)), "{agreement:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn members_agree_during_writes_and_compactions() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::three()).await?;
     let etcd = cluster.store(Side::Primary)?;
