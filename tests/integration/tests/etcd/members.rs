@@ -83,8 +83,9 @@ async fn member_without_a_leader_reports_its_status_and_no_agreement() -> Result
         })
     })
     .await?;
-    let agreement = etcd.members_agree().await?;
-    ensure!(matches!(agreement, Agreement::NotCompared(_)), "{agreement:?}");
+    // Without a quorum, there is no revision that all members must have.
+    let agreement = etcd.members_agree().await;
+    ensure!(agreement.as_ref().is_err_and(|error| error.to_string().contains("no quorum")), "{agreement:?}");
     Ok(())
 }
 
