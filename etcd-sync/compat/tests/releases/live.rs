@@ -11,7 +11,7 @@ use etcd_sync_harness::load::{Writer, WriterOptions};
 use crate::build::{Build, json};
 use crate::recording::{testdata, text};
 use crate::surface::Surface;
-use crate::{FIRST, RELEASES, SECOND, THIRD, scenario};
+use crate::{FIRST, FOURTH, RELEASES, SECOND, THIRD, scenario};
 
 async fn loaded_link() -> Result<(Link, Writer)> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
@@ -77,6 +77,12 @@ async fn an_upgrade_from_the_third_release_and_a_rollback_lose_nothing() -> Resu
     upgrade_and_roll_back(THIRD).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn an_upgrade_from_the_fourth_release_and_a_rollback_lose_nothing() -> Result<()> {
+    upgrade_and_roll_back(FOURTH).await
+}
+
 async fn upgrade_and_roll_back(release: &'static str) -> Result<()> {
     let (earlier, current) = (Build::of_release(release)?, Build::current()?);
     let (link, writer) = loaded_link().await?;
@@ -121,7 +127,7 @@ async fn migration_marker_blocks_writes_by_first_release_until_deleted() -> Resu
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs in make soak"]
 async fn earlier_releases_continue_from_a_checkpoint_with_a_manifest() -> Result<()> {
-    for release in [SECOND, THIRD] {
+    for release in [SECOND, THIRD, FOURTH] {
         let (earlier, current) = (Build::of_release(release)?, Build::current()?);
         let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
         let key = "/registry/configmaps/team-a/settings";
@@ -248,7 +254,8 @@ async fn no_release_replicates_or_promotes_during_an_unfinished_rewind() -> Resu
     let stopped = link.synchronized_state().await?;
     ensure!(link.standby.get(link.keys.waiting_entry(b"/registry/persistentvolumes/data")).await?.is_some());
 
-    for release in RELEASES {
+    // Later releases know rewinds, and may finish this one.
+    for release in [FIRST, SECOND, THIRD] {
         let earlier = Build::of_release(release)?;
         let replica = earlier.daemon(&link, &[])?;
         replica.wait_line("ERROR", WAIT_TIMEOUT).await?;

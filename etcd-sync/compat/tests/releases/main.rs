@@ -13,6 +13,7 @@ mod roles;
 mod runs;
 mod scenario;
 mod surface;
+mod undo_log;
 
 /// The release with a role for each link.
 const FIRST: &str = "14450b8";
@@ -23,4 +24,7 @@ const SECOND: &str = "c497b89";
 /// The last release that stored sentences as evidence.
 const THIRD: &str = "082be663";
 
-const RELEASES: [&str; 3] = [FIRST, SECOND, THIRD];
+/// The first release with an undo log.
+const FOURTH: &str = "35ce0624";
+
+const RELEASES: [&str; 4] = [FIRST, SECOND, THIRD, FOURTH];

@@ -218,8 +218,8 @@ fn recorded_legacy_switch_plans_convert_to_the_current_format() -> Result<()> {
         let mut runs = Vec::new();
         for file in ["history-first.jsonl", "history-second.jsonl"] {
             for line in std::fs::read_to_string(testdata(release, file))?.lines() {
-                for (key, value) in serde_json::from_str::<Vec<(String, Option<String>)>>(line)? {
-                    if let Some(value) = value.filter(|_| key.contains("/journal/")) {
+                for (key, value) in serde_json::from_str::<Vec<(String, serde_json::Value)>>(line)? {
+                    if let Some(value) = value.as_str().filter(|_| key.contains("/journal/")) {
                         runs.push(records::run(value.as_bytes())?);
                     }
                 }

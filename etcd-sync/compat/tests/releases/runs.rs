@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use etcd_sync_compat::records;
 use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::etcd::ClusterOptions;
@@ -10,17 +10,21 @@ use etcd_sync_harness::exact::put_all;
 use etcd_sync_harness::link::{Link, config_keys};
 use etcd_sync_planner::procedure::{Command, State, Step};
 
-use crate::THIRD;
 use crate::build::{Build, json};
+use crate::{FOURTH, THIRD};
 
 const SECRET: &str = "secret-argument";
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs in make soak"]
-async fn third_release_and_current_build_resume_each_others_switchover() -> Result<()> {
-    let (old, new) = (Build::of_release(THIRD)?, Build::current()?);
-    alternate_attempts(&old, &new).await?;
-    alternate_attempts(&new, &old).await
+async fn earlier_releases_and_current_build_resume_each_others_switchover() -> Result<()> {
+    let current = Build::current()?;
+    for release in [THIRD, FOURTH] {
+        let earlier = Build::of_release(release)?;
+        alternate_attempts(&earlier, &current).await.context(release)?;
+        alternate_attempts(&current, &earlier).await.context(release)?;
+    }
+    Ok(())
 }
 
 /// `first` stops before the promotion, `second` stops after it, and `first` completes the run with other DNS flags.
