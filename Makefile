@@ -175,17 +175,33 @@ test-kubeadm: ## Follow the README and the runbook on two real kubeadm clusters 
 	cargo build --locked --workspace --bins --tests
 	tests/kubeadm/run $(TESTED_PROGRAMS)
 
-SOAK_TESTS := soak-suite soak-simulation
+# The parts of `make soak`. Each takes less than an hour once its programs are built.
+SOAK_FAULTS := $(addprefix soak-faults-,1 2 3 4 5 6 7 8)
+SOAK_SUITE := soak-libraries soak-etcd soak-life $(SOAK_FAULTS) soak-kubernetes soak-catalog soak-fleet
+SOAK_TESTS := $(SOAK_SUITE) soak-simulation
 SOAK_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
-.PHONY: soak $(SOAK_TESTS)
+.PHONY: soak soak-suite $(SOAK_TESTS)
 $(SOAK_TESTS): export ETCD_SYNC_SOAK = 1
 $(SOAK_TESTS): export ETCD_SYNC_SEED = $(SOAK_SEED)
 
-soak: soak-packages $(SOAK_TESTS) ## All three soak-* targets, with one random seed, and test-kubeadm if the host allows it (hours, as root)
+soak: soak-packages $(SOAK_TESTS) ## All long tests, with one random seed. CONTRIBUTING.md lists the parts (hours, as root)
 	if tests/kubeadm/run --check-host; then $(MAKE) test-kubeadm; fi
 
-soak-suite: require-tests name-servers ## The Rust tests in their long forms, with more Kubernetes and etcd versions, and earlier releases (as root)
-	scripts/suite --soak
+soak-suite: $(SOAK_SUITE) ## The Rust tests in their long forms, with more Kubernetes and etcd versions, and earlier releases (as root)
+
+# Together, these filters select every test. The first one takes all that the others do not name.
+soak-libraries: SOAK_FILTER = not binary(/^(etcd|kubernetes|charts|catalog|fleet)$$/)
+soak-etcd: SOAK_FILTER = binary(etcd) - test(/^(life::|request_faults::every_fault)/)
+soak-life: SOAK_FILTER = binary(etcd) & test(/^life::/)
+$(SOAK_FAULTS): SOAK_FILTER = binary(etcd) & test(/^request_faults::every_fault/)
+soak-kubernetes: SOAK_FILTER = binary(kubernetes) | binary(charts)
+soak-catalog: SOAK_FILTER = binary(catalog)
+soak-fleet: SOAK_FILTER = binary(fleet)
+
+$(SOAK_FAULTS): export ETCD_SYNC_SHARD = $(@:soak-faults-%=%)/$(words $(SOAK_FAULTS))
+
+$(SOAK_SUITE): require-tests name-servers
+	scripts/suite --soak --filterset '$(SOAK_FILTER)'
 
 soak-simulation: require-rust ## 50,000 seeds of the replication simulation
 	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-session --test simulation -- --nocapture
