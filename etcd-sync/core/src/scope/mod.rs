@@ -98,7 +98,8 @@ impl Scope {
             }
             fingerprint
         };
-        let fingerprint = fingerprint_with(&patterns);
+        let hashed = sorted(patterns.iter().filter(|pattern| !profiles::UNHASHED_PATTERNS.contains(&pattern.as_str())));
+        let fingerprint = fingerprint_with(&hashed);
         let wider_fingerprints =
             (config.earlier_policies.iter().chain(&profiles::earlier_local_patterns(&config.profiles)))
                 .map(|earlier| {
@@ -110,6 +111,7 @@ impl Scope {
                     )
                 })
                 .filter(|earlier| earlier.iter().all(|pattern| patterns.binary_search(pattern).is_ok()))
+                .filter(|earlier| *earlier != hashed)
                 .map(|earlier| fingerprint_with(&earlier).to_string())
                 .collect();
 
@@ -304,7 +306,8 @@ impl Scope {
     }
 
     /// A hash of the normalized configuration and the policy's patterns, as 16 hex digits. It changes whenever a
-    /// decision could. Explanations are not hashed, and only the order of the rules matters.
+    /// decision could, except for `UNHASHED_PATTERNS`. Explanations are not hashed, and only the order of the rules
+    /// matters.
     pub fn fingerprint(&self) -> String {
         self.fingerprint.to_string()
     }

@@ -12,8 +12,13 @@ use crate::scope::profile::{BUILT_IN, Class, Profile};
 const ADDED_PATTERNS: [&[&str]; 3] = [
     &["configmaps/*/etcd-sync-role", "apiregistration.k8s.io/apiservices/v1beta1.clusterpedia.io"],
     &["namespaces/clusternet-system*", "*/clusternet-system*/**", "*/*/clusternet-system*/**"],
-    &["compositepodgroups/**", "evictionrequests/**", "evictions/**", "podschedulingcontexts/**"],
+    UNHASHED_PATTERNS,
 ];
+
+/// Local patterns that the fingerprint omits. Few clusters have these alpha resources, and a new fingerprint would
+/// affect every link: the commands of earlier releases refuse it, and a rollback resyncs and loses the undo log.
+pub(super) const UNHASHED_PATTERNS: &[&str] =
+    &["compositepodgroups/**", "evictionrequests/**", "evictions/**", "podschedulingcontexts/**"];
 
 /// Profiles indexed by resource directory, which is relative to the Kubernetes prefix and has no trailing slash.
 #[derive(Clone, Debug, Default)]

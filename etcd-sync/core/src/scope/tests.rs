@@ -427,8 +427,9 @@ proptest! {
 #[test]
 fn links_of_earlier_releases_resume_without_a_resync() {
     let other_flags = ScopeConfig { excluded_namespaces: strings(&["team"]), ..ScopeConfig::default() };
-    // The default fingerprints before the catalog (commit d2ea7533), before the fleet (67a9466d), and of 35ce0624.
-    for recorded in ["15deb0a43802c04a", "0b19876f25ce2039", "06db55f43b04d9f2"] {
+    assert_eq!(scope().fingerprint(), "06db55f43b04d9f2", "releases 082be663 and 35ce0624 accept no other");
+    // The default fingerprints before the catalog (commit d2ea7533) and before the fleet (67a9466d).
+    for recorded in ["15deb0a43802c04a", "0b19876f25ce2039"] {
         assert!(scope().narrows(recorded));
         assert!(!Scope::new(&other_flags).unwrap().matches(recorded));
     }
