@@ -175,7 +175,7 @@ test-kubeadm: ## Follow the README and the runbook on two real kubeadm clusters 
 	cargo build --locked --workspace --bins --tests
 	tests/kubeadm/run $(TESTED_PROGRAMS)
 
-# The parts of `make soak`. Each takes less than an hour once its programs are built.
+# The parts of `make soak`. Split one that takes over an hour with everything built.
 SOAK_FAULTS := $(addprefix soak-faults-,1 2 3 4 5 6 7 8)
 SOAK_SUITE := soak-libraries soak-etcd soak-life $(SOAK_FAULTS) soak-kubernetes soak-catalog soak-fleet
 SOAK_TESTS := $(SOAK_SUITE) soak-simulation
