@@ -370,12 +370,11 @@ pub fn txn_outcome(
 
 /// Whether two requests are for the same incident. Their replica, time and counted losses may differ.
 pub fn is_same_request(one: &ApprovalRequest, other: &ApprovalRequest) -> bool {
-    // A cluster's Raft position advances with every write, including that of the request. A second restore of the
-    // primary is still noticed, because the approval has the position at which its losses were counted.
+    // The primary's Raft position advances with every write. A second restore is still noticed, because the approval
+    // has the position at which its losses were counted.
     let has_same_evidence = match (&one.evidence, &other.evidence) {
         (Evidence::PrimaryRaft { .. }, Evidence::PrimaryRaft { .. }) => true,
-        (Evidence::StandbyRaft { from: one, .. }, Evidence::StandbyRaft { from: other, .. }) => one == other,
-        (one, other) => one == other,
+        (one, other) => one.is_same_incident(other),
     };
     one.topic == other.topic && has_same_evidence && one.primary == other.primary
 }

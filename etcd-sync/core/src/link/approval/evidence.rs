@@ -63,6 +63,17 @@ pub enum Evidence {
     },
 }
 
+impl Evidence {
+    /// Whether both show the same incident. A restored standby's Raft position advances with every write, including that
+    /// of the approval, so only the time of its checkpoint identifies the restore.
+    pub fn is_same_incident(&self, other: &Evidence) -> bool {
+        match (self, other) {
+            (Evidence::StandbyRaft { from: one, .. }, Evidence::StandbyRaft { from: other, .. }) => one == other,
+            _ => self == other,
+        }
+    }
+}
+
 /// The limit of the brake that was exceeded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]

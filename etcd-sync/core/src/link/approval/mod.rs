@@ -278,7 +278,8 @@ impl Approval {
 
     /// Whether the approval is for this request, and has not expired.
     pub fn approves(&self, request: &ApprovalRequest, now_ms: u64) -> bool {
-        self.is_valid(&request.primary, now_ms) && self.matches(request.topic, &request.evidence)
+        self.is_valid(&request.primary, now_ms)
+            && self.evidence_on(request.topic).any(|approved| approved.is_same_incident(&request.evidence))
     }
 
     /// Whether the loss of a key is covered.
@@ -295,6 +296,7 @@ impl Approval {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::link::history::Contradiction;
     use crate::scope::ScopeConfig;
 
     fn scope() -> Scope {
@@ -305,6 +307,37 @@ mod tests {
     fn request_without_evidence_data_decodes_to_its_text() {
         let stored = br#"{"format":1,"topic":"brake","evidence":"old","primary":"c1","askedMs":1,"holder":"h"}"#;
         assert_eq!(ApprovalRequest::decode(stored).unwrap().evidence, Evidence::Unrecognized { text: "old".into() });
+    }
+
+    #[test]
+    fn restored_standby_stays_approved_while_its_raft_log_grows() {
+        let request = |index: u64, from: &str| ApprovalRequest {
+            format: ApprovalRequest::FORMAT,
+            topic: Topic::StandbyRestored,
+            evidence: Evidence::StandbyRaft {
+                contradiction: Contradiction::IndexBack { now: index, seen: 649 },
+                from: from.into(),
+            },
+            primary: "c1".into(),
+            losses: None,
+            asked_ms: 1,
+            holder: "h".into(),
+        };
+        let approval = Approval {
+            format: Approval::FORMAT,
+            losses_max: None,
+            resync: false,
+            topic: Topic::StandbyRestored,
+            evidence: request(8, "2026-01-02T00:00:00Z").evidence,
+            primary: "c1".into(),
+            primary_raft: None,
+            groups: vec![],
+            earlier: vec![],
+            given_ms: 1,
+            by: "me".into(),
+        };
+        assert!(approval.approves(&request(13, "2026-01-02T00:00:00Z"), 2));
+        assert!(!approval.approves(&request(8, "2026-01-01T00:00:00Z"), 2));
     }
 
     #[test]
