@@ -245,7 +245,13 @@ fn pause(record: &Record) -> Option<Pause> {
     record.condition.as_ref()?;
     let Ok(Some(request)) = record.approval_request() else { return Some(Pause::Other) };
     let is_approved = record.approval().ok().flatten().is_some_and(|approval| approval.approves(&request, now_ms()));
-    Some(if is_approved { Pause::Approved } else { Pause::Approval(request.topic) })
+    if !is_approved {
+        return Some(Pause::Approval(request.topic));
+    }
+    // A request is stored together with its pause, and stays during later pauses that have other causes.
+    let has_other_cause =
+        record.approval_request.as_ref().is_some_and(|kv| kv.mod_revision < record.condition_revision);
+    Some(if has_other_cause { Pause::Other } else { Pause::Approved })
 }
 
 async fn within<T, E>(limit: Duration, read: impl Future<Output = Result<T, E>>) -> Option<T> {

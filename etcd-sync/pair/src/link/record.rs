@@ -54,6 +54,8 @@ pub struct Record {
     pub copied: Option<KeyValue>,
     /// Why replication is paused.
     pub condition: Option<Condition>,
+    /// The revision at which a leader stored the pause, or 0.
+    pub condition_revision: Revision,
     /// The last contact with the primary that a leader recorded.
     pub primary_contact: Option<PrimaryContact>,
     /// The last promotion, undecoded. It remains after the cluster becomes a standby again.
@@ -152,12 +154,14 @@ impl Record {
             holder: "etcd-sync".to_owned(),
         });
         let contact = take(&keys.primary_contact).or_else(|| roles.primary_contact(keys).cloned());
+        let condition = take(&keys.condition);
         Ok(Record {
             revision: reply.revision,
             role: roles.role().cloned(),
             checkpoint: take(&keys.checkpoint),
             copied: take(&keys.copied),
-            condition: conflict.or_else(|| records::condition(&take(&keys.condition)?.value)),
+            condition: conflict.or_else(|| records::condition(&condition.as_ref()?.value)),
+            condition_revision: condition.map_or(0, |kv| kv.mod_revision),
             primary_contact: contact.and_then(|kv| serde_json::from_slice(&kv.value).ok()),
             promotion: roles.promotion().cloned(),
             history,

@@ -116,6 +116,33 @@ fn json_of(output: &Output) -> Result<Value> {
 }
 
 #[tokio::test]
+async fn status_reports_a_pause_that_follows_an_approval() -> Result<()> {
+    let (fixture, daemon) = Fixture::start(20, 40).await?;
+    let link = &fixture.link;
+    fixture.restore_primary(&daemon).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    fixture.accept("saved").await?;
+
+    // The resync's preflight fails, because the synchronizer has no key for this value.
+    let encrypted = "/registry/secrets/team-a/token";
+    link.primary.put(encrypted, format!("k8s:enc:aescbc:v1:unknown:{}", "x".repeat(32))).await?;
+    let daemon = link.daemon(&[])?;
+    await_until("the new cause is stored", WAIT_TIMEOUT, || async {
+        let stored = link.standby.get(&link.keys.condition).await?.context("replication continues")?;
+        let condition: Value = serde_json::from_slice(&stored.value)?;
+        Ok((condition["reason"] != "preflight").then(|| condition.to_string()))
+    })
+    .await
+    .with_context(|| daemon.tail())?;
+    let status = json_of(&link.run("status", &["--output=json"]).await?)?;
+    ensure!(status["situation"]["name"] == "paused", "{status:#}");
+
+    link.primary.delete(encrypted).await?;
+    link.await_equal(WAIT_TIMEOUT).await.with_context(|| daemon.tail())?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn approval_applies_only_once() -> Result<()> {
     let (fixture, daemon) = Fixture::start(20, 40).await?;
     let link = &fixture.link;

@@ -46,6 +46,10 @@ impl Life {
             if situation["name"] == "not-started" {
                 self.operator.stop_services_with_follow_roles_flag().await?;
             }
+            // Only a write shows whether an idle primary was restored.
+            if situation["name"] == "paused" && status.output.contains_text("next write will show which") {
+                self.sites[self.model.serving].etcd.put("/heartbeat", "").await?;
+            }
             let mut must_wait = true;
             for step in self.true_choice(situation) {
                 match step["action"].as_str().context("a step has no action")? {
