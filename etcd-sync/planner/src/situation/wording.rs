@@ -167,7 +167,9 @@ impl Installation {
             Action::Discard => {
                 format!("Make {this} the standby again. Data that only {this} has is saved, then DISCARDED.")
             }
-            Action::Accept => format!("Review and approve it. The affected data of {this} is saved, then DISCARDED."),
+            Action::Accept => format!(
+                "Review and approve it. Data of {this} is DISCARDED. The keys that the review counts are saved first."
+            ),
             Action::Abandon => "Abandon the run. A promotion stays; a demotion mark without one is cleared.".into(),
             Action::Unlink => format!("Remove the record of the link from {this}. Its data stays."),
             Action::Status => "Run the commands for the current direction.".into(),

@@ -112,6 +112,8 @@ impl Model {
     pub fn rebuild_other(&mut self, data: Data, saved: impl IntoIterator<Item = String>) {
         self.lost.extend(data.values().cloned().chain(saved));
         self.clusters[self.serving.other()] = ClusterModel { data, ..ClusterModel::default() };
+        // The values that the serving cluster missed are gone with the old data.
+        self.damaged.clear();
         self.is_other_rebuilt = true;
         self.has_history_gap = true;
         self.is_replicating = false;
