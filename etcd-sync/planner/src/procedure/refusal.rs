@@ -147,8 +147,8 @@ pub enum UncheckedReason {
     #[error("the monitor's last check is too old (more than 15 minutes before the last contact with the primary)")]
     TooOld,
     #[error(
-        "it is not known whether other clients deleted keys on this standby, because etcd compacted history that was \
-         not checked yet"
+        "it is not known whether other clients deleted keys on this standby, because a part of its history was \
+         compacted or could not be read"
     )]
     HistoryCompacted,
 }

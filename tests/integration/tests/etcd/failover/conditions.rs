@@ -105,6 +105,8 @@ async fn failover_only_warns_about_space_if_etcd_quota_is_unknown() -> Result<()
         let junk = (0..100).map(|index| (format!("/junk/{part}/{index}").into_bytes(), vec![b'x'; 1 << 20]));
         load(&link.standby.client(), junk.collect(), 1).await?;
     }
+    // No leader has examined this history. Loading it for the failover can block etcd for minutes.
+    link.standby.compact(link.standby.revision().await?).await?;
     let preflight = link.run("preflight", &[]).await?;
     ensure!(
         preflight.contains_text("warn quota the standby's quota may be too small")
