@@ -127,6 +127,8 @@ impl Rollout<'_> {
         self.await_synchronizers(&self.standbys[1..], "1.2.0").await?;
         self.await_synchronizers(&self.standbys[..1], "1.1.0").await?;
         api.patch(&path, &json!({"data": data})).await?;
+        // The deployer retries the failed version, and a newer one would have to wait for that attempt.
+        self.await_synchronizers(&self.standbys[..1], "1.2.0").await?;
         self.upgrade("1.3.0").await?;
         self.await_synchronizers(self.standbys, "1.3.0").await
     }
