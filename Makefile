@@ -177,7 +177,8 @@ test-kubeadm: ## Follow the README and the runbook on two real kubeadm clusters 
 
 # The parts of `make soak`. Split one that takes over an hour with everything built.
 SOAK_FAULTS := $(addprefix soak-faults-,1 2 3 4 5 6 7 8)
-SOAK_SUITE := soak-libraries soak-etcd soak-life $(SOAK_FAULTS) soak-kubernetes soak-catalog soak-fleet
+SOAK_SUITE := soak-libraries soak-etcd soak-dns soak-life $(SOAK_FAULTS)
+SOAK_SUITE += soak-kubernetes soak-charts soak-catalog soak-fleet soak-planning
 SOAK_TESTS := $(SOAK_SUITE) soak-simulation
 SOAK_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
 .PHONY: soak soak-suite $(SOAK_TESTS)
@@ -191,12 +192,15 @@ soak-suite: $(SOAK_SUITE) ## The Rust tests in their long forms, with more Kuber
 
 # Together, these filters select every test. The first one takes all that the others do not name.
 soak-libraries: SOAK_FILTER = not binary(/^(etcd|kubernetes|charts|catalog|fleet)$$/)
-soak-etcd: SOAK_FILTER = binary(etcd) - test(/^(life::|request_faults::every_fault)/)
+soak-etcd: SOAK_FILTER = binary(etcd) - test(/^(dns::|life::|request_faults::every_fault)/)
+soak-dns: SOAK_FILTER = binary(etcd) & test(/^dns::/)
 soak-life: SOAK_FILTER = binary(etcd) & test(/^life::/)
 $(SOAK_FAULTS): SOAK_FILTER = binary(etcd) & test(/^request_faults::every_fault/)
-soak-kubernetes: SOAK_FILTER = binary(kubernetes) | binary(charts)
+soak-kubernetes: SOAK_FILTER = binary(kubernetes)
+soak-charts: SOAK_FILTER = binary(charts)
 soak-catalog: SOAK_FILTER = binary(catalog)
-soak-fleet: SOAK_FILTER = binary(fleet)
+soak-fleet: SOAK_FILTER = binary(fleet) - test(/^distribution::planning::/)
+soak-planning: SOAK_FILTER = binary(fleet) & test(/^distribution::planning::/)
 
 $(SOAK_FAULTS): export ETCD_SYNC_SHARD = $(@:soak-faults-%=%)/$(words $(SOAK_FAULTS))
 
