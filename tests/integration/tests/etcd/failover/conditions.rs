@@ -20,7 +20,10 @@ const WITHOUT_SCHEME: &str = "{apiVersion: v1, kind: Config, current-context: a,
 
 /// A standby that has caught up, with some volumes waiting. No synchronizer runs.
 async fn start_synchronized_link(standby: ClusterOptions, volumes: usize) -> Result<Link> {
-    let link = Link::start(ClusterOptions::default(), standby).await?;
+    synchronize(Link::start(ClusterOptions::default(), standby).await?, volumes).await
+}
+
+async fn synchronize(link: Link, volumes: usize) -> Result<Link> {
     for key in config_keys(40) {
         link.primary.put(&key, "first").await?;
     }
@@ -100,13 +103,13 @@ async fn deferred_volume_activation_respects_etcd_transaction_limits() -> Result
 async fn failover_only_warns_about_space_if_etcd_quota_is_unknown() -> Result<()> {
     let standby =
         ClusterOptions { version: EtcdVersion::V3_5, quota_bytes: Some(8 << 30), ..ClusterOptions::default() };
-    let link = start_synchronized_link(standby, 0).await?;
+    let link = Link::start(ClusterOptions::default(), standby).await?;
+    // Fill the standby first. The failover reads all later history, which would block etcd for minutes.
     for part in 0..22 {
         let junk = (0..100).map(|index| (format!("/junk/{part}/{index}").into_bytes(), vec![b'x'; 1 << 20]));
         load(&link.standby.client(), junk.collect(), 1).await?;
     }
-    // No leader has examined this history. Loading it for the failover can block etcd for minutes.
-    link.standby.compact(link.standby.revision().await?).await?;
+    let link = synchronize(link, 0).await?;
     let preflight = link.run("preflight", &[]).await?;
     ensure!(
         preflight.contains_text("warn quota the standby's quota may be too small")
