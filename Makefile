@@ -179,9 +179,10 @@ test-kubeadm: ## Follow the README and the runbook on two real kubeadm clusters 
 SOAK_FAULTS := $(addprefix soak-faults-,1 2 3 4 5 6 7 8)
 SOAK_SUITE := soak-libraries soak-etcd soak-dns soak-life $(SOAK_FAULTS)
 SOAK_SUITE += soak-kubernetes soak-charts soak-catalog soak-fleet soak-planning
-SOAK_TESTS := $(SOAK_SUITE) soak-simulation
+SOAK_SIMULATION := $(addprefix soak-simulation-,1 2 3 4 5)
+SOAK_TESTS := $(SOAK_SUITE) $(SOAK_SIMULATION)
 SOAK_SEED := $(or $(ETCD_SYNC_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
-.PHONY: soak soak-suite $(SOAK_TESTS)
+.PHONY: soak soak-suite soak-simulation $(SOAK_TESTS)
 $(SOAK_TESTS): export ETCD_SYNC_SOAK = 1
 $(SOAK_TESTS): export ETCD_SYNC_SEED = $(SOAK_SEED)
 
@@ -207,8 +208,13 @@ $(SOAK_FAULTS): export ETCD_SYNC_SHARD = $(@:soak-faults-%=%)/$(words $(SOAK_FAU
 $(SOAK_SUITE): require-tests name-servers
 	scripts/suite --soak --filterset '$(SOAK_FILTER)'
 
-soak-simulation: require-rust ## 50,000 seeds of the replication simulation
-	SIM_SEEDS=50000 cargo test --locked --release -p etcd-sync-session --test simulation -- --nocapture
+soak-simulation: $(SOAK_SIMULATION) ## 50,000 seeds of the replication simulation
+
+# Each part takes the next range of seeds.
+SEEDS_PER_PART := 10000
+$(SOAK_SIMULATION): soak-simulation-%: require-rust
+	ETCD_SYNC_SEED=$$((ETCD_SYNC_SEED + ($* - 1) * $(SEEDS_PER_PART))) SIM_SEEDS=$(SEEDS_PER_PART) \
+		cargo test --locked --release -p etcd-sync-session --test simulation -- --nocapture
 
 .PHONY: soak-packages
 soak-packages: etcd-3.6 dist ## Install from the archive, the .deb and git, and synchronize two etcds with each (as root)
