@@ -150,7 +150,7 @@ pub enum UncheckedReason {
         "it is not known whether other clients deleted keys on this standby, because a part of its history was \
          compacted or could not be read"
     )]
-    HistoryCompacted,
+    HistoryIncomplete,
 }
 
 /// The reason why the missing keys do not count as accepted.

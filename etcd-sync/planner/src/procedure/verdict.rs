@@ -91,7 +91,7 @@ pub fn add_failover_findings(
     match *history {
         HistoryCheck::Read { lost, is_complete } => {
             if !is_complete {
-                findings.push(unchecked(WarningId::HistoryCompacted, UncheckedReason::HistoryCompacted));
+                findings.push(unchecked(WarningId::HistoryCompacted, UncheckedReason::HistoryIncomplete));
             }
             if lost > 0 && !has_failed {
                 let evidence = format!("other clients deleted or replaced {} on the standby", count(lost, "key"));

@@ -187,7 +187,7 @@ impl Guards<'_> {
     fn confirm_unchecked(&self, preflight: &Readiness, is_complete: bool, run: &mut Run) -> Result<()> {
         let procedure = self.context.procedure;
         let unknown = decide::unchecked_reason(&preflight.facts.compared, preflight.facts.contact_ms());
-        let unknown = unknown.or((!is_complete).then_some(UncheckedReason::HistoryCompacted));
+        let unknown = unknown.or((!is_complete).then_some(UncheckedReason::HistoryIncomplete));
         let confirmation =
             decide::confirm_unchecked(unknown.as_ref(), self.flags.accept_unchecked, procedure.confirm.yes);
         let (decide::Confirmation::Needed, Some(unknown)) = (confirmation.or_else(refuse)?, unknown) else {
