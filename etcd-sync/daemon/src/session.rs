@@ -143,6 +143,7 @@ impl Daemon {
             () = leadership.lost() => return Err(Outcome::LeadershipLost),
             gathered = try_join(facts, early_preflight) => gathered.map_err(Outcome::Failed)?,
         };
+        self.carry_over.primary_reading = start.history.primary.reading;
         if self.is_reversed {
             direction::check_reversed(&start)?;
         }

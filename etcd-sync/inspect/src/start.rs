@@ -80,7 +80,7 @@ pub async fn gather(
     };
     // Run concurrently, because each takes at least one round trip to the other site.
     let (history, witness_recognized, primary_is_empty, primary_standby_links, diverged, same_identity, swapped) = tokio::try_join!(
-        history::gather(primary, standby, &keys, &record, &cluster, at),
+        history::gather(primary, standby, &keys, &record, &cluster, at, carried.primary_reading),
         witness,
         is_empty(primary, scope),
         links::standby_links(primary),

@@ -228,6 +228,7 @@ impl Session {
         };
         CarryOver {
             catch_up,
+            primary_reading: None,
             kinds: self.shared.schema.kinds.clone(),
             kinds_known: self.shared.schema.kinds_known,
             lost,

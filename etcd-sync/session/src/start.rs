@@ -11,7 +11,7 @@ use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
-use etcd_sync_core::link::history::{Contradiction, HistoryComparison, compare_with_record};
+use etcd_sync_core::link::history::{Contradiction, HistoryComparison, RaftReading, compare_with_record};
 use etcd_sync_core::link::own_revisions::OwnRevisions;
 use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::side::Side;
@@ -78,6 +78,8 @@ pub struct CarryOver {
     /// The page size that the last copy reached.
     pub page_budget: PageBudget,
     pub catch_up: CatchUp,
+    /// The primary's Raft position at the last attempt to begin a session, if none has begun since.
+    pub primary_reading: Option<RaftReading>,
     pub(super) brake: BrakeState,
     /// The synchronizer's revisions on the standby. The checkpoint stores only a few, and none for the last puts of a
     /// copy.

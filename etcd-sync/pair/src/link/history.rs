@@ -6,7 +6,7 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_core::link::history::{Contradiction, HistoryRecord, Observer, RaftMark};
+use etcd_sync_core::link::history::{Contradiction, HistoryRecord, Observer, RaftMark, RaftReading};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::STATE_ROOT;
 use etcd_sync_session::{HistoryFacts, RaftFacts};
@@ -19,7 +19,8 @@ const RECHECK_TIMEOUT: Duration = Duration::from_secs(3);
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Reads the evidence about both clusters' histories. `cluster` is the primary's ID in hexadecimal, and `checkpoint` is
-/// the recorded revision.
+/// the recorded revision. `earlier_reading` is the primary's Raft position at the previous call, so that a write between
+/// two calls also proves a contradiction.
 pub async fn gather(
     primary: &Etcd,
     standby: &Etcd,
@@ -27,6 +28,7 @@ pub async fn gather(
     record: &Record,
     cluster: &str,
     checkpoint: Revision,
+    earlier_reading: Option<RaftReading>,
 ) -> Result<HistoryFacts, Error> {
     // An unreadable record is ignored, and rewritten later.
     let recorded: Option<HistoryRecord> = record.history().ok().flatten();
@@ -35,8 +37,8 @@ pub async fn gather(
     let standby_mark = recorded.as_ref().and_then(|recorded| recorded.standby_raft);
     let at_least = |mark: RaftMark| RaftMark { revision: mark.revision.max(checkpoint), ..mark };
     let (primary_raft, standby_raft) = tokio::try_join!(
-        read_raft_position(primary, primary_mark.map(at_least), false),
-        read_raft_position(standby, standby_mark, true)
+        read_raft_position(primary, primary_mark.map(at_least), earlier_reading, false),
+        read_raft_position(standby, standby_mark, None, true)
     )?;
     let observed_keys = match same_primary_record {
         Some(recorded) => read_recorded_keys(primary, recorded).await?,
@@ -57,8 +59,19 @@ pub async fn gather(
 
 /// Reads the position of a Raft log. If it seems to contradict `mark`, reads again until the contradiction is proved or
 /// refuted, or until the timeout. With `may_write`, adds entries so that an idle log advances.
-async fn read_raft_position(etcd: &Etcd, mark: Option<RaftMark>, may_write: bool) -> Result<RaftFacts, Error> {
+async fn read_raft_position(
+    etcd: &Etcd,
+    mark: Option<RaftMark>,
+    earlier_reading: Option<RaftReading>,
+    may_write: bool,
+) -> Result<RaftFacts, Error> {
     let mut observer = Observer::new(mark);
+    // An earlier reading may only raise a suspicion. It must not move the mark, because it may be of another history.
+    if let Some((mark, earlier)) = mark.zip(earlier_reading)
+        && mark.contradiction(&earlier).is_some()
+    {
+        observer.observe(&earlier);
+    }
     let deadline = Instant::now() + RECHECK_TIMEOUT;
     loop {
         let Some(reading) = etcd.raft_reading().await? else {

@@ -142,6 +142,25 @@ async fn status_reports_a_pause_that_follows_an_approval() -> Result<()> {
     Ok(())
 }
 
+/// Only the Raft log shows this restore, because the snapshot has every revision.
+#[tokio::test]
+async fn one_write_to_an_idle_primary_proves_its_restore() -> Result<()> {
+    let (fixture, daemon) = Fixture::start(40, 40).await?;
+    let link = &fixture.link;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    link.primary.restore_in_place(&fixture.folder.path().join("snapshot.db")).await?;
+    let daemon = link.daemon(&[])?;
+    daemon.wait_line("its Raft log went back", WAIT_TIMEOUT).await?;
+
+    // The synchronizer now waits before its next attempt, so the log does not advance while it is being read.
+    link.primary.put("/heartbeat", "").await?;
+    fixture.await_approval_request(&daemon).await?;
+    fixture.accept("saved").await?;
+    fill(&link.primary, &config_keys(41)[40..]).await?;
+    link.await_equal(WAIT_TIMEOUT).await.with_context(|| daemon.tail())?;
+    Ok(())
+}
+
 #[tokio::test]
 async fn approval_applies_only_once() -> Result<()> {
     let (fixture, daemon) = Fixture::start(20, 40).await?;

@@ -47,7 +47,7 @@ impl Life {
                 self.operator.stop_services_with_follow_roles_flag().await?;
             }
             // Only a write shows whether an idle primary was restored.
-            if situation["name"] == "paused" && status.output.contains_text("next write will show which") {
+            if status.document["paused"]["reason"] == "history_in_doubt" {
                 self.sites[self.model.serving].etcd.put("/heartbeat", "").await?;
             }
             let mut must_wait = true;

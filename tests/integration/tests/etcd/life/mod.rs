@@ -116,6 +116,21 @@ async fn standby_restored_from_before_its_primary_was_replaced_follows_it() -> R
     take_steps(Setup { follows_roles: true, in_pods: false }, 0, &steps).await
 }
 
+/// The restored standby remembers the Raft log that its primary had before it was restored too.
+#[tokio::test]
+#[ignore = "runs in make soak"]
+async fn standby_restored_from_before_its_primary_was_restored_follows_it() -> Result<()> {
+    let switch = [Step::Switchover(Users::Move), Step::Reunite];
+    let restore = [
+        Step::Backup,
+        Step::Failover { outage: Outage::Crash, loses_writes: false },
+        Step::Return(Fate::Restored),
+        Step::Reunite,
+    ];
+    let steps = [&switch[..], &restore, &switch, &[Step::LoseStandby(Fate::Restored)]].concat();
+    take_steps(Setup { follows_roles: false, in_pods: false }, 0, &steps).await
+}
+
 /// The services still have `--follow-roles` from the first switch, and the operator's configuration does not.
 #[tokio::test]
 #[ignore = "runs in make soak"]
