@@ -17,6 +17,11 @@ fn members() -> impl Strategy<Value = Vec<Member>> {
     )
 }
 
+/// Lists in which some member meets a condition. `prop_assume!` would give up after 1,024 rejected lists.
+fn members_with(condition: fn(&Member) -> bool) -> impl Strategy<Value = Vec<Member>> {
+    members().prop_filter("no member meets the condition", move |members| members.iter().any(condition))
+}
+
 fn open(members: &[(u32, u32)]) -> Vec<Member> {
     members.iter().map(|&(current, weight)| Member { role: Role::Open, current, weight }).collect()
 }
@@ -46,8 +51,11 @@ fn strategies_follow_weights_and_capacity() {
 
 proptest! {
     #[test]
-    fn shares_add_up_to_the_total(total in count(), strategy in select(STRATEGIES), members in members()) {
-        prop_assume!(members.iter().any(|it| it.role == Role::Open || it.current > 0));
+    fn shares_add_up_to_the_total(
+        total in count(),
+        strategy in select(STRATEGIES),
+        members in members_with(|it| it.role == Role::Open || it.current > 0),
+    ) {
         prop_assert_eq!(sum(&divide(total, strategy, &members)), u64::from(total));
     }
 
@@ -59,8 +67,11 @@ proptest! {
     }
 
     #[test]
-    fn pinned_members_only_take_part_in_a_scale_down(total in count(), strategy in select(STRATEGIES), members in members()) {
-        prop_assume!(members.iter().any(|it| it.role == Role::Open));
+    fn pinned_members_only_take_part_in_a_scale_down(
+        total in count(),
+        strategy in select(STRATEGIES),
+        members in members_with(|it| it.role == Role::Open),
+    ) {
         let is_scale_down = u64::from(total) < members.iter().map(|it| u64::from(it.current)).sum();
         for (member, share) in members.iter().zip(divide(total, strategy, &members)) {
             match member.role {
