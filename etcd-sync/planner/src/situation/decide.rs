@@ -192,6 +192,10 @@ impl View<'_> {
         }
         match (cluster.pause, self.phase()) {
             (Some(Pause::Approval(topic)), _) => self.approval(topic),
+            // `status` prints the cause only for its configured standby.
+            (Some(Pause::Other), _) if side == Side::Primary => {
+                only(Situation::Paused, [Action::Status.on(side), Task::FixCause.on(side)])
+            }
             (Some(Pause::Other), _) => only(Situation::Paused, [Task::FixCause.on(side)]),
             (None, _) if cluster.is_stalled => only(Situation::Stalled, [Task::RestartSynchronizer.on(side)]),
             (Some(Pause::Approved), _) | (None, None | Some(Phase::FirstSync | Phase::Resync)) => {

@@ -116,6 +116,14 @@ fn advice_after_a_rejoin_is_to_start_a_synchronizer_not_to_rejoin_again() {
 }
 
 #[test]
+fn advice_for_a_paused_reversed_link_names_the_command_that_shows_the_cause() {
+    let paused = Some(ClusterState { has_synchronizer: true, pause: Some(Pause::Other), ..standby() });
+    let primary = Some(promoted(1, false));
+    assert_eq!(commands(&pair(paused, primary)), ["etcd-sync status --follow-roles"]);
+    assert!(commands(&pair(primary, paused)).is_empty());
+}
+
+#[test]
 fn advice_is_to_swap_endpoints_if_configured_primary_follows_a_third_cluster() {
     let checkpoint = Some((Source::Other, Phase::Streaming));
     for turned in
