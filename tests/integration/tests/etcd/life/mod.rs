@@ -105,14 +105,7 @@ async fn standby_restored_from_the_backup_of_a_replaced_primary_rejoins() -> Res
 /// The backup has the role of a standby, and its checkpoint names a cluster that no longer exists.
 #[tokio::test]
 async fn standby_restored_from_before_its_primary_was_replaced_follows_it() -> Result<()> {
-    let switch = [Step::Switchover(Users::Move), Step::Reunite];
-    let replacement = [
-        Step::Backup,
-        Step::Failover { outage: Outage::Crash, loses_writes: false },
-        Step::Return(Fate::Replaced),
-        Step::Reunite,
-    ];
-    let steps = [&switch[..], &replacement, &switch, &[Step::LoseStandby(Fate::Restored)]].concat();
+    let steps = restore_standby_from_before(Fate::Replaced);
     take_steps(Setup { follows_roles: true, in_pods: false }, 0, &steps).await
 }
 
@@ -120,14 +113,7 @@ async fn standby_restored_from_before_its_primary_was_replaced_follows_it() -> R
 #[tokio::test]
 #[ignore = "runs in make soak"]
 async fn standby_restored_from_before_its_primary_was_restored_follows_it() -> Result<()> {
-    let switch = [Step::Switchover(Users::Move), Step::Reunite];
-    let restore = [
-        Step::Backup,
-        Step::Failover { outage: Outage::Crash, loses_writes: false },
-        Step::Return(Fate::Restored),
-        Step::Reunite,
-    ];
-    let steps = [&switch[..], &restore, &switch, &[Step::LoseStandby(Fate::Restored)]].concat();
+    let steps = restore_standby_from_before(Fate::Restored);
     take_steps(Setup { follows_roles: false, in_pods: false }, 0, &steps).await
 }
 
@@ -138,4 +124,16 @@ async fn standby_replaced_after_a_switch_back_gets_a_first_sync() -> Result<()> 
     let switch = [Step::Switchover(Users::Move), Step::Reunite];
     let steps = [&switch[..], &switch, &[Step::LoseStandby(Fate::Replaced)]].concat();
     take_steps(Setup { follows_roles: false, in_pods: false }, 0, &steps).await
+}
+
+/// The steps that restore the standby from a backup that was taken before its primary met this fate.
+fn restore_standby_from_before(fate: Fate) -> Vec<Step> {
+    let switch = [Step::Switchover(Users::Move), Step::Reunite];
+    let loss = [
+        Step::Backup,
+        Step::Failover { outage: Outage::Crash, loses_writes: false },
+        Step::Return(fate),
+        Step::Reunite,
+    ];
+    [&switch[..], &loss, &switch, &[Step::LoseStandby(Fate::Restored)]].concat()
 }
