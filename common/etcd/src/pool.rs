@@ -131,13 +131,20 @@ impl Pool {
     }
 
     pub(crate) fn record_success(&self, member: &Arc<Member>) {
-        let before = std::mem::replace(&mut *lock(&self.current), Arc::clone(member));
         let mut health = lock(&member.health);
         health.failures = 0;
         health.backs_off_until = None;
         health.failure = None;
         health.has_ever_succeeded = true;
         drop(health);
+        let mut current = lock(&self.current);
+        // Stay with a configured member that works. Otherwise, concurrent callers could alternate between two members
+        // forever.
+        if !current.listed && !current.is_failing() {
+            return;
+        }
+        let before = std::mem::replace(&mut *current, Arc::clone(member));
+        drop(current);
         match (before.listed, member.listed) {
             (false, true) => tracing::warn!(
                 endpoint = member.url(),
@@ -232,6 +239,10 @@ impl Member {
 
     fn is_foreign(&self) -> bool {
         lock(&self.health).cluster_mismatch.is_some()
+    }
+
+    fn is_failing(&self) -> bool {
+        self.is_foreign() || lock(&self.health).failures > 0
     }
 
     fn backs_off_until(&self) -> Option<Instant> {
@@ -363,6 +374,7 @@ pub(crate) mod tests {
         assert_eq!(pick(&pool, &[]).unwrap(), "x", "it works, so it stays in use");
         pool.record_success(a);
         pool.record_success(&x);
+        assert_eq!(pick(&pool, &[]).unwrap(), "a", "a late answer does not displace a configured member that works");
         // Unlike a configured member, a discovered one is never used during its back-off.
         pool.record_failure(&x, &broken());
         assert_eq!(pick(&pool, &[]).unwrap(), "a");
