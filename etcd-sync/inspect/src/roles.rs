@@ -11,7 +11,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::link::record::Record;
-use etcd_sync_planner::direction::{ClusterRecord, OpenRun, Purpose, Roles, decide, without_follow_roles};
+use etcd_sync_planner::direction::{ClusterRecord, OpenRun, Purpose, Roles, Stage, decide, without_follow_roles};
 use etcd_sync_planner::procedure::Command;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -23,7 +23,7 @@ use tracing::subscriber::NoSubscriber;
 /// How often the roles are polled.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Time limit of the first reading. It is short, because a dead primary delays every start by this much.
+/// Time limit of the first reading. It is short, because a dead primary delays every start by at least this much.
 pub const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time limit of later readings, which must also succeed with a slow cluster.
@@ -55,6 +55,12 @@ impl Observation {
     pub fn pause_text(&self) -> Option<String> {
         let reason = self.roles.pause_text(&self.endpoints)?;
         Some(self.errors().map_or_else(|| reason.clone(), |errors| format!("{reason}. {errors}")))
+    }
+
+    /// Whether a synchronized standby answers and its primary does not. The standby alone then settles the direction.
+    fn is_primary_outage(&self) -> bool {
+        let standby = self.clusters.get(self.roles.direction.target()).as_ref();
+        self.roles.stage == Stage::SourceUnreachable && standby.is_some_and(|standby| standby.checkpoint.is_some())
     }
 
     /// The errors of the clusters that do not answer. `None`: both answer.
@@ -153,7 +159,7 @@ async fn poll(config: &Config, is_idle: impl Fn(Roles) -> bool) -> Result<watch:
     let mut reader = PairReader::new(config, Logging::Off)?;
     let mut first = reader.read(FIRST_TIMEOUT).await;
     // If only the later readings waited long enough for a slow cluster, each of them would restart the process.
-    if is_idle(first.roles) && first.errors().is_some() {
+    if first.errors().is_some() && (is_idle(first.roles) || !first.is_primary_outage()) {
         first = reader.read(LATER_TIMEOUT).await;
     }
     let (sender, receiver) = watch::channel(first);

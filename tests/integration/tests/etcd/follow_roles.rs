@@ -118,7 +118,7 @@ async fn two_primaries_pause_replication_and_direction_survives_daemon_restarts(
     let output = pair.rejoin(&FOLLOW, "a").await?;
     ensure!(output.contains_text(&format!("Promoted: {} (--standby-endpoints)", pair.b().endpoint(0))), "{output:?}");
     await_value(pair.a(), b"/price", Some("2")).await?;
-    await_verdict(pair.a(), &pair.link).await?;
+    await_verdict(pair.a(), &pair.link).await.with_context(|| services.monitor.tail())?;
     services.stop().await?;
     let services = pair.start(&FOLLOW)?;
     pair.b().put("/price", "3").await?;
@@ -197,7 +197,7 @@ async fn the_synchronizer_waits_for_an_interrupted_rejoin() -> Result<()> {
     ensure!(resumed.contains_text("Continuing with the remaining steps"), "{resumed:?}");
     pair.b().put("/price", "3").await?;
     await_value(pair.a(), b"/price", Some("3")).await?;
-    await_verdict(pair.a(), &pair.link).await?;
+    await_verdict(pair.a(), &pair.link).await.with_context(|| services.monitor.tail())?;
     services.stop().await
 }
 

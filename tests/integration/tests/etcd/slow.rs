@@ -205,3 +205,16 @@ async fn synchronizer_that_follows_the_roles_starts_with_a_slow_primary() -> Res
     ensure!(line.contains("following the roles"), "{}", daemon.tail());
     Ok(())
 }
+
+/// Only the slow cluster's role shows that the link is reversed.
+#[tokio::test]
+async fn monitor_that_follows_the_roles_starts_with_a_slow_standby() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    link.primary.put(&link.keys.role, "standby").await?;
+    let proxy = start_proxy(&link.primary, 1_800, 1_000_000).await?;
+    let flags = link.flags_over(&[(Side::Primary, &proxy)], &["--follow-roles"]);
+    let monitor = Daemon::start_monitor("127.0.0.1", &flags, &[])?;
+    let line = monitor.wait_line("following the roles", WAIT_TIMEOUT).await?;
+    ensure!(line.contains(&format!("primary={:?}", link.standby.endpoint(0))), "{}", monitor.tail());
+    Ok(())
+}
