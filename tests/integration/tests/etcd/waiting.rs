@@ -9,12 +9,10 @@ use etcd_sync_harness::compare::{await_until, dump};
 use etcd_sync_harness::daemon::{Daemon, Output, run_command, run_command_with};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::link::{Link, config_keys};
+use etcd_sync_harness::link::{Link, config_keys, registry};
 use etcd_sync_harness::ports;
 use etcd_sync_pair::Side;
 use serde_json::Value;
-
-use crate::first_sync::await_checkpoint_covers_copy;
 
 const SYNCED: &str = "Start Sync update";
 /// Enough data for etcd's periodic size check to trigger during activation.
@@ -287,8 +285,11 @@ async fn uninstall_hook_leaves_no_deferred_objects() -> Result<()> {
     daemon.wait_line(SYNCED, WAIT_TIMEOUT).await?;
     link.await_equal(WAIT_TIMEOUT).await?;
 
-    await_checkpoint_covers_copy(&link).await?;
-    let state = link.synchronized_state().await?;
+    // Leave the checkpoint out, because the running synchronizer rewrites it whenever it records a Raft position.
+    let standby = link.standby.client();
+    let deferred = KeyRange::prefix(&link.keys.waiting_prefix);
+    let objects = async || anyhow::Ok([dump(&standby, &registry(), 0).await?, dump(&standby, &deferred, 0).await?]);
+    let before = objects().await?;
     let refused = before_uninstall().await?;
     ensure!(
         refused.code == Some(1) && refused.stderr.contains("the primary is up: its etcd accepts reads and writes"),
@@ -297,7 +298,7 @@ async fn uninstall_hook_leaves_no_deferred_objects() -> Result<()> {
     for advice in ["`etcd-sync switchover`", "`etcd-sync unlink default`", "uninstall.activate=false"] {
         ensure!(refused.stderr.contains(advice), "{advice}: {refused:?}");
     }
-    ensure!(link.synchronized_state().await? == state, "it changed something");
+    ensure!(objects().await? == before, "it changed something");
     ensure!(role(&link).await? == "standby");
 
     // This cluster has another volume under that name.
