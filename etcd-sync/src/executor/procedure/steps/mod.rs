@@ -10,6 +10,7 @@ mod promote;
 mod restart;
 mod rewind;
 mod since;
+mod takeover;
 mod volume_pods;
 mod writers;
 

@@ -28,6 +28,7 @@ use tracing::warn;
 
 use super::compare::{ComparedRevisions, compared_revisions};
 use super::since::{check_no_new_deletions, deleted_since, written_since};
+use super::takeover::Takeover;
 use crate::executor::procedure::Context;
 use crate::executor::procedure::account::{add_live_revision, ledgers};
 use crate::executor::procedure::facts::{record, record_with_checkpoint};
@@ -43,12 +44,14 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal) -> Result<Outcome> {
     let ComparedRevisions { primary: verified, standby } =
         compared_revisions(journal).context("the journal has no result of the comparison")?;
+    let mut takeover = Takeover::new(&context.pair);
     let outcome = commit_promotion(
         &context.pair,
         PromotionKind::Switchover,
         &journal.run().id,
-        async |_: &Record, checkpoint: &Checkpoint| {
+        async |record: &Record, checkpoint: &Checkpoint| {
             decide::check_drained(checkpoint, verified).or_else(refuse)?;
+            takeover.on_attempt(record).await;
             if let Some(what) = written_since(context, verified).await? {
                 return refuse(Refusal::WrittenAfterComparison { what });
             }
@@ -58,8 +61,9 @@ pub async fn promote_for_switchover(context: &Context<'_>, journal: &mut Journal
             }
         },
     )
-    .await?;
-    Ok(warn_of_late_writes(context, verified, outcome).await)
+    .await;
+    takeover.release().await;
+    Ok(warn_of_late_writes(context, verified, outcome?).await)
 }
 
 /// Adds a warning if the old primary accepted writes between the last check and the promotion. These writes are lost.
@@ -92,13 +96,18 @@ pub async fn promote_for_failover(
     let id = journal.run().id.clone();
     let AcceptedRisks { unchecked, live_primary, serves_nothing, .. } = journal.run().accepted;
     let planned_contact = journal.run().loss.as_ref().and_then(|loss| loss.seen.clone());
+    let mut takeover = Takeover::new(&context.pair);
     let outcome = commit_promotion(
         &context.pair,
         PromotionKind::Failover,
         &id,
         async |record: &Record, checkpoint: &Checkpoint| {
             decide::check_phase(checkpoint.phase, unchecked).or_else(refuse)?;
+            if takeover.has_stopped_synchronizer() {
+                check_no_new_deletions(context, scanner, journal).await?;
+            }
             if live_primary {
+                takeover.on_attempt(record).await;
                 return Ok(());
             }
             // Check again that the primary is down: this command or the synchronizer may have reached it meanwhile.
@@ -108,7 +117,9 @@ pub async fn promote_for_failover(
             decide::check_primary_still_down(primary_liveness.evidence(receiving), serves_nothing).or_else(refuse)
         },
     )
-    .await?;
+    .await;
+    takeover.release().await;
+    let outcome = outcome?;
     record_final_loss(context, journal).await?;
     Ok(outcome)
 }
@@ -156,7 +167,7 @@ pub(super) async fn record_final_loss(context: &Context<'_>, journal: &mut Journ
         if journal.run().accepted.live_primary {
             add_live_revision(&mut account, &context.pair, &checkpoint.primary).await;
         }
-        // Read the ledgers again, because the synchronizer kept reverting and saving edits until the promotion.
+        // Read the ledgers again, because the synchronizer may have reverted and saved more edits.
         let mut ledgers = ledgers(&context.pair, &mut account).await;
         // The scan before the promotion has already reported the unrepaired keys.
         ledgers.damaged.clear();

@@ -2,6 +2,7 @@
 
 mod account;
 mod balancer;
+mod busy;
 mod conditions;
 mod copying;
 mod damage;

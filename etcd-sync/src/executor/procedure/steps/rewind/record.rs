@@ -11,6 +11,7 @@ use etcd_sync_planner::procedure::{Details, Outcome};
 use etcd_sync_planner::rewind::standby::record::{abandoned, resumed, stop_ops};
 use etcd_sync_undo_log::{LogKeys, Moment, Target};
 
+use crate::executor::procedure::steps::takeover::Takeover;
 use crate::executor::procedure::{Context, facts};
 use crate::executor::undo_log;
 use crate::output::refuse;
@@ -21,6 +22,13 @@ const TRIES: usize = 20;
 /// Blocks the link's synchronizers. The same transaction completes the undo log, so that a compaction of the standby cannot
 /// keep a later attempt from finishing.
 pub(super) async fn stop_replication(context: &Context<'_>, run: &str, target: Moment) -> Result<Outcome> {
+    let mut takeover = Takeover::new(&context.pair);
+    let outcome = commit_stop(context, run, target, &mut takeover).await;
+    takeover.release().await;
+    outcome
+}
+
+async fn commit_stop(context: &Context<'_>, run: &str, target: Moment, takeover: &mut Takeover<'_>) -> Result<Outcome> {
     let Pair { standby, keys, .. } = &context.pair;
     migrate(standby).await?;
     for _ in 0..TRIES {
@@ -35,6 +43,7 @@ pub(super) async fn stop_replication(context: &Context<'_>, run: &str, target: M
         if target.revision < log.earliest.revision {
             log.resolve(Target::Revision(target.revision)).or_else(refuse)?;
         }
+        takeover.on_attempt(&record).await;
         let newest = Bytes::from(log.segments.concat());
         let segment =
             (!log.segments.is_empty()).then(|| NewSegment::new(newest, record.revision, Moment::of(checkpoint)));
