@@ -285,7 +285,7 @@ async fn uninstall_hook_leaves_no_deferred_objects() -> Result<()> {
     daemon.wait_line(SYNCED, WAIT_TIMEOUT).await?;
     link.await_equal(WAIT_TIMEOUT).await?;
 
-    // Leave the checkpoint out, because the running synchronizer rewrites it whenever it records a Raft position.
+    // Omit the checkpoint, because the running synchronizer rewrites it whenever it records a Raft position.
     let standby = link.standby.client();
     let deferred = KeyRange::prefix(&link.keys.waiting_prefix);
     let objects = async || anyhow::Ok([dump(&standby, &registry(), 0).await?, dump(&standby, &deferred, 0).await?]);

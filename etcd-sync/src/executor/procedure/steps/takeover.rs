@@ -45,7 +45,7 @@ impl<'a> Takeover<'a> {
             self.conflicts += 1;
         }
         if self.conflicts >= CONFLICTS_MAX {
-            // Count anew, because further conflicts mean that the leadership was not taken, or is lost.
+            // Restart the count, because further conflicts mean that the leadership was not taken, or is lost.
             self.conflicts = 0;
             match take_leadership(self.pair).await {
                 Ok(leadership) => self.leadership = Some(leadership),
