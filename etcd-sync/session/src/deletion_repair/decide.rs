@@ -65,6 +65,13 @@ impl DeletionRepair {
                 missing.puts.push(Step { write: Write::Wait { key, value, live: LiveAction::Keep }, expected: 0 });
                 continue;
             }
+            let is_other_object = |standby: &&KeyValue| has_other_uid(repair.ctx, header.as_deref(), standby);
+            let present = values.standby.as_ref().filter(|standby| !is_other_object(standby));
+            let damaged = repair.standby.repairs.keys.get(&key);
+            if present.zip(damaged).is_some_and(|(standby, damaged)| damaged.changed_at > standby.mod_revision) {
+                // Another client has changed the key since the read, so it still needs its repair.
+                continue;
+            }
             // If the primary lacks the key or its value must not be written, only the primary's later events can change
             // it.
             let Some(primary) = values.primary else {
@@ -76,13 +83,7 @@ impl DeletionRepair {
                 self.lost.remove(&key);
                 continue;
             };
-            let is_other_object = |standby: &&KeyValue| has_other_uid(repair.ctx, header.as_deref(), standby);
-            if let Some(standby) = values.standby.as_ref().filter(|standby| !is_other_object(standby)) {
-                let damaged = repair.standby.repairs.keys.get(&key);
-                if damaged.is_some_and(|damaged| damaged.changed_at > standby.mod_revision) {
-                    // Another client has changed the key since the read, so it still needs its repair.
-                    continue;
-                }
+            if let Some(standby) = present {
                 // An intact owner, or a new key that an audit missed just before this session wrote it, may differ only
                 // because it lags. Suspecting it would make its undo log entry uncertain.
                 let was_lost =

@@ -155,13 +155,15 @@ impl RepairHandler<'_> {
         &mut self,
         side: Side,
         key: &Bytes,
-        result: Result<Page, ReadFailure>,
+        mut result: Result<Page, ReadFailure>,
     ) -> Result<bool, Ended> {
         let Some(Damaged { state: State::Reading(sides), absent_at, .. }) = self.standby.repairs.keys.get_mut(key)
         else {
             return Ok(false);
         };
-        if let (Side::Primary, Ok(page)) = (side, &result) {
+        if let (Side::Primary, Ok(page)) = (side, &mut result) {
+            // Attaching a lease counts as a deletion, as it does in the stream of changes.
+            page.kvs.retain(|kv| kv.lease == 0);
             *absent_at = page.kvs.is_empty().then(|| absent_at.unwrap_or(page.revision));
         }
         let applied = self.standby.checkpoint.applied();

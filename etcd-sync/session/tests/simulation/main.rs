@@ -104,3 +104,15 @@ fn rewind_leaves_a_new_local_key_alone_after_the_log_is_continued() {
 fn new_key_that_an_audit_missed_is_not_uncertain_in_a_rewind() {
     rewind::run(6_179);
 }
+
+/// Another client replaces a copy that the primary created after the rewind's target. The replacement is local, and stays.
+#[test]
+fn rewind_keeps_the_replacement_of_a_newer_copy() {
+    rewind::run(20_280_954);
+}
+
+/// A command restores a replaced copy after the primary has deleted its key. The next resync deletes that copy.
+#[test]
+fn resync_deletes_a_restored_copy_that_overwrote_its_replacement() {
+    World::new(20_270_881).run();
+}

@@ -3,7 +3,8 @@
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::mark;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_session::BrakeLimits;
+use etcd_sync_core::scope::ScopeConfig;
+use etcd_sync_session::{BrakeLimits, Input};
 
 use crate::objects;
 use crate::pair::{Pair, delete};
@@ -20,6 +21,49 @@ fn a_copy_restored_after_its_deletion_is_deleted_again() {
     restore(&mut pair, job("primary", 1));
     pair.wait(5_000);
     pair.assert_equal();
+}
+
+#[test]
+fn restored_copy_is_deleted_if_the_primary_has_attached_a_lease_to_its_key() {
+    let mut pair = synchronized(job("primary", 1));
+    pair.standby.write(vec![delete(JOB)]);
+    let value = objects::value("Job", "report", "primary", None, 2);
+    pair.primary.write(vec![Op::Put { key: JOB.into(), value, lease: 9 }]);
+    pair.run();
+    restore(&mut pair, job("primary", 1));
+    pair.wait(5_000);
+    assert_eq!(pair.count(JOB), 0);
+}
+
+/// The garbage collector deletes a waiting claim's dependent again, after a repair round has read the restored copy.
+#[test]
+fn dependent_waits_if_it_is_collected_again_during_its_repair() {
+    let (key, value) = objects::claim_dependent("data", 1);
+    let dependent = Op::Put { key: key.clone(), value, lease: 0 };
+    let collect = |pair: &mut Pair| pair.standby.write(vec![Op::Delete { key: key.clone() }]);
+    // A first sync writes the dependent live, although its owner waits.
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.primary.write(vec![claim(false, 1), dependent.clone()]);
+    pair.run();
+    collect(&mut pair);
+    while pair.daemon.reads.is_empty() {
+        while pair.watch(Side::Standby) || pair.commit() {}
+        pair.tick();
+    }
+
+    restore(&mut pair, dependent);
+    let reads = std::mem::take(&mut pair.daemon.reads);
+    let responses: Vec<Input> =
+        reads.iter().map(|(id, read)| Input::Read { id: *id, result: pair.read(read) }).collect();
+    collect(&mut pair);
+    while pair.watch(Side::Standby) || pair.commit() {}
+    for response in responses {
+        pair.daemon.handle(pair.now_ms.into(), response);
+    }
+    while pair.commit() {}
+
+    pair.wait(5_000);
+    assert!(pair.standby.get(&pair.keys().waiting_entry(&key)).is_some());
 }
 
 #[test]
@@ -51,7 +95,6 @@ fn restored_copy_stays_until_its_deletion_is_replicated() {
 
 #[test]
 fn restored_object_is_removed_if_a_deferred_value_exists() {
-    let claim = |bound, serial| Op::Put { key: CLAIM.into(), value: objects::claim("data", bound, serial), lease: 0 };
     for is_waiting_first in [false, true] {
         let mut pair = synchronized(claim(true, 1));
         pair.delete(CLAIM);
@@ -115,4 +158,8 @@ fn work_without_primary_watch(pair: &mut Pair) {
 
 fn job(uid: &str, serial: u64) -> Op {
     Op::Put { key: JOB.into(), value: objects::value("Job", "report", uid, None, serial), lease: 0 }
+}
+
+fn claim(bound: bool, serial: u64) -> Op {
+    Op::Put { key: CLAIM.into(), value: objects::claim("data", bound, serial), lease: 0 }
 }

@@ -165,7 +165,8 @@ impl World {
 
         let (expected, found) = (self.in_scope(&self.primary, target), self.values(&standby, &keys));
         for key in expected.keys().chain(found.keys()) {
-            let is_local = self.local.contains(key) || self.preexisting_shared_keys.contains(key);
+            let is_recreated = self.lost.contains(key) && self.standby.get(key).is_some();
+            let is_local = self.local.contains(key) || self.preexisting_shared_keys.contains(key) || is_recreated;
             let may_differ = unknown_before.contains(key)
                 || plan.uncertain.contains(key)
                 || self.is_filtered(key, target)

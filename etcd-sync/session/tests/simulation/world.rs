@@ -955,6 +955,10 @@ impl World {
         assert!(self.standby.txn(&txn).succeeded);
         self.counts.hit("repaired");
         self.lost.remove(&key);
+        // The command cannot know that the replacement has become local since, so it saves and overwrites it.
+        if touch == DamageKind::Replaced {
+            self.local.remove(&key);
+        }
         // The restored value may itself be an unnoticed edit, which a session must then repair.
         let revision = self.checkpoint().map_or(0, |record| record.revision);
         let matches_primary =
