@@ -13,7 +13,7 @@ use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::history::{HistoryRecord, KeyState, Observer, RaftMark};
 use etcd_sync_core::link::side::{Side, Sides};
-use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys, cluster_id_text};
+use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
@@ -157,7 +157,7 @@ impl Daemon {
     /// Becomes the leader if there is none.
     pub fn campaign(&mut self, standby: &mut Model) -> bool {
         let range = KeyRange::prefix(&self.keys.leader_prefix);
-        if !standby.state(&range, Revision::MAX).is_empty() {
+        if standby.range(&range, Revision::MAX).next().is_some() {
             return false;
         }
         self.terms += 1;
@@ -185,11 +185,11 @@ impl Daemon {
             let all = standby.state(&KeyRange::prefix(prefix), Revision::MAX);
             all.keys().map(|entry| entry.slice(prefix.len()..)).collect()
         };
-        let checkpoint = marks[0].as_ref().and_then(|kv| Checkpoint::decode(&kv.value).ok());
+        let checkpoint = standby.checkpoint(&self.keys);
         let streamed = checkpoint.filter(|checkpoint| checkpoint.phase == Phase::Streaming);
         let behind = streamed.as_ref().map_or(0, |checkpoint| primary.revision - checkpoint.revision);
         let is_long = self.carried.catch_up.changes(behind) >= self.backlog_min;
-        let count = || self.scope.ranges().iter().map(|range| standby.state(range, Revision::MAX).len() as u64).sum();
+        let count = || self.scope.ranges().iter().map(|range| standby.range(range, Revision::MAX).count() as u64).sum();
         let standby_keys = is_long.then(count);
         let mut commit_log = CommitLog::default();
         let stored = standby.state(&KeyRange::prefix(&self.keys.commit_log_prefix), Revision::MAX);
@@ -218,7 +218,11 @@ impl Daemon {
             damaged: self.entries(standby, Damage::decode),
             finished: self.entries(standby, Finished::decode),
             standby_keys,
-            primary_is_empty: self.scope.ranges().iter().all(|range| primary.state(range, Revision::MAX).is_empty()),
+            primary_is_empty: self
+                .scope
+                .ranges()
+                .iter()
+                .all(|range| primary.range(range, Revision::MAX).next().is_none()),
             swapped: false,
             history: self.history(primary, standby),
             witness_recognized: self.check_witness(primary, standby),
@@ -320,7 +324,7 @@ impl Daemon {
             mark.map(|mark| RaftMark { revision: mark.revision.max(at_least), ..mark })
         };
         let of_primary = record.as_ref().filter(|record| record.primary == cluster);
-        let checkpoint = decode(&self.keys.checkpoint).and_then(|value| Checkpoint::decode(value).ok());
+        let checkpoint = standby.checkpoint(&self.keys);
         let at_least = checkpoint.map_or(0, |checkpoint| checkpoint.revision);
         HistoryFacts {
             primary: raft(primary, of_primary.and_then(|record| mark(record.primary_raft, at_least))),
@@ -336,7 +340,7 @@ impl Daemon {
     }
 
     fn check_witness(&self, primary: &Model, standby: &Model) -> Option<bool> {
-        let witness = Checkpoint::decode(&standby.get(&self.keys.checkpoint)?.value).ok()?.witness?;
+        let witness = standby.checkpoint(&self.keys)?.witness?;
         let key = Bytes::from(witness.key.clone());
         let read = |revision: Revision| {
             let request = ReadRange::single(key.clone(), false, revision);

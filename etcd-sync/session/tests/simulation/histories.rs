@@ -512,8 +512,7 @@ impl Histories {
     }
 
     fn checkpoint(&self) -> Option<Checkpoint> {
-        let value = &self.standby.get(&self.daemon.keys.checkpoint)?.value;
-        Some(Checkpoint::decode(value).expect("the checkpoint is readable"))
+        self.standby.checkpoint(&self.daemon.keys)
     }
 
     /// The last revision that the standby was consistent with.
@@ -762,7 +761,7 @@ impl Histories {
     }
 
     fn apply(&mut self, sent: &Sent) -> etcd_sync_core::etcd::request::TxnReply {
-        let before = self.standby.clone();
+        let before = self.standby.revision;
         let reply = self.standby.txn(&sent.txn);
         if let Ok(text) = std::env::var("SIM_TRACE")
             && sent.txn.success.iter().any(|op| format!("{op:?}").contains(&text))
@@ -786,7 +785,7 @@ impl Histories {
             if !self.scope.in_scope(key) {
                 continue;
             }
-            if let Some(old) = before.get(key).map(|kv| kv.value.clone()) {
+            if let Some(old) = self.standby.at(key, before).map(|kv| kv.value.clone()) {
                 self.assert_not_lost(sent, key, &old, new, saves.get(key));
             }
             self.edited.remove(key);

@@ -105,10 +105,7 @@ impl Links {
     fn promote(&mut self) {
         let link = 2 * self.random.below(2) as usize;
         let keys = self.daemons[link].keys.clone();
-        let phase = |keys: &StateKeys| {
-            let record = self.standby.get(&keys.checkpoint)?;
-            Some(Checkpoint::decode(&record.value).expect("the checkpoint is readable").phase)
-        };
+        let phase = |keys: &StateKeys| Some(self.standby.checkpoint(keys)?.phase);
         let Some(checkpoint) = self.standby.get(&keys.checkpoint).cloned() else { return };
         match phase(&self.daemons[2 - link].keys) {
             Some(Phase::Streaming) => self.counts.hit("promoted while the other link streams"),

@@ -86,7 +86,7 @@ impl World {
             .get(&keys.approval_request)
             .map(|kv| ApprovalRequest::decode(&kv.value).expect("it is readable"));
         let mut state = LinkState { approval_request, ..LinkState::default() };
-        for entry in self.standby.state(&KeyRange::prefix(&keys.root), Revision::MAX).values() {
+        for entry in self.standby.range(&KeyRange::prefix(&keys.root), Revision::MAX) {
             state.ledgers.add(keys, entry);
         }
         // The scan of the standby's history, as far as it is not compacted.

@@ -187,7 +187,7 @@ impl World {
 
     /// Approves a pending request after a random delay.
     pub fn maybe_approve(&mut self) {
-        let keys = self.daemons[0].keys.clone();
+        let keys = &self.daemons[0].keys;
         if !self.mass.is_created {
             return;
         }
@@ -198,9 +198,9 @@ impl World {
         let approval = brake_approval(&stored.value, self.now.unix_ms);
         self.counts.hit("accepted");
         self.mass.is_approved = true;
-        let put = Op::Put { key: keys.approval, value: approval.encode(), lease: 0 };
+        let put = Op::Put { key: keys.approval.clone(), value: approval.encode(), lease: 0 };
         // The real daemon deletes the request when the next session starts.
-        self.standby.write(vec![put, Op::Delete { key: keys.approval_request }]);
+        self.standby.write(vec![put, Op::Delete { key: keys.approval_request.clone() }]);
     }
 
     /// Asserts that no mass deletion is streamed before its approval.

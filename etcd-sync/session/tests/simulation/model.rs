@@ -1,11 +1,13 @@
 //! An in-memory model of etcd with revisions, history, compaction, transactions and range reads.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Page, ReadRange, Txn, TxnReply};
 use etcd_sync_core::link::history::{RaftReading, RaftStatus};
+use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 
 #[derive(Clone, Debug)]
 pub struct Model {
@@ -18,22 +20,39 @@ pub struct Model {
     versions: BTreeMap<Bytes, Vec<(Revision, Option<KeyValue>)>>,
     /// The events of each revision.
     log: BTreeMap<Revision, Vec<Event>>,
+    /// The checkpoint that was decoded last, and its value. The checks read it in every step.
+    decoded: RefCell<Option<(Bytes, Checkpoint)>>,
 }
 
 impl Model {
     pub fn new(cluster: u64) -> Self {
-        Model { cluster, revision: 1, compacted: 0, applied_index: 4, versions: BTreeMap::new(), log: BTreeMap::new() }
+        Model {
+            cluster,
+            revision: 1,
+            compacted: 0,
+            applied_index: 4,
+            versions: BTreeMap::new(),
+            log: BTreeMap::new(),
+            decoded: RefCell::default(),
+        }
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&KeyValue> {
         self.at(key, Revision::MAX)
     }
 
+    /// A link's checkpoint.
+    pub fn checkpoint(&self, keys: &StateKeys) -> Option<Checkpoint> {
+        let value = &self.get(&keys.checkpoint)?.value;
+        let mut decoded = self.decoded.borrow_mut();
+        decoded.take_if(|(cached, _)| cached != value);
+        let decode = || (value.clone(), Checkpoint::decode(value).expect("the checkpoint is readable"));
+        Some(decoded.get_or_insert_with(decode).1.clone())
+    }
+
     /// The key as it was at a revision.
     pub fn at(&self, key: &[u8], revision: Revision) -> Option<&KeyValue> {
-        let versions = self.versions.get(key)?;
-        let index = versions.partition_point(|(since, _)| *since <= revision);
-        versions.get(index.checked_sub(1)?)?.1.as_ref()
+        version_at(self.versions.get(key)?, revision)
     }
 
     /// The revisions that changed a key, in order.
@@ -48,11 +67,15 @@ impl Model {
             .is_some_and(|versions| versions.binary_search_by_key(&revision, |(revision, _)| *revision).is_ok())
     }
 
-    /// Everything in a range at a revision.
+    /// Everything in a range at a revision, in the order of the keys.
+    pub fn range(&self, range: &KeyRange, revision: Revision) -> impl Iterator<Item = &KeyValue> {
+        let in_range = self.versions.range(range.start.clone()..).take_while(|(key, _)| range.contains(key));
+        in_range.filter_map(move |(_, versions)| version_at(versions, revision))
+    }
+
+    /// A copy of [`Model::range`], by key.
     pub fn state(&self, range: &KeyRange, revision: Revision) -> BTreeMap<Bytes, KeyValue> {
-        let in_range =
-            self.versions.range(range.start.clone()..).map(|(key, _)| key).take_while(|key| range.contains(key));
-        in_range.filter_map(|key| self.at(key, revision).map(|kv| (key.clone(), kv.clone()))).collect()
+        self.range(range, revision).map(|kv| (kv.key.clone(), kv.clone())).collect()
     }
 
     /// Executes a range read. Returns `None` if the revision is compacted.
@@ -61,10 +84,9 @@ impl Model {
             return None;
         }
         let at = if read.revision == 0 { self.revision } else { read.revision };
-        let all = self.state(&read.range, at);
-        let count = all.len();
+        let count = self.range(&read.range, at).count();
         let limit = if read.limit == 0 { count } else { read.limit as usize };
-        let mut kvs: Vec<KeyValue> = all.into_values().take(limit).collect();
+        let mut kvs: Vec<KeyValue> = self.range(&read.range, at).take(limit).cloned().collect();
         if read.keys_only {
             kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
         }
@@ -160,4 +182,9 @@ impl Model {
             (!in_range.is_empty()).then_some((*revision, in_range))
         })
     }
+}
+
+fn version_at(versions: &[(Revision, Option<KeyValue>)], revision: Revision) -> Option<&KeyValue> {
+    let index = versions.partition_point(|(since, _)| *since <= revision);
+    versions.get(index.checked_sub(1)?)?.1.as_ref()
 }

@@ -158,16 +158,17 @@ pub fn is_filtered(scope: &Scope, kv: &KeyValue) -> bool {
 /// All UIDs in a cluster.
 pub fn uids(model: &Model) -> HashSet<String> {
     let all = KeyRange::prefix(b"/registry/");
-    model.state(&all, Revision::MAX).values().filter_map(|kv| Some(uid_and_owners(&kv.value)?.0)).collect()
+    model.range(&all, Revision::MAX).filter_map(|kv| Some(header(&kv.value)?.uid.clone())).collect()
 }
 
 /// The keys that a garbage collector would delete.
 pub fn orphans(model: &Model) -> Vec<Bytes> {
     let present = uids(model);
     let all = KeyRange::prefix(b"/registry/");
-    let is_orphan = |kv: &KeyValue| {
-        uid_and_owners(&kv.value)
-            .is_some_and(|(_, owners)| !owners.is_empty() && !owners.iter().any(|owner| present.contains(owner)))
+    let is_orphan = |kv: &&KeyValue| {
+        header(&kv.value).is_some_and(|header| {
+            !header.owners.is_empty() && !header.owners.iter().any(|owner| present.contains(&owner.uid))
+        })
     };
-    model.state(&all, Revision::MAX).into_values().filter(is_orphan).map(|kv| kv.key).collect()
+    model.range(&all, Revision::MAX).filter(is_orphan).map(|kv| kv.key.clone()).collect()
 }

@@ -704,8 +704,7 @@ impl World {
     }
 
     pub fn checkpoint(&self) -> Option<Checkpoint> {
-        let value = &self.standby.get(&self.daemons[0].keys.checkpoint)?.value;
-        Some(Checkpoint::decode(value).expect("the checkpoint is readable"))
+        self.standby.checkpoint(&self.daemons[0].keys)
     }
 
     /// Asserts that the standby equals the primary's scope at the checkpoint's revision.
@@ -788,11 +787,10 @@ impl World {
     }
 
     pub fn in_scope(&self, model: &Model, revision: Revision) -> BTreeMap<Bytes, Bytes> {
-        let state = model.state(&self.scope.covering_range(), revision);
-        let wanted = |(key, kv): &(Bytes, KeyValue)| {
-            self.scope.in_scope(key) && kv.lease == 0 && !objects::is_filtered(&self.scope, kv)
-        };
-        state.into_iter().filter(wanted).map(|(key, kv)| (key, kv.value)).collect()
+        let range = self.scope.covering_range();
+        let wanted =
+            |kv: &&KeyValue| self.scope.in_scope(&kv.key) && kv.lease == 0 && !objects::is_filtered(&self.scope, kv);
+        model.range(&range, revision).filter(wanted).map(|kv| (kv.key.clone(), kv.value.clone())).collect()
     }
 
     /// Whether the primary's object is filtered by content, so that the standby's may differ.
