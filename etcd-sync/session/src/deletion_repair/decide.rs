@@ -60,9 +60,10 @@ impl DeletionRepair {
     fn missing(&mut self, repair: &mut RepairHandler<'_>, keys: BTreeMap<Bytes, KeyReads>) -> Missing {
         let mut missing = Missing::default();
         for (key, KeyReads { values, header, waits, .. }) in keys {
-            let waits = waits.filter(|kv| may_wait_now(repair.standby, kv, values.standby.as_ref()));
+            let waits = waits.filter(|kv| may_wait_now(repair.ctx, repair.standby, kv, values.standby.as_ref()));
             if let Some(KeyValue { value, .. }) = waits {
-                missing.puts.push(Step { write: Write::Wait { key, value, live: LiveAction::Keep }, expected: 0 });
+                let expected = values.standby.map_or(0, |replacement| replacement.mod_revision);
+                missing.puts.push(Step { write: Write::Wait { key, value, live: LiveAction::Keep }, expected });
                 continue;
             }
             let is_other_object = |standby: &&KeyValue| has_other_uid(repair.ctx, header.as_deref(), standby);
@@ -84,8 +85,8 @@ impl DeletionRepair {
                 continue;
             };
             if let Some(standby) = present {
-                // An intact owner, or a new key that an audit missed just before this session wrote it, may differ only
-                // because it lags. Suspecting it would make its undo log entry uncertain.
+                // An intact owner, or a key that this session has just written, may differ only because it lags.
+                // Suspecting it would make its undo log entry uncertain.
                 let was_lost =
                     self.lost.remove(&key).is_some() && !repair.standby.origins.own.contains(standby.mod_revision);
                 let is_suspect = was_lost || damaged.is_some() || repair.standby.ledger.contains(&key);
@@ -195,10 +196,13 @@ fn transactions(steps: Vec<Step>, limits: BatchLimits) -> Vec<Vec<Step>> {
     txns
 }
 
-/// Whether to store a waiting value now: its revision is applied, and the standby has it neither live nor waiting.
-fn may_wait_now(state: &StandbyState, primary: &KeyValue, standby: Option<&KeyValue>) -> bool {
+/// Whether to store a waiting value now: its revision is applied, and the standby has that object neither live nor
+/// waiting.
+fn may_wait_now(ctx: &Context, state: &StandbyState, primary: &KeyValue, standby: Option<&KeyValue>) -> bool {
     let is_already_waiting = state.waiting.get(&primary.key).is_some_and(|entry| entry.has_value(&primary.value));
-    standby.is_none() && !is_already_waiting && primary.mod_revision <= state.checkpoint.applied()
+    let header = content::header(&ctx.config.keyring, primary);
+    let is_live = standby.is_some_and(|standby| !has_other_uid(ctx, header.as_ref(), standby));
+    !is_live && !is_already_waiting && primary.mod_revision <= state.checkpoint.applied()
 }
 
 /// Whether the standby's object has a different UID, because another client recreated it after the deletion.

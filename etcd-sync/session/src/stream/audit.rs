@@ -1,6 +1,7 @@
 //! The audit: a comparison of all keys during streaming, after a leader change or the start of a replica. Keys that the
 //! standby lacks are queued for repair, which reads them again before it writes.
 
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::Decision;
@@ -17,6 +18,8 @@ use crate::{Ended, Note, ReadFailure};
 #[derive(Debug)]
 pub(crate) struct Audit {
     walk: Walk,
+    /// The checkpoint's revision at the start. A newer key may be written just after the standby's page is read.
+    revision: Revision,
     compared: u64,
     missed: u64,
 }
@@ -39,7 +42,8 @@ impl Streaming {
         self.audits = Schedule { wanted: false, began_ms: Some(ctx.now.ms) };
         // Read the standby second, so that keys replicated between the two reads are found.
         let options = WalkOptions { keys_only: true, ..WalkOptions::new(Side::Primary) };
-        self.audit = Some(Audit { walk: Walk::new(&standby.ranges(&ctx.scope), options), compared: 0, missed: 0 });
+        let walk = Walk::new(&standby.ranges(&ctx.scope), options);
+        self.audit = Some(Audit { walk, revision: standby.checkpoint.revision, compared: 0, missed: 0 });
     }
 
     /// Requests an audit. It starts as soon as the minimum interval allows.
@@ -70,10 +74,9 @@ impl Streaming {
         for joined in join(chunk) {
             match joined {
                 Joined::Lead(kv) if state.waiting.contains(&kv.key) => audit.compared += 1,
-                // Finished Jobs are not missed. Neither are keys newer than the checkpoint, which the watch will
-                // deliver.
+                // Finished Jobs are not missed. Neither are newer keys, which the watch delivers.
                 Joined::Lead(kv) if state.finished.contains_key(&kv.key) => audit.compared += 1,
-                Joined::Lead(kv) if kv.mod_revision <= state.checkpoint.revision => {
+                Joined::Lead(kv) if kv.mod_revision <= audit.revision => {
                     audit.compared += 1;
                     audit.missed += 1;
                     self.deletion_repair.add_lost(&kv.key, ctx.now.ms)?;

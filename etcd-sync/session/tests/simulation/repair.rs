@@ -5,9 +5,11 @@ use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::fence::mark;
 use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::side::Side;
+use etcd_sync_core::scope::ScopeConfig;
 use etcd_sync_session::{BrakeLimits, Input, RequestId};
 
 use crate::daemon::Read;
+use crate::objects;
 use crate::pair::{self, Pair, delete};
 
 const OWNER: &str = "/registry/deployments/apps/web";
@@ -52,6 +54,49 @@ fn crash_looping_replica_triggers_an_audit_every_ten_minutes() {
 /// A predicate for pending reads of a key.
 fn is_read_of(side: Side, key: &str) -> impl Fn(&(RequestId, Read)) -> bool + '_ {
     move |(_, read)| matches!(read, Read::Pending(of, request) if *of == side && request.range.start == key.as_bytes())
+}
+
+/// A needless repair would make the key count as damaged, and a rewind would call it uncertain.
+#[test]
+fn audit_does_not_repair_a_key_that_was_written_just_after_its_read() {
+    let new_key = "/registry/configmaps/apps/new";
+    let mut pair = Pair::with(BrakeLimits::OFF, ["/registry/configmaps/apps/first".to_owned()]);
+    pair.wait(20 * 60_000);
+    let audits_before = pair.daemon.audits;
+    let replica = [&pair.keys().leader_prefix[..], b"replica"].concat().into();
+    pair.standby.write(vec![Op::Put { key: replica, value: Bytes::new(), lease: 7 }]);
+    while pair.watch(Side::Standby) {}
+    pair.put(new_key, false);
+
+    while let Some((id, read)) = pair.daemon.reads.pop() {
+        let result = pair.read(&read);
+        if matches!(&read, Read::Pending(Side::Standby, request) if request.range.contains(new_key.as_bytes())) {
+            while pair.watch(Side::Primary) || pair.commit() {}
+        }
+        pair.daemon.handle(pair.now_ms.into(), Input::Read { id, result });
+    }
+    assert_eq!(pair.daemon.audits, audits_before + 1);
+    assert_eq!(pair.count(new_key), 1);
+    (0..20).for_each(|_| pair.tick());
+    assert!(!pair.daemon.reads.iter().any(is_read_of(Side::Standby, new_key)));
+}
+
+/// A first sync writes the dependent live. Another client replaces it before its deletion is repaired.
+#[test]
+fn dependent_of_a_waiting_claim_waits_beside_its_replacement() {
+    let claim = "/registry/persistentvolumeclaims/apps/data".into();
+    let (key, value) = objects::claim_dependent("data", 1);
+    let mut pair = Pair::new(&ScopeConfig::default());
+    pair.primary.write(vec![Op::Put { key: claim, value: objects::claim("data", false, 1), lease: 0 }]);
+    pair.primary.write(vec![Op::Put { key: key.clone(), value: value.clone(), lease: 0 }]);
+    pair.run();
+
+    let replacement = objects::value("ConfigMap", "of-claim-data", "local", None, 2);
+    pair.standby.write(vec![Op::Delete { key: key.clone() }]);
+    pair.standby.write(vec![Op::Put { key: key.clone(), value: replacement.clone(), lease: 0 }]);
+    pair.wait(5_000);
+    assert_eq!(pair.standby.get(&pair.keys().waiting_entry(&key)).map(|kv| &kv.value), Some(&value));
+    assert_eq!(pair.standby.get(&key).map(|kv| &kv.value), Some(&replacement));
 }
 
 /// An owner is deleted on the primary while its repair reads it, and then re-enters the round through its dependent.

@@ -164,9 +164,10 @@ impl World {
         }
 
         let (expected, found) = (self.in_scope(&self.primary, target), self.values(&standby, &keys));
+        let replacements = self.lost.iter().filter(|key| self.standby.get(key).is_some());
+        let local: BTreeSet<&Bytes> = self.local.iter().chain(replacements).collect();
         for key in expected.keys().chain(found.keys()) {
-            let is_recreated = self.lost.contains(key) && self.standby.get(key).is_some();
-            let is_local = self.local.contains(key) || self.preexisting_shared_keys.contains(key) || is_recreated;
+            let is_local = local.contains(key) || self.preexisting_shared_keys.contains(key);
             let may_differ = unknown_before.contains(key)
                 || plan.uncertain.contains(key)
                 || self.is_filtered(key, target)
@@ -182,7 +183,7 @@ impl World {
             );
         }
         let is_known = |key: &&Bytes| !unknown_before.contains(*key) && !self.is_filtered(key, target);
-        for key in self.local.iter().filter(is_known).filter(|key| !expected.contains_key(*key)) {
+        for key in local.into_iter().filter(is_known).filter(|key| !expected.contains_key(*key)) {
             assert_eq!(standby.get(key), self.standby.get(key), "the rewind to {target} has changed a local key");
         }
     }
