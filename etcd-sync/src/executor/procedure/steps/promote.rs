@@ -103,11 +103,11 @@ pub async fn promote_for_failover(
         &id,
         async |record: &Record, checkpoint: &Checkpoint| {
             decide::check_phase(checkpoint.phase, unchecked).or_else(refuse)?;
-            if takeover.has_stopped_synchronizer() {
-                check_no_new_deletions(context, scanner, journal).await?;
-            }
             if live_primary {
                 takeover.on_attempt(record).await;
+                if takeover.has_stopped_synchronizer() {
+                    check_no_new_deletions(context, scanner, journal).await?;
+                }
                 return Ok(());
             }
             // Check again that the primary is down: this command or the synchronizer may have reached it meanwhile.

@@ -94,7 +94,12 @@ async fn remove_candidates_ahead(pair: &Pair) -> Result<()> {
     let own_epoch = candidates.iter().filter(|kv| kv.value == HOLDER).map(|kv| kv.create_revision).max();
     let own_epoch = own_epoch.context("this command's election key is gone")?;
     let ahead = candidates.into_iter().filter(|kv| kv.create_revision < own_epoch);
-    let success = ahead.map(|kv| Op::Delete { key: kv.key }).collect();
-    pair.standby.txn(Txn { compares: vec![], success, failure: vec![] }).await?;
+    let deletions: Vec<Op> = ahead.map(|kv| Op::Delete { key: kv.key }).collect();
+    let mut rest = &deletions[..];
+    while !rest.is_empty() {
+        let (_, reply) =
+            pair.standby.txn_batch(&mut rest, |some| Txn { success: some.to_vec(), ..Txn::default() }).await;
+        reply?;
+    }
     Ok(())
 }
