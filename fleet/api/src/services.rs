@@ -8,7 +8,7 @@ use common_kube::Error;
 use common_kube::paging::continue_token;
 use common_runtime::retry::jitter;
 use etcd_sync_fleet_core::names::FIELD_MANAGER;
-use etcd_sync_fleet_core::services::model::{Change, Declaration, Object, Readiness};
+use etcd_sync_fleet_core::services::model::{Change, Declaration, NotReady, Object, Readiness};
 use futures_util::{Stream, StreamExt};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ApiResource, DynamicObject, ListMeta, ListParams, Patch};
@@ -170,7 +170,7 @@ impl Collection {
     pub async fn report(&self, object: &Object<Declaration>, readiness: Readiness) -> Result<(), Error> {
         let (status, reason, message) = match readiness {
             Ok(message) => ("True", "Ready", message),
-            Err((reason, message)) => ("False", reason, message),
+            Err(NotReady { reason, message }) => ("False", reason.name(), message),
         };
         let mut conditions = object.body.status["conditions"].as_array().cloned().unwrap_or_default();
         let old = conditions.extract_if(.., |condition| condition["type"] == "Ready").last().unwrap_or_default();

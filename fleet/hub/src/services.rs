@@ -3,7 +3,7 @@
 use common_kube::{Cluster, Error};
 use etcd_sync_fleet_api::services::{Collection, EndpointSlice, ServiceImport, run_rounds, watch_changes};
 use etcd_sync_fleet_core::services::import::{self, Derived, Sources};
-use etcd_sync_fleet_core::services::model::{self, Endpoints, Object, changes};
+use etcd_sync_fleet_core::services::model::{self, Endpoints, NotReady, Object, Reason, changes};
 use etcd_sync_fleet_core::services::{IMPORT_LABEL, NAME_LABEL, SERVICE_LABEL};
 use futures_util::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Service;
@@ -91,7 +91,7 @@ async fn reconcile(hub: &Hub) -> Result<(), Error> {
         if refusal.is_none() && readiness.is_ok() && !is_stored {
             continue;
         }
-        let readiness = refusal.map_or(readiness, |(_, error)| Err(("Failed", error.to_string())));
+        let readiness = refusal.map_or(readiness, |(_, error)| Err(NotReady::new(Reason::Failed, error.to_string())));
         report_result = report_result.and(declarations.report(import, readiness).await);
     }
     report_result.and(refused.into_iter().try_for_each(|(_, error)| Err(error)))

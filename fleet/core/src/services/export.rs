@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::model::{Declaration, Endpoints, Object, Readiness};
+use super::model::{Declaration, Endpoints, NotReady, Object, Readiness, Reason};
 use super::{ENDPOINTS_MAX, NAME_LABEL, NAMESPACE_LABEL};
 
 /// A ServiceExport, and the EndpointSlices of its Service.
@@ -38,7 +38,7 @@ pub fn plan<'a>(
                 "this Service's endpoints are not updated, because a cluster can export at most {ENDPOINTS_MAX} endpoints; \
                  export fewer Services"
             );
-            plan.conditions.push((export, Err(("TooManyEndpoints", message))));
+            plan.conditions.push((export, Err(NotReady::new(Reason::TooManyEndpoints, message))));
             continue;
         }
         total = after;
@@ -47,9 +47,10 @@ pub fn plan<'a>(
         all_labels.extend(labels.iter().map(|(key, value)| (key.as_str(), value.as_str())));
         plan.slices.extend(slices.iter().map(|slice| slice.copy(namespace, name, &all_labels)));
         let readiness = match slices.is_empty() {
-            true => {
-                Err(("NoService", format!("no Service {name} with EndpointSlices exists in this namespace; create it")))
-            }
+            true => Err(NotReady::new(
+                Reason::NoService,
+                format!("no Service {name} with EndpointSlices exists in this namespace; create it"),
+            )),
             false => Ok(format!("exported endpoints: {}", slices.iter().map(Object::count).sum::<usize>())),
         };
         plan.conditions.push((export, readiness));
