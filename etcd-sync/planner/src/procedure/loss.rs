@@ -5,6 +5,7 @@ use std::time::Duration;
 use common_text::{count, moment, span, wrap};
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
+use etcd_sync_undo_log::Moment;
 use serde::{Deserialize, Serialize};
 
 /// Timestamps more recent than this are shown without a date.
@@ -49,6 +50,13 @@ impl Loss {
             is_rewound: false,
             now_ms,
         }
+    }
+
+    /// Moves the position back to the target of a rewind, which drops all later writes.
+    pub fn rewind_to(&mut self, target: Moment) {
+        self.applied_revision = target.revision;
+        self.offset = 0;
+        self.applied_ms = target.at_ms;
     }
 
     /// Adds a revision of the primary that the monitor or the command has seen.

@@ -101,9 +101,7 @@ impl Guards<'_> {
             (checkpoint, loss, Some(workloads).filter(|_| !run.accepted.live_primary))
         };
         if let Some(Rewound { target, .. }) = rewound {
-            loss.applied_revision = target.revision;
-            loss.offset = 0;
-            loss.applied_ms = target.at_ms;
+            loss.rewind_to(*target);
         }
         let mut account = Account::at(loss);
         if run.accepted.live_primary {
