@@ -95,7 +95,8 @@ impl Server {
         let began = Instant::now();
         catalog.process.wait_line("read all objects", WAIT).await?;
         let seconds = began.elapsed().as_secs_f64();
-        let [etcd_cpu, own_cpu] = [usage(etcd.process_id(0)?)?.cpu - etcd_before, usage(catalog.process.id())?.cpu];
+        let etcd_cpu = usage(etcd.process_id(0)?)?.cpu - etcd_before;
+        let own_cpu = usage(catalog.process.id())?.cpu;
         let mut profile = format!("{own_cpu:.0?} of CPU in the catalog and {etcd_cpu:.0?} in etcd, in {seconds:.0}s");
         if storage.engine == Engine::Sqlite {
             let written = written_bytes(catalog.process.id())? as f64 / objects as f64;

@@ -58,7 +58,6 @@ pub struct TrackerBaseline {
 
 impl<'a> ChangeTracker<'a> {
     pub fn new(scope: &'a Scope, keys: &'a StateKeys, baseline: TrackerBaseline) -> ChangeTracker<'a> {
-        let (touched, changed, written, repaired, unverified) = Default::default();
         ChangeTracker {
             scope,
             keys,
@@ -66,11 +65,11 @@ impl<'a> ChangeTracker<'a> {
             revision_damaged: HashSet::new(),
             is_own_revision: false,
             revision: 0,
-            touched,
-            changed,
-            written,
-            repaired,
-            unverified,
+            touched: BTreeMap::new(),
+            changed: BTreeSet::new(),
+            written: BTreeSet::new(),
+            repaired: BTreeSet::new(),
+            unverified: BTreeSet::new(),
             has_gap: false,
             baseline,
         }
@@ -328,7 +327,9 @@ mod tests {
 
     #[test]
     fn first_foreign_change_is_tracked_until_a_synchronizer_writes_the_key() {
-        let [a, b, c] = ["/registry/configmaps/apps/a", "/registry/configmaps/apps/b", "/registry/configmaps/apps/c"];
+        let a = "/registry/configmaps/apps/a";
+        let b = "/registry/configmaps/apps/b";
+        let c = "/registry/configmaps/apps/c";
         let scope = Scope::new(&ScopeConfig::default()).unwrap();
         let keys = StateKeys::new("default");
         let d = "/registry/configmaps/apps/d";

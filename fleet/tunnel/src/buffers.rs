@@ -25,8 +25,12 @@ pub struct Buffers {
 impl Buffers {
     /// Starts the watchdog, which runs until the last reference is dropped.
     pub fn start() -> Arc<Buffers> {
-        let (total, tunnels, watched) = Default::default();
-        let buffers = Arc::new(Buffers { started: Instant::now(), total, tunnels, watched });
+        let buffers = Arc::new(Buffers {
+            started: Instant::now(),
+            total: Default::default(),
+            tunnels: Default::default(),
+            watched: Default::default(),
+        });
         let weak = Arc::downgrade(&buffers);
         let mut checks = interval(CHECK_INTERVAL);
         tokio::spawn(async move {

@@ -97,7 +97,6 @@ impl Follower {
         )?;
         let watches = Sides { primary, standby };
         let received_at = Instant::now();
-        let (changes, updates, to_recheck, definitions) = Default::default();
         Ok(Follower {
             pair,
             scope,
@@ -107,10 +106,10 @@ impl Follower {
             received,
             received_at,
             checkpoint_moved_at: received_at,
-            changes,
-            updates,
-            to_recheck,
-            changed_crds: definitions,
+            changes: Default::default(),
+            updates: Default::default(),
+            to_recheck: Default::default(),
+            changed_crds: Default::default(),
             kinds_changed: false,
         })
     }

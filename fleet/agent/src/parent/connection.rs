@@ -43,8 +43,16 @@ impl<'a> Connection<'a> {
         credentials: Credentials,
         reporter: Reporter,
     ) -> Self {
-        let (settings, settings_log, renewal_log) = Default::default();
-        Connection { args, storage, identity, reporter, settings, credentials, settings_log, renewal_log }
+        Connection {
+            args,
+            storage,
+            identity,
+            reporter,
+            settings: Default::default(),
+            credentials,
+            settings_log: Default::default(),
+            renewal_log: Default::default(),
+        }
     }
 
     /// Registers and sends heartbeats, and keeps the current failure in `failures`. Never returns.

@@ -74,8 +74,13 @@ impl Overview {
         let ready = status.conditions.into_iter().find(|condition| condition.r#type == "Ready").unwrap_or_default();
         if ready.status != "True" && !self.subscriptions_with_unready_rows.contains(&metadata.reference()) {
             let state = if ready.reason == "Failed" { Readiness::Failed } else { Readiness::Unknown };
-            let (namespace, cluster) = Default::default();
-            self.push(Row { subscription: metadata.reference(), namespace, cluster, state, message: ready.message });
+            self.push(Row {
+                subscription: metadata.reference(),
+                namespace: Default::default(),
+                cluster: Default::default(),
+                state,
+                message: ready.message,
+            });
         }
     }
 

@@ -198,7 +198,9 @@ fn custom_resources_are_deleted_before_releases_and_other_objects_after() {
 
 #[test]
 fn uninstalling_two_releases_with_finalizers_does_not_deadlock() {
-    let [one_gear, other_gear, config] = [id("Gear", "one"), id("Gear", "other"), id("ConfigMap", "one")];
+    let one_gear = id("Gear", "one");
+    let other_gear = id("Gear", "other");
+    let config = id("ConfigMap", "one");
     let first = related(release("first", &[], &[one_gear.clone(), config.clone()]));
     let second = related(release("second", &[], std::slice::from_ref(&other_gear)));
     let finalizing = vec![dependent(&one_gear, &one_gear), dependent(&other_gear, &other_gear)];
