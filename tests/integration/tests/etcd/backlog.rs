@@ -23,6 +23,11 @@ const LARGE_TXN_OPS: usize = 125;
 /// because etcd measures the fragment after each event (`sendFragments` in server/etcdserver/api/v3rpc/watch.go).
 const SMALL_TXN_OPS: usize = 20;
 
+/// etcd applies transactions one at a time, and fails a request that has waited for 7 seconds.
+const PENDING_CHANGES_MAX: usize = 500;
+
+const PENDING_TXNS_MAX: usize = 64;
+
 /// Changes few keys very often; returns the revision before the first change.
 async fn write_backlog(
     cluster: &Cluster,
@@ -44,7 +49,8 @@ async fn write_backlog(
         let client = client.clone();
         async move { client.txn(txn).await.map(drop) }
     });
-    stream::iter(txns).buffer_unordered(64).try_collect::<()>().await?;
+    let pending_txns = (PENDING_CHANGES_MAX / at_once).clamp(1, PENDING_TXNS_MAX);
+    stream::iter(txns).buffer_unordered(pending_txns).try_collect::<()>().await?;
     Ok(before)
 }
 
