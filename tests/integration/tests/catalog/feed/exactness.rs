@@ -7,8 +7,9 @@ use etcd_sync_harness::soak;
 use serde_json::{Value, json};
 use sqlx::{Connection, SqliteConnection};
 
-use super::fixture::{CONFIG_MAPS, Load, cluster_with_objects, ensure_check_passes, ensure_exact, flags, object};
+use super::fixture::{CONFIG_MAPS, cluster_with_objects, ensure_check_passes, ensure_exact, flags, object};
 use super::fixture::{put_config_maps, start};
+use super::load::Load;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_match_etcd_under_load_after_catalog_kills_and_compaction() -> Result<()> {
@@ -21,7 +22,7 @@ async fn rows_match_etcd_under_load_after_catalog_kills_and_compaction() -> Resu
     let output = catalog.command(&[&["check".to_owned()], &check_flags[..]].concat()).await?;
     ensure!(output.code == Some(2) && output.contains_text("has not finished reading"), "{output:?}");
 
-    let load = Load::start(cluster.client(), soak::seed()?);
+    let load = Load::start(&cluster, &catalog, soak::seed()?);
     catalog.restart_with(&check_flags).await?;
     catalog.await_current(PRIMARY, &cluster).await?;
     for _ in 0..soak::rounds(20, 300) {

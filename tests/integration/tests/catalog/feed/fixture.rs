@@ -1,27 +1,21 @@
-//! Objects, load and comparisons that the feed's tests share.
+//! Objects and comparisons that the feed's tests share.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::row::{Row, StoredRow};
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_harness::catalog::{Catalog, Database, PRIMARY};
-use etcd_sync_harness::client::Client;
 use etcd_sync_harness::compare::{await_true, dump};
-use etcd_sync_harness::data::{self, Random};
+use etcd_sync_harness::data;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::registry;
 use etcd_sync_harness::load::load;
 use etcd_sync_pair::Side;
 use serde_json::{Value, json};
-use tokio::task::JoinHandle;
 
 /// The directory of the ConfigMaps that tests write.
 pub const CONFIG_MAPS: &str = "/registry/configmaps/shop/";
@@ -109,53 +103,4 @@ pub async fn ensure_check_passes(catalog: &Catalog, flags: &[String]) -> Result<
     let output = catalog.command(&[&["check".to_owned()], flags].concat()).await?;
     ensure!(output.code == Some(0), "{output:?}\n{}", catalog.process.tail());
     Ok(())
-}
-
-/// Creates, changes and deletes ConfigMaps at 1,000 changes per second, until it is stopped or dropped.
-pub struct Load {
-    stop: Arc<AtomicBool>,
-    task: JoinHandle<()>,
-}
-
-impl Load {
-    const CHANGES_PER_REVISION: usize = 10;
-    const INTERVAL: Duration = Duration::from_millis(10);
-
-    pub fn start(client: Client, seed: u64) -> Load {
-        let stop = Arc::new(AtomicBool::new(false));
-        let stopped = Arc::clone(&stop);
-        let task = tokio::spawn(async move {
-            let (mut random, mut ticks) = (Random::new(seed), tokio::time::interval(Load::INTERVAL));
-            ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-            while !stopped.load(Ordering::Relaxed) {
-                ticks.tick().await;
-                let success = (0..Load::CHANGES_PER_REVISION).map(|lane| Load::change(&mut random, lane)).collect();
-                // Ignore errors, because tests kill members under load. They compare only with the changes that etcd
-                // applied.
-                let _ = client.txn(Txn { success, ..Txn::default() }).await;
-            }
-        });
-        Load { stop, task }
-    }
-
-    /// Waits for the last write.
-    pub async fn stop(mut self) -> Result<()> {
-        self.stop.store(true, Ordering::Relaxed);
-        Ok((&mut self.task).await?)
-    }
-
-    fn change(random: &mut Random, lane: usize) -> Op {
-        let name = format!("load-{lane}-{}", random.range(0..10));
-        let key = format!("{CONFIG_MAPS}{name}").into();
-        match random.one_in(4) {
-            true => Op::Delete { key },
-            false => Op::Put { key, value: object("ConfigMap", &name, &random.uid()).into(), lease: 0 },
-        }
-    }
-}
-
-impl Drop for Load {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
 }

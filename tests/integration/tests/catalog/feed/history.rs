@@ -14,7 +14,8 @@ use etcd_sync_harness::recorder::Recorder;
 use etcd_sync_harness::soak;
 use sqlx::{Connection, SqliteConnection};
 
-use super::fixture::{CONFIG_MAPS, Load, cluster_with_objects, ensure_exact, ensure_same, start, value_of};
+use super::fixture::{CONFIG_MAPS, cluster_with_objects, ensure_exact, ensure_same, start, value_of};
+use super::load::Load;
 
 /// The first revision and the value of a version, and its end: the revision, and whether it is a deletion.
 type Version = (Revision, Option<String>, Option<(Revision, bool)>);
@@ -25,7 +26,7 @@ async fn rows_and_history_match_etcd_events_after_kill_under_load() -> Result<()
     let mut catalog = start(&cluster, &[])?;
     let first = catalog.await_current(PRIMARY, &cluster).await?.position.revision;
     let recorder = Recorder::start(cluster.client()).await?;
-    let load = Load::start(cluster.client(), soak::seed()?);
+    let load = Load::start(&cluster, &catalog, soak::seed()?);
     let revisions = soak::rounds(60, 400) as i64;
     catalog.await_revision(PRIMARY, first + revisions).await?;
     catalog.restart().await?;
@@ -93,7 +94,8 @@ async fn the_history_stays_within_its_limit_under_load() -> Result<()> {
     let cluster = cluster_with_objects(ClusterOptions::default(), 40).await?;
     let catalog = start(&cluster, &[&format!("--history-max-bytes={LIMIT}")])?;
     let mut revision = catalog.await_current(PRIMARY, &cluster).await?.position.revision;
-    let (store, load) = (catalog.database.store().await?, Load::start(cluster.client(), soak::seed()?));
+    let store = catalog.database.store().await?;
+    let load = Load::start(&cluster, &catalog, soak::seed()?);
     // Each round replaces more than twice the limit.
     for _ in 0..soak::rounds(2, 30) {
         revision += 100;

@@ -3,6 +3,7 @@
 mod exactness;
 pub mod fixture;
 mod history;
+mod load;
 mod outages;
 mod pair;
 mod restores;

@@ -10,8 +10,9 @@ use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::postgres::{self, Postgres};
 use etcd_sync_harness::{ports, soak};
 
-use super::fixture::{CONFIG_MAPS, Load, cluster_with_objects, ensure_check_passes, ensure_exact, flags, object};
+use super::fixture::{CONFIG_MAPS, cluster_with_objects, ensure_check_passes, ensure_exact, flags, object};
 use super::fixture::{put_config_maps, start};
+use super::load::Load;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn feed_continues_after_watched_etcd_member_fails() -> Result<()> {
@@ -21,7 +22,7 @@ async fn feed_continues_after_watched_etcd_member_fails() -> Result<()> {
 
     // Cover every member, because the test does not know which one serves the watch.
     for member in 0..cluster.members() {
-        let load = Load::start(cluster.client(), soak::seed()? + member as u64);
+        let load = Load::start(&cluster, &catalog, soak::seed()? + member as u64);
         catalog.await_revision(PRIMARY, cluster.revision().await? + 10).await?;
         cluster.kill_member(member)?;
         catalog.await_revision(PRIMARY, cluster.revision().await? + 10).await?;
@@ -46,8 +47,8 @@ async fn feed_works_as_read_only_etcd_user_and_detects_hung_cluster() -> Result<
     let reader: Vec<String> = flags(&cluster, &[]).into_iter().map(as_reader).collect();
     ensure!(reader.contains(&"--primary-user=reader".to_owned()));
 
-    let load = Load::start(cluster.client(), soak::seed()?);
     let mut catalog = Catalog::start(Database::sqlite()?, "run", &reader, &[])?;
+    let load = Load::start(&cluster, &catalog, soak::seed()?);
     catalog.await_current(PRIMARY, &cluster).await?;
     catalog.restart().await?;
     catalog.await_current(PRIMARY, &cluster).await?;
@@ -68,7 +69,7 @@ async fn on_postgresql_a_crash_of_the_database_loses_no_change() -> Result<()> {
     let (cluster, mut server) =
         tokio::try_join!(cluster_with_objects(ClusterOptions::default(), 300), Postgres::start())?;
     let catalog = Catalog::start(Database::at(server.create_database("feed")?), "run", &flags(&cluster, &[]), &[])?;
-    let load = Load::start(cluster.client(), soak::seed()?);
+    let load = Load::start(&cluster, &catalog, soak::seed()?);
     let before = ensure_exact(&catalog, &cluster).await?;
 
     server.crash().await?;
