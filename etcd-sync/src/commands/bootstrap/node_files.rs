@@ -128,9 +128,11 @@ pub async fn validate(config: &mut Config, options: &BootstrapArgs) -> Result<()
         }
     }
     if options.standby_secret.is_some() && (options.renew || !options.skip_preflight) {
-        Record::read(&config.standby.etcd().context(error_context)?, &StateKeys::new(&config.link))
+        let standby = config.standby.etcd().context(error_context)?;
+        // A failed read does not prove that the files are invalid: etcd may be down.
+        Record::read(&standby, &StateKeys::new(&config.link))
             .await
-            .context(error_context)?;
+            .context("nothing was renewed, because a test read of the standby's etcd failed")?;
     }
     Ok(())
 }

@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::daemon::{Output, run_command_with};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::ports;
 
 use crate::helm::Helm;
 use crate::{NAMESPACE, object, template, value_files};
@@ -56,5 +57,18 @@ async fn refusal_names_the_command_the_key_and_the_limit() -> Result<()> {
             "{value}: {output:?}"
         );
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn unreachable_etcd_is_not_blamed_on_the_files_of_the_node() -> Result<()> {
+    let closed = ports::free(2)?;
+    let mut args = ["bootstrap", "--standby-secret=standby-etcd"].map(str::to_owned).to_vec();
+    args.push(format!("--primary-endpoints=http://127.0.0.1:{}", closed[0]));
+    args.push(format!("--standby-endpoints=http://127.0.0.1:{}", closed[1]));
+    let output = run_command_with(&args, &[], WAIT_TIMEOUT).await?;
+    // The Job starts another pod after exit code 2.
+    ensure!(output.code == Some(2) && output.contains_text("nothing was renewed"), "{output:?}");
+    ensure!(output.contains_text("check that etcd runs") && !output.contains_text("failed validation"), "{output:?}");
     Ok(())
 }
