@@ -75,6 +75,8 @@ pub(crate) const STATUS: Method = Method { needs_leader: false, ..Method::new("t
 impl Etcd {
     /// Validates the options, and reads the TLS and password files once to fail early. The first request connects.
     /// Requests must run inside a tokio runtime.
+    ///
+    /// Call this outside of short timeouts: the first client that uses TLS also calls [`common_runtime::random::seed`].
     pub fn new(options: Options) -> Result<Etcd, Error> {
         let saved_options = options.clone();
         let addresses = endpoint::parse_all(&options)?;
@@ -86,6 +88,9 @@ impl Etcd {
                 Some(Arc::new(settings))
             }
         };
+        if settings.is_some() || options.proxy.is_some() {
+            common_runtime::random::seed();
+        }
         let dialer = Dialer {
             compression: Arc::new(CompressionPolicy::new(options.compression)),
             tls: settings,

@@ -30,6 +30,7 @@ const QUEUE: usize = 1_024;
 
 /// Builds the client. kube's own retries are off: they also wait minutes for a server that is only unavailable.
 pub fn client(mut config: Config) -> Result<Client, ClientError> {
+    common_runtime::random::seed();
     config.default_retry = false;
     let retry = RetryLayer::new(RetryAfter { retries: 0 });
     let Some(transport) = version_1::transport(&config)? else {
@@ -46,6 +47,7 @@ pub fn low_latency_client(config: Config) -> Result<Client, ClientError> {
 }
 
 pub(crate) fn with_connector(config: Config, proxy: Option<Proxy>) -> Result<Client, ClientError> {
+    common_runtime::random::seed();
     // This fails only if a crypto provider is already installed.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let connector = Connector { proxy, timeout: config.connect_timeout.unwrap_or(Duration::MAX) };

@@ -39,6 +39,7 @@ pub mod metrics;
 pub mod pem;
 mod program;
 pub mod progress;
+pub mod random;
 mod restart;
 pub mod retry;
 mod shutdown;

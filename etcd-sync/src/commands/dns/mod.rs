@@ -94,8 +94,12 @@ async fn is_standby(config: &Config) -> bool {
     if config.standby.endpoints().is_empty() {
         return false;
     }
-    let read = async { anyhow::Ok(role(&config.standby.etcd()?).await?) };
-    match tokio::time::timeout(ROLE_TIMEOUT, read).await.context("no response").flatten() {
+    let read = async {
+        let standby = config.standby.etcd()?;
+        let response = tokio::time::timeout(ROLE_TIMEOUT, role(&standby)).await.context("no response")?;
+        anyhow::Ok(response?)
+    };
+    match read.await {
         Ok(role) => role == Role::Standby,
         Err(error) => {
             warn!(error = format!("{error:#}"), "cannot check whether this cluster is still a standby");

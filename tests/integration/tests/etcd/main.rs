@@ -21,6 +21,7 @@ mod etcd_versions;
 mod failover;
 mod fault_rounds;
 mod faults;
+mod first_handshake;
 mod first_sync;
 mod follow_roles;
 mod following;
