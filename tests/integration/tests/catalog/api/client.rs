@@ -117,6 +117,21 @@ impl Curl {
         command
     }
 
+    /// Builds commands that together send `count` concurrent requests. Each request's number is appended to `path`.
+    ///
+    /// Each command needs one connection. A single curl opens one for every request beyond the server's 100 streams.
+    /// On a busy machine, so many handshakes at once exceed the server's timeout.
+    pub fn concurrent_commands(&self, path: &str, count: usize) -> Vec<tokio::process::Command> {
+        // The server closes a connection on which 32 requests arrive before it has authenticated one.
+        const REQUESTS_PER_CONNECTION: usize = 30;
+        let curl = self.with(&["--parallel"]);
+        let command = |first: usize| {
+            let last = count.min(first + REQUESTS_PER_CONNECTION - 1);
+            curl.command(&format!("{path}[{first}-{last}]"))
+        };
+        (1..=count).step_by(REQUESTS_PER_CONNECTION).map(command).collect()
+    }
+
     pub async fn get(&self, path: &str) -> Result<Reply> {
         let output = self.with(&["--include", "--globoff", "--max-time", "300"]).command(path).output().await?;
         ensure!(output.status.success(), "{path:.200}: {}", String::from_utf8_lossy(&output.stderr));

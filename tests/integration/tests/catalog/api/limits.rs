@@ -1,5 +1,6 @@
 //! The limits of the HTTP server.
 
+use std::pin::Pin;
 use std::process::Stdio;
 use std::time::Instant;
 
@@ -8,6 +9,7 @@ use etcd_sync_harness::catalog::{Database, PRIMARY};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::postgres::Postgres;
+use futures_util::stream::{SelectAll, TryStreamExt, poll_fn};
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -114,10 +116,16 @@ async fn a_blocked_database_fills_the_queue_and_times_queries_out() -> Result<()
     let mut blocker = PgConnection::connect(&postgres.url()).await?;
     let lock = "BEGIN; LOCK TABLE resources IN ACCESS EXCLUSIVE MODE";
     sqlx::raw_sql(lock).execute(&mut blocker).await?;
-    let curl = server.admin.with(&ONLY_CODES).with(&["--parallel", "--parallel-max", "300", "--max-time", "300"]);
-    let mut curl = curl.command(&format!("{RESOURCES}/api/v1/pods?x=[1-273]")).stderr(Stdio::piped()).spawn()?;
-    let mut codes = BufReader::new(curl.stderr.take().context("no stderr")?).lines();
-    assert_eq!(codes.next_line().await?.as_deref(), Some("429 1"));
+    let curl = server.admin.with(&ONLY_CODES).with(&["--max-time", "300"]);
+    let mut clients = Vec::new();
+    let mut codes = SelectAll::new();
+    for mut command in curl.concurrent_commands(&format!("{RESOURCES}/api/v1/pods?x="), 273) {
+        let mut client = command.stderr(Stdio::piped()).spawn()?;
+        let mut lines = BufReader::new(client.stderr.take().context("no stderr")?).lines();
+        codes.push(poll_fn(move |context| Pin::new(&mut lines).poll_next_line(context).map(Result::transpose)));
+        clients.push(client);
+    }
+    assert_eq!(codes.try_next().await?.as_deref(), Some("429 1"));
     let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted";
     let observer = tokio::sync::Mutex::new(PgConnection::connect(&postgres.url()).await?);
     await_true("16 queries run", WAIT_TIMEOUT, || async {
@@ -127,7 +135,7 @@ async fn a_blocked_database_fills_the_queue_and_times_queries_out() -> Result<()
     assert_eq!(server.admin.get("/readyz").await?.status, 200);
     sqlx::raw_sql("COMMIT").execute(&mut blocker).await?;
     for _ in 0..272 {
-        assert_eq!(codes.next_line().await?.as_deref(), Some("200 "));
+        assert_eq!(codes.try_next().await?.as_deref(), Some("200 "));
     }
 
     let server = Server::start(&server.catalog.database, &["--query-timeout=1s"]).await?;

@@ -8,6 +8,7 @@ use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
+use futures_util::future::select_all;
 
 use super::lines::Lines;
 use super::map;
@@ -68,9 +69,11 @@ async fn kubectl_watch_prints_each_change_exactly_once() -> Result<()> {
     drop((table, objects, named));
 
     // Watches have their own limit and do not use query slots.
-    let many = server.admin.with(&["--parallel", "--parallel-max", "300", "--no-buffer"]);
-    let mut many = Lines::spawn(many.command(&format!("{RESOURCES}/api/v1/configmaps?watch=1&names=none&n=[1-251]")))?;
-    ensure!(many.json().await?["message"].as_str().is_some_and(|text| text.contains("250 watches for one user")));
+    let path = format!("{RESOURCES}/api/v1/configmaps?watch=1&names=none&n=");
+    let commands = server.admin.with(&["--no-buffer"]).concurrent_commands(&path, 251);
+    let mut clients = commands.into_iter().map(Lines::spawn).collect::<Result<Vec<_>>>()?;
+    let (refusal, ..) = select_all(clients.iter_mut().map(|client| Box::pin(client.json()))).await;
+    ensure!(refusal?["message"].as_str().is_some_and(|text| text.contains("250 watches for one user")));
     assert_eq!(server.admin.names(&format!("{RESOURCES}/api/v1/configmaps")).await?.len(), 3);
     Ok(())
 }
