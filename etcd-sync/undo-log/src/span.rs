@@ -33,7 +33,7 @@ pub struct EndedSpan {
     pub ended_ms: u64,
     /// The standby's revision of the ending.
     pub end: Revision,
-    /// The changes after the cursor did not fit, and are only in the standby's history.
+    /// The changes after the cursor did not fit or were too many to read, and are only in the standby's history.
     pub has_unstored: bool,
     /// The time at which a lease deletes the segments, in Unix milliseconds.
     pub expires_ms: Option<u64>,

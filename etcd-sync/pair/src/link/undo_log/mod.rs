@@ -16,7 +16,7 @@ use etcd_sync_undo_log::{Damaged, Head, LogKeys, Reach};
 
 pub use self::foreign::{ForeignChanges, ForeignWatch};
 pub use self::history::{first_readable, is_compacted, recorder_at};
-pub use self::promoted::expire_after_window;
+pub use self::promoted::{UNSTORED_REVISIONS_MAX, expire_after_window};
 pub use self::read::{LoadedLog, LogPart, load, reach};
 pub use self::spans::{AllSpans, load_all};
 pub use self::write::{NewSegment, clear, commit, delete_keys};

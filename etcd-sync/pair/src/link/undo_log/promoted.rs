@@ -18,6 +18,10 @@ use super::{LogError, read_head, segment_keys};
 /// Segment keys that get the lease at once.
 const PARTS_PAGE: i64 = 16;
 
+/// The maximum number of revisions that are added to the log after a promotion. A longer history stays unstored, because
+/// etcd blocks writes while it loads the history for a watch, and the promoted cluster already serves users.
+pub const UNSTORED_REVISIONS_MAX: Revision = 10_000;
+
 /// Stores the last changes, and attaches all segments to a lease. Does nothing unless the cluster is promoted, and can
 /// be repeated.
 pub async fn expire_after_window(etcd: &Etcd, keys: &StateKeys, scope: &Arc<Scope>) -> Result<(), LogError> {
@@ -54,6 +58,10 @@ async fn end_span(
     promoted: Revision,
 ) -> Result<Option<NewSegment>, LogError> {
     let Some(span) = log.head.span else { return Ok(None) };
+    if promoted - span.cursor > UNSTORED_REVISIONS_MAX {
+        log.end_span(Ending::Promotion, promoted, true, now_ms());
+        return Ok(None);
+    }
     let Ok((mut recorder, segments)) = record_since(etcd, keys, scope, span.cursor, promoted).await? else {
         log.end_span(GapReason::Compaction.into(), span.cursor, false, now_ms());
         return Ok(None);

@@ -88,6 +88,11 @@ impl Reader<'_> {
             part.ending = Some(match ended.ending {
                 Ending::Resync if next.is_none_or(|next| next.start != ended.end) => GapReason::Copy.into(),
                 Ending::Resync => part.ending.unwrap_or(Ending::Resync),
+                // The unstored changes may be compacted, or end before the promotion. No span has the rest.
+                Ending::Promotion => match part.ending {
+                    Some(Ending::Resync) => GapReason::Copy.into(),
+                    ending => ending.unwrap_or(Ending::Promotion),
+                },
                 ending => ending,
             });
             parts.push(part);

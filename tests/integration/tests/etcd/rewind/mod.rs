@@ -3,6 +3,7 @@
 mod gaps;
 mod log;
 mod printed;
+mod promotion;
 mod restore;
 mod saved;
 
@@ -13,6 +14,8 @@ use etcd_sync_harness::daemon::{Daemon, Output, run_command, run_command_with};
 use etcd_sync_harness::etcd::ClusterOptions;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
+use etcd_sync_pair::link::undo_log::UNSTORED_REVISIONS_MAX;
+use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use serde_json::{Value, json};
 
 pub const HEAD: &str = "/etcd-sync/default/undo-log/head";
@@ -41,6 +44,13 @@ pub async fn await_recording(link: &Link) -> Result<()> {
         Ok(head["span"].is_null().then(|| head.to_string()))
     })
     .await
+}
+
+/// Advances the standby by more revisions than a promotion adds to the undo log. No watch of the link receives them.
+pub async fn write_long_history(link: &Link) -> Result<()> {
+    const WRITES_AT_ONCE: usize = 64;
+    let write = |_| async { link.standby.put("/unrelated", "").await.map(drop) };
+    iter(0..=UNSTORED_REVISIONS_MAX).map(write).buffer_unordered(WRITES_AT_ONCE).try_collect().await
 }
 
 /// Starts a link whose primary has these objects.
