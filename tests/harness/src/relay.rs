@@ -1,4 +1,4 @@
-//! A delaying relay to an etcd without TLS, which counts sequential round trips by reading the HTTP/2 frames.
+//! A delaying relay to an etcd without TLS, which reads the HTTP/2 frames to count round trips and to hold requests.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,7 +10,7 @@ use etcd_sync_pair::Side;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -44,6 +44,33 @@ pub struct RelayOptions {
     pub counted: &'static [&'static [u8]],
     /// A request that contains these bytes is never answered.
     pub withheld: Option<&'static [u8]>,
+    pub breakpoint: Option<Breakpoint>,
+}
+
+/// Holds each matching request, and then its response, until the test releases it.
+#[derive(Clone, Debug)]
+pub struct Breakpoint {
+    /// A request matches if it contains these bytes.
+    pub fragment: &'static [u8],
+    pub held: mpsc::UnboundedSender<HeldMessage>,
+}
+
+/// A request or a response at a [`Breakpoint`]. Dropping it closes the connection without delivering it.
+#[derive(Debug)]
+pub struct HeldMessage(oneshot::Sender<()>);
+
+impl HeldMessage {
+    pub fn release(self) {
+        // The client may have closed the connection.
+        let _ = self.0.send(());
+    }
+}
+
+/// What the relay does with a frame.
+enum Action<'a> {
+    Forward,
+    Discard,
+    Hold(&'a Breakpoint),
 }
 
 /// A running relay. Dropping it closes all its connections.
@@ -75,7 +102,9 @@ impl Relay {
 
     /// Lets all requests of later connections pass.
     pub fn stop_withholding(&self) {
-        self.options.lock().unwrap_or_else(PoisonError::into_inner).withheld = None;
+        let mut options = self.options.lock().unwrap_or_else(PoisonError::into_inner);
+        options.withheld = None;
+        options.breakpoint = None;
     }
 
     /// The endpoint flag for connecting through this relay.
@@ -101,10 +130,12 @@ async fn relay(mut client: TcpStream, target: String, options: RelayOptions) -> 
     let positions = Mutex::new(HashMap::new());
     let positions = || positions.lock().unwrap_or_else(PoisonError::into_inner);
     let withheld = Mutex::new(HashSet::new());
+    let held_streams = Mutex::new(HashSet::new());
+    let held_streams = || held_streams.lock().unwrap_or_else(PoisonError::into_inner);
     let on_request = |frame: &[u8]| {
         let contains = |bytes: &[u8]| frame.windows(bytes.len()).any(|window| window == bytes);
         if frame[3] != DATA {
-            return true;
+            return Action::Forward;
         }
         if options.counted.is_empty() || options.counted.iter().any(|bytes| contains(bytes)) {
             positions().entry(stream_id(frame)).or_insert(options.round_trips.count() + 1);
@@ -114,7 +145,16 @@ async fn relay(mut client: TcpStream, target: String, options: RelayOptions) -> 
         if options.withheld.is_some_and(contains) {
             withheld.insert(stream_id(frame));
         }
-        !withheld.contains(&stream_id(frame))
+        if withheld.contains(&stream_id(frame)) {
+            return Action::Discard;
+        }
+        if let Some(breakpoint) = &options.breakpoint
+            && contains(breakpoint.fragment)
+            && held_streams().insert(stream_id(frame))
+        {
+            return Action::Hold(breakpoint);
+        }
+        Action::Forward
     };
     let on_response = |frame: &[u8]| {
         if frame[3] == HEADERS
@@ -123,7 +163,13 @@ async fn relay(mut client: TcpStream, target: String, options: RelayOptions) -> 
         {
             options.round_trips.0.fetch_max(position, Ordering::Relaxed);
         }
-        true
+        if let Some(breakpoint) = &options.breakpoint
+            && frame[3] == HEADERS
+            && held_streams().remove(&stream_id(frame))
+        {
+            return Action::Hold(breakpoint);
+        }
+        Action::Forward
     };
     // Only responses are delayed, so each callback runs at the moment when the client sends or receives the frame.
     tokio::select! {
@@ -132,12 +178,12 @@ async fn relay(mut client: TcpStream, target: String, options: RelayOptions) -> 
     }
 }
 
-/// Delays each frame by `delay`, and then forwards it if `passes` returns true.
-async fn forward(
+/// Delays each frame by `delay`, and then takes the action that `on_frame` returns.
+async fn forward<'a>(
     from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     delay: Duration,
-    passes: impl Fn(&[u8]) -> bool,
+    on_frame: impl Fn(&[u8]) -> Action<'a>,
 ) -> Result<()> {
     let (sender, mut frames) = mpsc::unbounded_channel();
     let read = async move {
@@ -152,9 +198,16 @@ async fn forward(
             if !delay.is_zero() && due > Instant::now() {
                 sleep_until(due).await;
             }
-            if passes(&frame) {
-                to.write_all(&frame).await?;
+            match on_frame(&frame) {
+                Action::Forward => {}
+                Action::Discard => continue,
+                Action::Hold(breakpoint) => {
+                    let (release, released) = oneshot::channel();
+                    breakpoint.held.send(HeldMessage(release))?;
+                    released.await?;
+                }
             }
+            to.write_all(&frame).await?;
         }
         anyhow::Ok(())
     };

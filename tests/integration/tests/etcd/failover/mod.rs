@@ -12,6 +12,7 @@ mod flags;
 mod history;
 mod incremental;
 mod kill;
+mod kill_point;
 mod lost_primary;
 mod manual;
 mod operators;

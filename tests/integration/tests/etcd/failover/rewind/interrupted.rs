@@ -10,10 +10,9 @@ use etcd_sync_harness::process::Process;
 use etcd_sync_harness::relay::{Relay, RelayOptions};
 use etcd_sync_harness::tools;
 use etcd_sync_pair::Side;
-use etcd_sync_planner::procedure::Command::Failover;
 use etcd_sync_planner::procedure::{REWIND_STEPS, State};
 
-use super::super::kill::kill_at;
+use super::super::kill_point::{KillPoint, KillableSwitch};
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -75,16 +74,17 @@ async fn rewind_killed_at_every_step_completes_even_after_a_compaction() -> Resu
     let file = folder.path().join("newer.jsonl");
     let flags = [&to, &format!("--backup={}", file.display()), "--yes", "--accept-unchecked", "--silent-for=1s"];
     let args = command(&link, "failover", folder.path(), &flags);
+    let mut switch = KillableSwitch::new(&link, args).await?;
     for step in REWIND_STEPS[2..].iter().chain(&[Step::Promote]) {
-        for ended in [false, true] {
-            kill_at(Failover, &link, &args, *step, ended).await?;
+        for point in KillPoint::ALL {
+            switch.kill_at(*step, point).await?;
             if link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.is_rewinding()) {
                 link.standby.put("/other", "a new revision").await?;
                 link.standby.compact(link.standby.revision().await?).await?;
             }
         }
     }
-    let output = run(&link, "failover", folder.path(), &flags).await?;
+    let output = switch.finish().await?;
     ensure!(output.is_complete() || output.stderr.contains("already the primary"), "{output:?}");
     let runs = journal(&link).await?;
     ensure!(runs.len() == 1 && runs[0].state == State::Completed, "{runs:?}");
@@ -100,10 +100,13 @@ async fn rewind_killed_while_it_stops_a_live_primary_completes() -> Result<()> {
     let backup = format!("--backup={}/newer.jsonl", folder.path().display());
     let flags = [&to, &backup, "--yes", "--accept-unchecked", "--stop-writers-command=true"];
     let args = command(&link, "failover", folder.path(), &flags);
+    let mut switch = KillableSwitch::new(&link, args).await?;
     for step in &REWIND_STEPS[..2] {
-        kill_at(Failover, &link, &args, *step, false).await?;
+        for point in [KillPoint::Started, KillPoint::Unrecorded] {
+            switch.kill_at(*step, point).await?;
+        }
     }
-    let output = run(&link, "failover", folder.path(), &flags).await?;
+    let output = switch.finish().await?;
     ensure!(output.is_complete() || output.stderr.contains("already the primary"), "{output:?}");
     ensure!(role(&link.primary, &link).await?.starts_with("demoted") && journal(&link).await?.len() == 1);
     ensure_standby_equals(&link, &expected, &Keys::new()).await
