@@ -66,7 +66,7 @@ impl HeldMessage {
     }
 }
 
-/// What the relay does with a frame.
+/// The relay's action for a frame.
 enum Action<'a> {
     Forward,
     Discard,
