@@ -52,11 +52,14 @@ pub enum EncryptionError {
 }
 
 impl Encryption {
+    /// No keys, so that only unencrypted values can be read.
+    pub fn none() -> Encryption {
+        Encryption { keyring: Arc::new(Keyring::none()), config: None, kms: None, digest: 0 }
+    }
+
     /// Reads and validates the file, if one is configured.
     pub fn load(file: Option<&Path>) -> Result<Encryption, EncryptionError> {
-        let Some(file) = file else {
-            return Ok(Encryption { keyring: Arc::new(Keyring::none()), config: None, kms: None, digest: 0 });
-        };
+        let Some(file) = file else { return Ok(Encryption::none()) };
         Encryption::parse(file, &read(file)?)
     }
 

@@ -13,8 +13,10 @@ pub mod cbor;
 mod cbor_header;
 pub mod definition;
 pub mod encryption;
+mod gitops;
 pub mod job;
 mod json;
+pub mod lease;
 mod loose;
 pub mod managers;
 pub mod object_key;
@@ -84,6 +86,9 @@ pub struct Header {
     pub annotation_names: Vec<String>,
     /// Whether an address in Endpoints or an EndpointSlice refers to a Pod.
     pub targets_pods: bool,
+    /// For a Flux or Argo CD object that deploys to its own cluster: the names of the charts, releases and directories
+    /// that it installs, and its own name.
+    pub installs: Vec<String>,
 }
 
 /// One entry of `metadata.ownerReferences`. The owner is in the namespace of the object, or cluster-scoped.
@@ -183,6 +188,7 @@ pub fn header(plain: &[u8]) -> Result<Header, DecodeError> {
         bound_to: bound::bound_to(&header, plain),
         annotation_names: usage::annotation_names(&header, plain),
         targets_pods: usage::targets_pods(&header, plain),
+        installs: gitops::installs(&header, plain),
         manager,
         ..header
     })

@@ -193,6 +193,7 @@ fn headers() -> impl Strategy<Value = Header> {
                 manager: String::new(),
                 annotation_names: Vec::new(),
                 targets_pods: false,
+                installs: vec![],
                 api_version,
                 kind,
                 name,

@@ -56,7 +56,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// All fields at a path of tags.
-fn fields_at_path<'a>(message: &'a [u8], path: &[u32]) -> Vec<&'a [u8]> {
+pub(super) fn fields_at_path<'a>(message: &'a [u8], path: &[u32]) -> Vec<&'a [u8]> {
     let Some((tag, rest)) = path.split_first() else { return vec![message] };
     let inner = fields(message).filter_map(Result::ok).filter(|(found, _)| found == tag);
     inner.filter_map(|(_, field)| field.bytes().ok()).flat_map(|message| fields_at_path(message, rest)).collect()

@@ -1,4 +1,4 @@
-//! A zero-copy reader of the protobuf wire format.
+//! A zero-copy reader of the protobuf wire format, and a small writer.
 //!
 //! Supports varints, fixed-size numbers and length-delimited fields. Groups, which Kubernetes never writes, are an
 //! error.
@@ -97,6 +97,41 @@ impl<'a> Fields<'a> {
         let (taken, rest) = self.rest.split_at_checked(length)?;
         self.rest = rest;
         Some(taken)
+    }
+}
+
+/// A message that is written field by field.
+#[derive(Default)]
+pub struct Message(Vec<u8>);
+
+impl Message {
+    /// Appends a string, bytes, or an embedded message.
+    pub fn bytes(mut self, tag: u32, bytes: impl AsRef<[u8]>) -> Message {
+        self.push_varint(u64::from(tag) << 3 | 2);
+        self.push_varint(bytes.as_ref().len() as u64);
+        self.0.extend_from_slice(bytes.as_ref());
+        self
+    }
+
+    /// Appends a varint.
+    pub fn number(mut self, tag: u32, number: u64) -> Message {
+        self.push_varint(u64::from(tag) << 3);
+        self.push_varint(number);
+        self
+    }
+
+    fn push_varint(&mut self, mut number: u64) {
+        while number >= 0x80 {
+            self.0.push(number as u8 | 0x80);
+            number >>= 7;
+        }
+        self.0.push(number as u8);
+    }
+}
+
+impl AsRef<[u8]> for Message {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
     }
 }
 

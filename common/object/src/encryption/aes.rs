@@ -1,11 +1,13 @@
 //! AES as the providers `aescbc`, `aesgcm` and `kms` use it.
 
 use aws_lc_rs::aead::{AES_128_GCM, AES_192_GCM, AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use aws_lc_rs::cipher::{AES_128, AES_192, AES_256, DecryptionContext, PaddedBlockDecryptingKey, UnboundCipherKey};
+use aws_lc_rs::cipher::{
+    AES_128, AES_192, AES_256, DecryptionContext, PaddedBlockDecryptingKey, PaddedBlockEncryptingKey, UnboundCipherKey,
+};
 use aws_lc_rs::iv::FixedLength;
 use bytes::Bytes;
 
-use super::Failure;
+use super::{Failure, random};
 use crate::Encoding;
 
 const TAG_LENGTH: usize = 16;
@@ -34,10 +36,20 @@ impl Gcm {
         let decrypted = self.0.open_separate_gather(nonce, Aad::from(etcd_key), encrypted, tag, &mut plaintext);
         decrypted.map(|()| plaintext.into()).map_err(|_| Failure::WrongKey)
     }
+
+    pub fn encrypt(&self, etcd_key: &[u8], plain: &[u8]) -> Option<Vec<u8>> {
+        let nonce = random::<NONCE_LEN>()?;
+        let mut data = plain.to_vec();
+        self.0.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(etcd_key), &mut data).ok()?;
+        Some([&nonce[..], &data].concat())
+    }
 }
 
 /// AES-CBC with PKCS#7 padding: the initialization vector, then the blocks. The data is not authenticated.
-pub(super) struct Cbc(PaddedBlockDecryptingKey);
+pub(super) struct Cbc {
+    decrypting: PaddedBlockDecryptingKey,
+    encrypting: PaddedBlockEncryptingKey,
+}
 
 impl Cbc {
     /// Returns `None` for an invalid key length.
@@ -48,7 +60,18 @@ impl Cbc {
             32 => &AES_256,
             _ => return None,
         };
-        PaddedBlockDecryptingKey::cbc_pkcs7(UnboundCipherKey::new(algorithm, secret).ok()?).ok().map(Cbc)
+        let key = || UnboundCipherKey::new(algorithm, secret).ok();
+        Some(Cbc {
+            decrypting: PaddedBlockDecryptingKey::cbc_pkcs7(key()?).ok()?,
+            encrypting: PaddedBlockEncryptingKey::cbc_pkcs7(key()?).ok()?,
+        })
+    }
+
+    pub fn encrypt(&self, plain: &[u8]) -> Option<Vec<u8>> {
+        let mut blocks = plain.to_vec();
+        let context = self.encrypting.encrypt(&mut blocks).ok()?;
+        let iv: &[u8] = (&context).try_into().ok()?;
+        Some([iv, &blocks].concat())
     }
 
     pub fn decrypt(&self, encrypted: &[u8]) -> Result<Bytes, Failure> {
@@ -58,7 +81,7 @@ impl Cbc {
         }
         let mut blocks = encrypted.to_vec();
         let context = DecryptionContext::Iv128(FixedLength::from(iv));
-        let length = self.0.decrypt(&mut blocks, context).map_err(|_| Failure::WrongKey)?.len();
+        let length = self.decrypting.decrypt(&mut blocks, context).map_err(|_| Failure::WrongKey)?.len();
         blocks.truncate(length);
         if is_stored_form(&blocks) { Ok(blocks.into()) } else { Err(Failure::WrongKey) }
     }

@@ -9,9 +9,9 @@ use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk};
 use bytes::Bytes;
 use zeroize::Zeroizing;
 
-use super::Failure;
 use super::aes::Gcm;
-use crate::wire::{WireError, fields};
+use super::{Failure, random};
+use crate::wire::{Message, WireError, fields};
 
 /// Capacity of the data key cache, which evicts the oldest key. An API server creates one key per start or key
 /// rotation, so a page rarely needs more than a few.
@@ -127,6 +127,22 @@ impl<'a> Envelope<'a> {
         let (info, encrypted) = self.encrypted.split_first_chunk::<32>().ok_or(Failure::TooShort)?;
         let gcm = derive(source, info).and_then(|key| Gcm::new(&*key)).ok_or(Failure::WrongKey)?;
         gcm.decrypt(etcd_key, encrypted)
+    }
+
+    /// Builds the `EncryptedObject` of another value that has the same data key or seed.
+    pub fn encrypt(&self, etcd_key: &[u8], source: &[u8], plain: &[u8]) -> Option<Vec<u8>> {
+        let encrypted = if self.is_seed {
+            let info = random::<32>()?;
+            [&info[..], &Gcm::new(&*derive(source, &info)?)?.encrypt(etcd_key, plain)?].concat()
+        } else {
+            Gcm::new(source)?.encrypt(etcd_key, plain)?
+        };
+        let KmsRequest { key_id, encrypted_dek_source, annotations, .. } = &self.request;
+        let mut message = Message::default().bytes(1, encrypted).bytes(2, key_id).bytes(3, encrypted_dek_source);
+        for (key, value) in annotations {
+            message = message.bytes(4, Message::default().bytes(1, key).bytes(2, value));
+        }
+        Some(message.number(5, self.is_seed.into()).as_ref().to_vec())
     }
 }
 

@@ -1,4 +1,5 @@
-//! Decrypts values that the API server encrypted at rest. This module does no I/O, so the caller contacts KMS plugins.
+//! Decrypts and encrypts values as the API server does at rest. This module does no I/O, so the caller contacts KMS
+//! plugins.
 //!
 //! An encrypted value consists of `k8s:enc:`, the provider, a version, the key's name and a provider-specific payload
 //! (apiserver's `storage/value/encrypt`). Secrets never appear in errors or debug output.
@@ -137,10 +138,7 @@ impl Keyring {
     pub fn key_use(&self, key: &[u8], value: &Bytes) -> Option<KeyUse> {
         let number = match self.plugins.iter().position(|plugin| value.starts_with(plugin.prefix.as_bytes())) {
             Some(plugin) => self.decrypt(key, value).ok().map(|_| self.keys.len() + plugin),
-            None => self.keys.iter().position(|cipher| {
-                let encrypted = value.strip_prefix(cipher.prefix.as_bytes());
-                encrypted.is_some_and(|encrypted| cipher.cipher.decrypt(key, encrypted).is_ok())
-            }),
+            None => self.keys.iter().position(|cipher| cipher.decrypts(key, value)),
         }?;
         let listed = self.entries.iter().filter(|entry| entry.contains(&Some(number)));
         Some(KeyUse { number, write_keys: listed.filter_map(|entry| *entry.first()?).collect() })
@@ -175,6 +173,25 @@ impl Keyring {
             Some(by) => Undecryptable::UnknownKey(by),
             None => Undecryptable::Malformed(encrypted_by_or_unknown(value)),
         }))
+    }
+
+    /// Encrypts `plain` for the etcd key `key` with the provider and the key of another stored value, so that an API
+    /// server that reads one also reads the other. If that value is not encrypted, neither is the result. Returns `None`
+    /// if it cannot be decrypted.
+    pub fn encrypt_like(&self, (other_key, other): (&[u8], &[u8]), key: &[u8], plain: &[u8]) -> Option<Bytes> {
+        if !is_encrypted(other) {
+            return Some(Bytes::copy_from_slice(plain));
+        }
+        let (prefix, encrypted) = if let Some((plugin, message)) = self.plugin_of(other) {
+            let envelope = Envelope::read(&plugin.by.key, message)?;
+            let source = self.data_keys.get(&envelope.request)?;
+            envelope.decrypt(other_key, &source).ok()?;
+            (&plugin.prefix, envelope.encrypt(key, &source, plain)?)
+        } else {
+            let cipher = self.keys.iter().find(|cipher| cipher.decrypts(other_key, other))?;
+            (&cipher.prefix, cipher.cipher.encrypt(key, plain)?)
+        };
+        Some([prefix.as_bytes(), &encrypted].concat().into())
     }
 
     /// Checks that an API server can read a value that [`Keyring::decrypt`] has accepted. It uses only the providers of the resource's own
@@ -313,9 +330,21 @@ impl NamedCipher {
         let prefix = format!("{ENCRYPTED}{provider}:v1:{}:", key.name);
         Ok(NamedCipher { prefix, by: encrypted_by, cipher, used: AtomicBool::new(false) })
     }
+
+    fn decrypts(&self, key: &[u8], value: &[u8]) -> bool {
+        value.strip_prefix(self.prefix.as_bytes()).is_some_and(|encrypted| self.cipher.decrypt(key, encrypted).is_ok())
+    }
 }
 
 impl Cipher {
+    fn encrypt(&self, key: &[u8], plain: &[u8]) -> Option<Vec<u8>> {
+        match self {
+            Cipher::Cbc(cbc) => cbc.encrypt(plain),
+            Cipher::Gcm(gcm) => gcm.encrypt(key, plain),
+            Cipher::Secretbox(secretbox) => secretbox.encrypt(plain),
+        }
+    }
+
     fn decrypt(&self, key: &[u8], encrypted: &[u8]) -> Result<Bytes, Failure> {
         match self {
             Cipher::Cbc(cbc) => cbc.decrypt(encrypted),
@@ -323,6 +352,12 @@ impl Cipher {
             Cipher::Secretbox(secretbox) => secretbox.decrypt(encrypted),
         }
     }
+}
+
+/// Random bytes for a nonce.
+fn random<const LENGTH: usize>() -> Option<[u8; LENGTH]> {
+    let mut bytes = [0; LENGTH];
+    aws_lc_rs::rand::fill(&mut bytes).ok().map(|()| bytes)
 }
 
 fn is_encrypted(value: &[u8]) -> bool {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use crypto_secretbox::aead::{AeadInPlace, KeyInit};
 use crypto_secretbox::{Nonce, Tag, XSalsa20Poly1305};
 
-use super::Failure;
+use super::{Failure, random};
 
 const NONCE_LENGTH: usize = 24;
 const TAG_LENGTH: usize = 16;
@@ -15,6 +15,13 @@ impl Secretbox {
     /// Returns `None` unless the key has 32 bytes.
     pub fn new(secret: &[u8]) -> Option<Secretbox> {
         XSalsa20Poly1305::new_from_slice(secret).ok().map(Secretbox)
+    }
+
+    pub fn encrypt(&self, plain: &[u8]) -> Option<Vec<u8>> {
+        let nonce = random::<NONCE_LENGTH>()?;
+        let mut data = plain.to_vec();
+        let tag = self.0.encrypt_in_place_detached(Nonce::from_slice(&nonce), b"", &mut data).ok()?;
+        Some([&nonce[..], &tag, &data].concat())
     }
 
     pub fn decrypt(&self, encrypted: &[u8]) -> Result<Bytes, Failure> {

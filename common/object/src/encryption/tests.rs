@@ -105,6 +105,10 @@ proptest! {
         let keyring = keyring(&all(&secret));
         for value in encrypt_with_each_provider(&secret, &plain) {
             prop_assert_eq!(keyring.decrypt(KEY, &value), Ok(plain.clone().into()));
+            let other = keyring.encrypt_like((KEY, &value), b"/other", PLAIN).unwrap();
+            prop_assert_eq!(Keyring::encrypted_by(&other), Keyring::encrypted_by(&value));
+            prop_assert_eq!(keyring.decrypt(b"/other", &other), Ok(PLAIN.into()));
+            prop_assert_eq!(Keyring::none().encrypt_like((KEY, &value), b"/other", PLAIN), None);
         }
     }
 
@@ -233,7 +237,10 @@ fn unwrapped_kms_keys_and_seeds_are_cached() {
         assert_eq!(keyring.kms_request(&value), None);
         assert_eq!(keyring.decrypt(KEY, &value).unwrap(), PLAIN);
         assert_eq!(keyring.decrypt(b"/other", &value), Err(Undecryptable::WrongKey(by("kms v2", "vault"))));
+        let other = keyring.encrypt_like((KEY, &value), b"/other", PLAIN).unwrap();
+        assert_eq!(keyring.decrypt(b"/other", &other).unwrap(), PLAIN);
         keyring.learn(&request, vec![7; 5].into());
+        assert_eq!(keyring.encrypt_like((KEY, &value), b"/other", PLAIN), None);
         assert_eq!(keyring.decrypt(KEY, &value), Err(Undecryptable::WrongKey(by("kms v2", "vault"))));
     }
     let broken = kms("vault", b"", 0, b"x");

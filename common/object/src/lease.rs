@@ -1,0 +1,114 @@
+//! Reads and writes the Lease objects of `coordination.k8s.io/v1`.
+//!
+//! Tags are those of k8s.io/api v0.36.3, `coordination/v1/generated.proto`.
+
+use std::time::UNIX_EPOCH;
+
+use serde_json::Value;
+
+use crate::usage::fields_at_path;
+use crate::wire::{Message, fields, lossy};
+use crate::{Encoding, PROTOBUF, header};
+
+/// The fields of a Lease that decide an election. Times are Unix seconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lease {
+    pub namespace: String,
+    pub name: String,
+    pub uid: String,
+    pub created: u64,
+    pub labels: Vec<(String, String)>,
+    /// Empty if the Lease is free.
+    pub holder: String,
+    pub duration_seconds: Option<u64>,
+    pub renewed: Option<u64>,
+}
+
+impl Lease {
+    /// Decodes a decrypted value. Returns `None` unless it is a Lease in protobuf or JSON.
+    pub fn decode(plain: &[u8]) -> Option<Lease> {
+        let header = header(plain).ok().filter(|header| header.kind == "Lease")?;
+        let spec = match Encoding::of(plain)? {
+            Encoding::Protobuf => protobuf_spec(&plain[PROTOBUF.len()..]),
+            Encoding::Json => json_spec(&serde_json::from_slice::<Value>(plain).ok()?["spec"]),
+            Encoding::Cbor => return None,
+        };
+        Some(Lease {
+            namespace: header.namespace,
+            name: header.name,
+            uid: header.uid,
+            created: header.created.unwrap_or(0).unsigned_abs(),
+            labels: header.labels,
+            ..spec
+        })
+    }
+
+    /// Encodes the Lease in protobuf, which an API server reads whatever its storage media type. The creation time is
+    /// also written as `acquireTime`, because some clients require that field.
+    pub fn encode(&self) -> Vec<u8> {
+        let time = |seconds| Message::default().number(1, seconds).number(2, 0);
+        let mut metadata = Message::default()
+            .bytes(1, &self.name)
+            .bytes(3, &self.namespace)
+            .bytes(5, &self.uid)
+            .bytes(8, time(self.created));
+        for (key, value) in &self.labels {
+            metadata = metadata.bytes(11, Message::default().bytes(1, key).bytes(2, value));
+        }
+        let mut spec = Message::default().bytes(1, &self.holder);
+        if let Some(seconds) = self.duration_seconds {
+            spec = spec.number(2, seconds);
+        }
+        spec = spec.bytes(3, time(self.created));
+        if let Some(renewed) = self.renewed {
+            spec = spec.bytes(4, time(renewed));
+        }
+        let object = Message::default().bytes(1, metadata).bytes(2, spec.number(5, 0));
+        let type_meta = Message::default().bytes(1, "coordination.k8s.io/v1").bytes(2, "Lease");
+        let envelope = Message::default().bytes(1, type_meta).bytes(2, object).bytes(3, "").bytes(4, "");
+        [PROTOBUF, envelope.as_ref()].concat()
+    }
+}
+
+fn protobuf_spec(envelope: &[u8]) -> Lease {
+    let number = |path: &[u32], tag| {
+        let message = fields_at_path(envelope, path).pop()?;
+        fields(message).map_while(Result::ok).find(|(found, _)| *found == tag)?.1.number().ok()
+    };
+    Lease {
+        holder: fields_at_path(envelope, &[2, 2, 1]).pop().map(lossy).unwrap_or_default(),
+        duration_seconds: number(&[2, 2], 2),
+        renewed: number(&[2, 2, 4], 1),
+        ..Lease::default()
+    }
+}
+
+fn json_spec(spec: &Value) -> Lease {
+    let renewed = spec["renewTime"].as_str().and_then(|time| humantime::parse_rfc3339(time).ok());
+    Lease {
+        holder: spec["holderIdentity"].as_str().unwrap_or_default().to_owned(),
+        duration_seconds: spec["leaseDurationSeconds"].as_u64(),
+        renewed: renewed.and_then(|time| time.duration_since(UNIX_EPOCH).ok()).map(|since| since.as_secs()),
+        ..Lease::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn protobuf_and_json_decode_to_the_same_lease() {
+        let json = br#"{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+            "metadata": {"name": "lock", "namespace": "shop", "uid": "u", "labels": {"a": "b"},
+                         "creationTimestamp": "2026-01-01T00:00:00Z"},
+            "spec": {"holderIdentity": "pod", "leaseDurationSeconds": 2000000000,
+                     "renewTime": "2026-01-01T00:00:07.123456Z"}}"#;
+        let lease = Lease::decode(json).unwrap();
+        assert_eq!(lease.holder, "pod");
+        assert_eq!(lease.duration_seconds, Some(2_000_000_000));
+        assert_eq!(lease.renewed, Some(lease.created + 7));
+        assert_eq!(Lease::decode(&lease.encode()), Some(lease));
+        assert_eq!(Lease::decode(br#"{"kind": "Secret", "metadata": {}}"#), None);
+    }
+}
