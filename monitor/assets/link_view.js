@@ -46,6 +46,7 @@ export function showLink(observed, nowMs, old) {
     ["Role", standby.role ?? (standby.reachable ? "none: no synchronizer ever ran here" : NOT_KNOWN)],
     ["Phase", standby.phase ? `${PHASES[standby.phase] ?? standby.phase}${standby.phase === "streaming" ? "" : copied}` : "none"],
     ["Revision", count(standby.revision)],
+    ["Holds", count(observed.holds)],
     ["Rewind", rewindText(observed.rewind)],
     ["Cluster id", code(standby.cluster)],
   ]);

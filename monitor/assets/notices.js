@@ -67,7 +67,7 @@ export function noticesOf(state, nowMs, lostMs) {
       text: "Reachability, roles and lag below are out of date. Read the monitor's log.",
     });
   }
-  all.push(...source(observed), ...sides(observed, nowMs), ...link(observed, nowMs), ...headroom(observed));
+  all.push(...holdsLeft(observed), ...source(observed), ...sides(observed, nowMs), ...link(observed, nowMs), ...headroom(observed));
   return all;
 }
 
@@ -80,6 +80,18 @@ function lost(state, nowMs, lostMs) {
       ? "The verdict below may be out of date. The page reconnects automatically."
       : "The page reconnects automatically.",
   };
+}
+
+/**
+ * @param {{holds?: number | null, standby: {role: string | null}}} observed
+ * @returns {Notice[]}
+ */
+function holdsLeft({ holds, standby }) {
+  if (!holds || standby.role !== "primary") return [];
+  return [{
+    id: "holds", tone: "bad", title: `The promotion has not released ${plural(holds, "hold")}`,
+    text: "These controllers do not run. If the promotion was interrupted, run its command again, or etcd-sync activate.",
+  }];
 }
 
 function source(observed) {

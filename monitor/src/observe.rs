@@ -12,6 +12,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, cluster_id_text};
 use etcd_sync_inspect::situation::Observer;
 use etcd_sync_pair::link::headroom;
+use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::lag::Lag;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
@@ -46,6 +47,7 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
     let mut observer = Observer::for_server(&config.shared, pair.clone());
     let search = Arc::new(CompactionSearch::default());
     tokio::spawn(search_compact_revision(pair.clone(), Arc::clone(&config), Arc::clone(&search)));
+    let holds = Holds { etcd: &pair.standby, keys: &pair.keys, encryption: &config.shared.encryption_or_none() };
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -60,7 +62,9 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         });
         // Read concurrently, because the dashboard treats a long silence as a lost connection.
         let advice = timeout(ADVICE_TIMEOUT, observer.report());
-        let (primary, standby, advice) = tokio::join!(with_timeout(pair.primary.identity()), standby, advice);
+        let (primary, standby, advice, holds) =
+            tokio::join!(with_timeout(pair.primary.identity()), standby, advice, with_timeout(holds.list()));
+        let holds = holds.ok().map(|holds| holds.len() as u64);
         if let Some(replaced) = pair.primary.replaced().or_else(|| pair.standby.replaced()) {
             return replaced;
         }
@@ -89,7 +93,7 @@ pub async fn run(pair: Pair, config: Arc<MonitorConfig>, board: Arc<StatusBoard>
         seen.update_source_role(source);
         seen.compacted = search.exchange(seen.streaming_revision);
         let situation = advice.ok().filter(|advice| !advice.situation.is_replicating());
-        board.record_observation(view::Observed { situation, rewind, ..seen.view(began.elapsed()) });
+        board.record_observation(view::Observed { situation, rewind, holds, ..seen.view(began.elapsed()) });
     }
 }
 
@@ -270,6 +274,7 @@ impl ObserverState {
             loss: self.possible_loss(),
             situation: None,
             rewind: None,
+            holds: None,
             at_ms: now_ms(),
             primary: self.primary.clone(),
             standby: self.standby.clone(),

@@ -50,6 +50,8 @@ pub struct Observed {
     pub situation: Option<situation::Report>,
     /// How far back the undo log reaches. `None` unless the standby has answered.
     pub rewind: Option<Reach>,
+    /// The number of holds in the standby, also after its promotion. `None` if they could not be read.
+    pub holds: Option<u64>,
 }
 
 /// The writes of the primary that a failover may lose.

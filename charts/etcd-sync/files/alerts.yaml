@@ -237,6 +237,19 @@ groups:
             which cluster users work on, and stop the API servers of the other one. Then run etcd-sync status, which
             shows the command for each case and whose data it discards (docs/runbook.md).
             This alert works only while the monitor can reach port 2379 of the old primary.
+      - alert: EtcdSyncHoldsLeft
+        expr: >-
+          max by (namespace) (etcd_sync_monitor_holds) > 0
+          and on (namespace) max by (namespace) (etcd_sync_monitor_role{role="primary"}) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          runbook_url: docs/metrics.md#etcdsyncholdsleft
+          summary: This cluster was promoted, but its controllers are still held and do not run.
+          description: >-
+            The promotion was interrupted before it released the holds. Run the same command again, or etcd-sync
+            activate. If neither is possible, release the holds with kubectl (docs/runbook.md).
       - alert: EtcdSyncNoStandby
         # A short gap in the data must not restart the one-day timer.
         expr: >-

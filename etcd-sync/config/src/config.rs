@@ -123,6 +123,11 @@ impl Config {
     pub fn encryption(&self) -> Result<Encryption, EncryptionError> {
         Encryption::load(self.encryption_config.as_deref())
     }
+
+    /// Like [`Config::encryption`], for work that can do without the keys if their file cannot be used.
+    pub fn encryption_or_none(&self) -> Encryption {
+        self.encryption().unwrap_or_else(|_| Encryption::none())
+    }
 }
 
 /// The flags to name in the message for a scope error.
@@ -133,6 +138,8 @@ fn scope_flags(error: &ScopeError) -> &'static str {
         | ScopeError::OverlappingPrefixes { .. }
         | ScopeError::ForbiddenPrefix { .. } => "--prefix, --plain-prefix",
         ScopeError::BadResource(_) => "--defer",
+        ScopeError::BadController(_) | ScopeError::TooManyControllers(_) => "--run-controller, --hold-controller",
+        ScopeError::EssentialController(_) => "--hold-controller",
         ScopeError::BadNamespace(_) | ScopeError::Contradiction(_) => "--exclude-namespace, --include-namespace",
         ScopeError::NotExcluded { .. } | ScopeError::OwnNamespace(_) => "--include-namespace",
         ScopeError::BadRule { .. } | ScopeError::TooManyRules(_) => "--rule",

@@ -145,6 +145,9 @@ impl Driver<'_> {
                 self.perform(effect, session.checkpoint().phase, &mut tasks, watches);
             }
             self.health.update_session(session);
+            if session.has_changed_mode() {
+                return Outcome::Ended(Ended::Restart { force_copy: false, reason: "--passive-standby has changed" });
+            }
             // Clear the pause only now, because the session's initial checks may pause again.
             if !has_started && session.is_replicating() {
                 has_started = true;

@@ -41,6 +41,7 @@ struct State {
     headroom_known: bool,
     paused_kinds: Paused,
     unreadable: Option<u64>,
+    holds: Option<u64>,
     rewind: Option<Reach>,
     /// Totals of all previous sessions.
     past_sessions_stats: Stats,
@@ -74,6 +75,8 @@ pub struct Snapshot {
     pub headroom: Option<(u64, Option<Duration>)>,
     /// Number of kinds that the standby's API server cannot read, or `None` if not checked since the last copy.
     pub unreadable: Option<u64>,
+    /// Number of holds that this replica keeps, or `None` if unknown.
+    pub holds: Option<u64>,
     pub paused_kinds: Paused,
     /// `None` unless this replica keeps an undo log.
     pub rewind: Option<Reach>,
@@ -215,6 +218,10 @@ impl Health {
         self.lock().unreadable = kinds;
     }
 
+    pub fn set_holds(&self, holds: Option<u64>) {
+        self.lock().holds = holds;
+    }
+
     pub(crate) fn set_rewind(&self, reach: Option<Reach>) {
         self.lock().rewind = reach;
     }
@@ -242,6 +249,7 @@ impl Health {
             headroom: (streaming && state.headroom_known)
                 .then(|| state.lag.headroom(state.compacted, state.checkpoint)),
             unreadable: state.unreadable,
+            holds: state.holds,
             paused_kinds: state.paused_kinds.clone(),
             rewind: state.rewind.clone().filter(|_| state.role == Role::Leader),
             totals,

@@ -16,6 +16,7 @@ mod encrypted;
 mod events;
 pub mod flags;
 mod health;
+mod holds;
 mod http;
 mod idle;
 mod metrics;
@@ -31,6 +32,7 @@ mod retry;
 mod role;
 mod session;
 mod stall;
+mod term;
 mod time;
 mod undo_log;
 mod upgrade;
@@ -45,9 +47,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use common_etcd::Etcd;
 use common_etcd::election::{Leadership, campaign};
-use common_etcd::{Error, Etcd};
 use common_kms::{self, Encryption};
 use common_kube::lease::LeaderLease;
 use common_runtime::Shutdown;
@@ -55,12 +57,9 @@ use common_runtime::retry::Backoff;
 use etcd_sync_compat::accept_flags::ConsumedFlags;
 use etcd_sync_config::certificates::CertificateFiles;
 use etcd_sync_config::{ApiServers, Config, Connection};
-use etcd_sync_core::link::approval::Topic;
-use etcd_sync_core::link::fence::{Fence, Fenced};
 use etcd_sync_core::link::format;
-use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Served;
-use etcd_sync_core::link::state::{Phase, StateKeys};
+use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_inspect::roles::DirectedConfig;
 use etcd_sync_inspect::situation::Observer;
@@ -68,18 +67,15 @@ use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_preflight::Prober;
 use etcd_sync_session::batch::BatchLimits;
 use etcd_sync_session::{
-    BUFFERED_BYTES_MAX, CarryOver, Ended, PART_KEYS_MAX, PIPELINE_FROM_MS, RESYNC_BACKLOG_MIN, Refusal, SessionConfig,
+    BUFFERED_BYTES_MAX, CarryOver, PART_KEYS_MAX, PIPELINE_FROM_MS, RESYNC_BACKLOG_MIN, SessionConfig,
 };
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};
 
-use self::drive::Outcome;
 use self::health::Role;
 use self::notes::NoteLimit;
-use self::pause::ResumeTriggers;
 use self::quota::QuotaGuard;
-use self::time::clocks;
 use crate::flags::{LeaseConfig, RunConfig};
 
 /// Bounds of the exponential back-off after failures.
@@ -88,11 +84,6 @@ const RETRY_MAX: Duration = Duration::from_secs(5);
 
 /// Time allowed to give up the leadership on shutdown.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Lower bound when the size limit of transactions is reduced.
-const TXN_BYTES_MIN: usize = 16 * 1024;
-/// Lower bound for data operations per transaction. The checkpoint adds one, and the fence compares three keys.
-const TXN_OPS_MIN: usize = 8;
 
 struct Daemon {
     keys: StateKeys,
@@ -132,6 +123,8 @@ struct Daemon {
     /// `--follow-roles` has reversed the link.
     is_reversed: bool,
     undo_feed: Arc<undo_log::Feed>,
+    /// The task that keeps the holds during a term of leadership.
+    hold_task: JoinSet<()>,
 }
 
 /// Why a term of leadership is over.
@@ -185,6 +178,11 @@ pub fn run_embedded(
 }
 
 fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdown) -> Result<Daemon> {
+    ensure!(
+        run.state_format >= format::HOLDS || config.scope.passive_setting() != Some(true),
+        "--passive-standby needs --state-format {}: remove one of the two settings",
+        format::HOLDS
+    );
     let encryption = config.encryption()?;
     common_kms::warn_if_world_readable(config.encryption_config.as_deref());
     let session = SessionConfig {
@@ -242,6 +240,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         brake_check_due: Instant::now(),
         is_reversed: config.is_reversed_by_roles(),
         undo_feed: Arc::default(),
+        hold_task: JoinSet::new(),
     })
 }
 
@@ -319,122 +318,6 @@ impl Daemon {
                     info!("stopped");
                     return Ok(());
                 }
-            }
-        }
-    }
-
-    /// Runs sessions until the leadership ends.
-    async fn lead(&mut self, leadership: &Leadership) -> TermEnd {
-        let fence = Fence { keys: self.keys.clone(), leader_key: leadership.key().clone(), epoch: leadership.epoch() };
-        let undo_log = self.start_undo_log(&fence);
-        let end = self.run_sessions(leadership, fence).await;
-        if matches!(end, TermEnd::Stopped) {
-            self.flush_undo_log(undo_log).await;
-        }
-        end
-    }
-
-    async fn run_sessions(&mut self, leadership: &Leadership, fence: Fence) -> TermEnd {
-        // Even with jitter, the back-off must exceed `RETRY_FIRST`, because only longer waits start the repair task
-        // below.
-        let mut force_copy = false;
-        let mut backoff = Backoff::exponential(2 * RETRY_FIRST, RETRY_MAX);
-        tokio::spawn(preflight::log_installers(self.standby.clone(), Arc::clone(&self.scope), self.encryption.clone()));
-        tokio::spawn(role::log_other_links(self.standby.clone(), self.keys.clone()));
-        self.carry_over = CarryOver::first();
-        self.consumed_flags = ConsumedFlags::default();
-        let mut repair = JoinSet::new();
-        loop {
-            let triggers = ResumeTriggers::read(&self.standby, &self.keys).await;
-            let began = Instant::now();
-            let (outcome, phase) = self.session(leadership, &fence, force_copy, &mut repair).await;
-            let paused = pause::interval(phase, began.elapsed());
-            if phase == Some(Phase::Streaming) {
-                // Reaching the streaming phase completes a forced copy and ends the back-off.
-                force_copy = false;
-                backoff.reset();
-            }
-            let pending = match &outcome {
-                Outcome::Ended(Ended::Refused(refusal)) => refusal
-                    .approval_request(&self.primary_cluster, clocks().unix_ms, &self.run.holder)
-                    .map(|request| (refusal, request)),
-                _ => None,
-            };
-            let flag = self
-                .consumed_flags
-                .take(pending.as_ref().map(|(refusal, request)| (*refusal, request)), phase == Some(Phase::Streaming));
-            let request = pending.map(|(_, request)| request);
-            let wait = match outcome {
-                Outcome::Stopped => return TermEnd::Stopped,
-                Outcome::LeadershipLost | Outcome::Ended(Ended::Fenced(Fenced::Epoch)) => return TermEnd::Lost,
-                Outcome::Failed(_) if self.standby.replaced().is_some() => return TermEnd::Lost,
-                Outcome::Ended(Ended::Restart { force_copy: force, reason: why }) => {
-                    info!(why, copy = force, "restarting replication");
-                    force_copy |= force;
-                    RETRY_FIRST
-                }
-                Outcome::Ended(Ended::ShrinkTransactions) => {
-                    let bytes = (self.session.limits.bytes / 2).max(TXN_BYTES_MIN);
-                    warn!(bytes, "the standby rejected a transaction as too large; reducing the size limit");
-                    self.session.limits.bytes = bytes;
-                    RETRY_FIRST
-                }
-                Outcome::Ended(Ended::Fenced(fenced)) => {
-                    self.pause(&fence, PauseReason::Promoted, &fenced.to_string(), None).await;
-                    paused
-                }
-                Outcome::Ended(Ended::Refused(ref refusal @ Refusal::Undecryptable { ref encrypted, .. })) => {
-                    match self.await_key(leadership, &fence, refusal, encrypted, phase).await {
-                        Some(over) => return over,
-                        None => RETRY_FIRST,
-                    }
-                }
-                Outcome::Ended(Ended::Refused(_)) if self.is_replicating_in_reverse().await => {
-                    self.mark_serving_users(&fence).await;
-                    paused
-                }
-                Outcome::Ended(Ended::Refused(refusal)) => {
-                    self.pause(&fence, refusal.reason(), &refusal.to_string(), request.as_ref()).await;
-                    let is_approved = match (flag, request) {
-                        (Some(flag), Some(request)) => self.approve_with(&flag, &fence, &request).await,
-                        (None, Some(request)) if request.topic == Topic::Brake => {
-                            self.release_brake(&fence, &request).await
-                        }
-                        _ => false,
-                    };
-                    if is_approved { RETRY_FIRST } else { paused }
-                }
-                Outcome::Paused(reason, why) => {
-                    self.pause(&fence, reason, &why, None).await;
-                    paused
-                }
-                Outcome::Failed(failure @ Error::NoSpace { .. }) => {
-                    self.pause(&fence, PauseReason::NoSpace, &failure.to_string(), None).await;
-                    paused
-                }
-                Outcome::Failed(Error::TooManyOps { .. }) if self.session.limits.ops > TXN_OPS_MIN => {
-                    let ops = (self.session.limits.ops / 2).max(TXN_OPS_MIN);
-                    warn!(ops, "the standby rejected a transaction with too many operations; reducing the limit");
-                    self.session.limits.ops = ops;
-                    RETRY_FIRST
-                }
-                Outcome::Failed(failure) if failure.is_transient() => {
-                    warn!(error = %failure, "restarting replication");
-                    backoff.next_pause()
-                }
-                Outcome::Failed(failure) => {
-                    self.pause(&fence, PauseReason::Failed, &failure.to_string(), None).await;
-                    paused
-                }
-            };
-            while repair.try_join_next().is_some() {}
-            if repair.is_empty() && wait > RETRY_FIRST {
-                self.spawn_repair(&mut repair, None, Duration::ZERO);
-            }
-            tokio::select! {
-                () = self.stop.requested() => return TermEnd::Stopped,
-                () = leadership.lost() => return TermEnd::Lost,
-                () = pause::wait(&self.standby, &self.keys, triggers, wait) => {}
             }
         }
     }

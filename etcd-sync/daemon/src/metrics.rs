@@ -27,6 +27,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("etcd_sync_copy_keys_done", "Keys that the running copy has compared"),
     ("etcd_sync_copy_keys_expected", "Keys on the primary that the running copy must compare"),
     ("etcd_sync_local_keys", "Keys in scope that are recorded as local to the standby"),
+    ("etcd_sync_holds", "Leases that keep the standby's controllers from acting"),
     ("etcd_sync_events_total", "Changes received from the primary"),
     ("etcd_sync_skipped_total", "Changes filtered (not in scope), by reason"),
     ("etcd_sync_transactions_total", "Transactions committed on the standby"),
@@ -92,6 +93,7 @@ impl Metrics {
         self.0.gauge("etcd_sync_undo_log_full", None, known(rewind.map(|reach| f64::from(reach.full_ms.is_some()))));
         self.0.gauge("etcd_sync_copy_keys_done", None, snapshot.copied.0 as f64);
         self.0.gauge("etcd_sync_copy_keys_expected", None, snapshot.copied.1 as f64);
+        self.0.gauge("etcd_sync_holds", None, known(snapshot.holds.map(|holds| holds as f64)));
         let totals = &snapshot.totals;
         self.0.gauge("etcd_sync_local_keys", None, totals.local_keys as f64);
         self.0.counter("etcd_sync_events_total", &[], totals.events);

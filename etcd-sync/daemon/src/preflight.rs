@@ -1,13 +1,8 @@
 //! Runs the preflight before a copy, and logs its warnings.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use common_etcd::Etcd;
-use common_kms::Encryption;
 use etcd_sync_core::link::pause_reason::PauseReason;
-use etcd_sync_core::scope::Scope;
-use etcd_sync_inspect::installers;
 use etcd_sync_planner::preflight::{Check, Level, refusal};
 use etcd_sync_preflight::{Clients, CopyReport, apply_reviews, before_copy};
 use tracing::{info, warn};
@@ -49,13 +44,5 @@ impl Daemon {
                 Ok(())
             }
         }
-    }
-}
-
-/// Logs the standby's GitOps objects that replication may replace. A link that resumes runs no preflight.
-pub(super) async fn log_installers(standby: Etcd, scope: Arc<Scope>, encryption: Encryption) {
-    match installers::read(&standby, &scope, &encryption).await {
-        Ok(found) => found.iter().for_each(|installer| warn!("{}", installer.finding(false).text())),
-        Err(error) => warn!(%error, "cannot check whether the object that installs etcd-sync is synchronized"),
     }
 }

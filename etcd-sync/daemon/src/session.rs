@@ -8,10 +8,12 @@ use common_etcd::election::Leadership;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::fence::{Fence, other_role};
+use etcd_sync_core::link::format;
+use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Pause;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_core::link::state::{Phase, cluster_id_text};
+use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_inspect::apiserver::standby_served_versions;
 use etcd_sync_inspect::overwrites;
 use etcd_sync_inspect::start::gather;
@@ -26,6 +28,7 @@ use tracing::info;
 
 use super::condition::ConditionKey;
 use super::drive::{Driver, Outcome};
+use super::holds::Upcoming;
 use super::probes::treats_kubernetes_as_plain_keys;
 use super::read_back::Reader;
 use super::repair::{InheritedWatch, Repair};
@@ -144,6 +147,11 @@ impl Daemon {
             gathered = try_join(facts, early_preflight) => gathered.map_err(Outcome::Failed)?,
         };
         self.carry_over.primary_reading = start.history.primary.reading;
+        let recorded = start.checkpoint.as_deref().and_then(|value| Checkpoint::decode(value).ok());
+        if recorded.is_none() && self.run.state_format < format::HOLDS {
+            start.mode = StandbyMode::Acting;
+        }
+        let mode = start.mode;
         if self.is_reversed {
             direction::check_reversed(&start)?;
         }
@@ -193,7 +201,13 @@ impl Daemon {
         if self.session.undo_log && !is_log_stored {
             self.create_undo_log(fence).await.map_err(Outcome::Failed)?;
         }
-        Ok(session)
+        let begins_with_copy = session.checkpoint().phase != Phase::Streaming;
+        let upcoming = Upcoming { mode, recorded: recorded.map(|checkpoint| checkpoint.mode), begins_with_copy };
+        tokio::select! {
+            () = stop.requested() => Err(Outcome::Stopped),
+            () = leadership.lost() => Err(Outcome::LeadershipLost),
+            prepared = Box::pin(self.prepare_holds(fence, upcoming)) => prepared.map(|()| session),
+        }
     }
 
     /// Counts the values that a first sync would replace. This runs before the role key is written, so that a cluster

@@ -10,6 +10,7 @@ use etcd_sync_compare::plan::Plan;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::passive::wants_passive;
 use etcd_sync_core::link::provenance::{Origin, OriginBounds};
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::scope::Scope;
@@ -59,7 +60,7 @@ impl<'a> Planning<'a> {
             names::of_primary(config, pair)
         )?;
         planning.plan.set_primary_names(names);
-        planning.scope = Arc::new(config.scope.keeping_live(&live));
+        planning.scope = Arc::new(planning.scope.keeping_live(&live));
         let skew =
             SkewReader { pair: pair.clone(), scope: Arc::clone(&planning.scope), encryption: encryption.clone() };
         let mut walk = Walk::new(&planning.scope.ranges_below(CRDS), walk_options());
@@ -85,7 +86,14 @@ impl<'a> Planning<'a> {
         let mut plan = Plan::new(keys_max);
         plan.pause(record.paused_kinds.clone());
         let local = local_keys(&pair.standby, &pair.keys).await?;
-        Ok(Planning { plan, scope: Arc::clone(&config.scope), encryption, origin_bounds: bounds, local })
+        let is_passive = wants_passive(&config.scope, record.checkpoint().ok().flatten().as_ref());
+        Ok(Planning {
+            plan,
+            scope: Arc::new(config.scope.with_passive(is_passive)),
+            encryption,
+            origin_bounds: bounds,
+            local,
+        })
     }
 
     /// Adds a chunk of keys and values, in which `lead` is the primary. The caller must first unwrap any KMS data keys.

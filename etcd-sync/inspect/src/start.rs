@@ -10,6 +10,7 @@ use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::format;
+use etcd_sync_core::link::passive::{next_mode, wants_passive};
 use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::reclaim::RECLAIM;
 use etcd_sync_core::link::role::{Promotion, Role};
@@ -103,6 +104,7 @@ pub async fn gather(
     let format = record.candidates.iter().map(|replica| format::read_by(&replica.key)).fold(format::NEWEST, u32::min);
     let paused = record.paused_kinds.clone();
     Ok(Start {
+        mode: next_mode(checkpoint.as_ref(), wants_passive(scope, checkpoint.as_ref())),
         skew: Skew { served: None, recorded: paused.clone(), paused, format },
         fence,
         last_write: record.last_write(),

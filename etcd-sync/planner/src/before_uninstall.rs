@@ -1,9 +1,11 @@
-//! Decides what happens to waiting objects before the synchronizer is uninstalled.
+//! Decides what happens to waiting objects and holds before the synchronizer is uninstalled.
 
 use common_text::count;
+use etcd_sync_core::link::holds::RELEASE_COMMAND;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Phase;
 
+use crate::holds::listed;
 use crate::procedure::liveness::{Alive, SERVES_NOTHING};
 use crate::procedure::{Refusal as Unfit, decide};
 
@@ -13,6 +15,8 @@ pub struct WaitingState {
     pub link: String,
     /// The number of waiting objects.
     pub objects: u64,
+    /// The names of the holds.
+    pub holds: Vec<String>,
     pub role: Role,
     /// `None` if nothing was ever synchronized.
     pub phase: Option<Phase>,
@@ -35,11 +39,10 @@ pub enum SkipReason {
     NothingWaits,
     /// This cluster cannot take over, because it has only a part of the data.
     #[error(
-        "objects such as volumes are still waiting, but the first sync never finished, so this cluster cannot take \
-         over"
+        "the first sync never finished, so this cluster cannot take over, and its objects and controllers keep waiting"
     )]
     FirstSync,
-    #[error("objects such as volumes are still waiting, but this cluster is neither a standby nor a primary")]
+    #[error("this cluster is neither a standby nor a primary, so its objects and controllers keep waiting")]
     OtherRole,
 }
 
@@ -50,30 +53,30 @@ pub enum Refusal {
         "{} for the promotion of this standby, but {alive}. Nothing was changed. Choose one:\n  \
          - To make this cluster the primary, run `etcd-sync switchover`{}, then uninstall again.\n  \
          - To remove this link, stop the synchronizer (`kubectl scale deployment etcd-sync --replicas=0`), delete the \
-         waiting objects (`etcd-sync unlink {link}`), then uninstall again.\n  \
+         waiting objects (`etcd-sync unlink {link}`), then uninstall again.{}\n  \
          - To install again later, {SKIP_HOOK_HINT}.",
-        waiting_count_text(*objects), failover_hint(alive)
+        pending.text(), failover_hint(alive), pending.unlink_effect()
     )]
-    Alive { link: String, objects: u64, alive: Alive },
+    Alive { link: String, pending: Pending, alive: Alive },
     #[error(
         "{} for the promotion of this standby. A promotion would also end the link {other}, which is still receiving \
          from its primary. Nothing was changed. Stop this link's synchronizer and delete the waiting objects \
          (`etcd-sync unlink {link}`), or {SKIP_HOOK_HINT}",
-        waiting_count_text(*objects)
+        pending.text()
     )]
-    OtherLink { link: String, objects: u64, other: String },
+    OtherLink { link: String, pending: Pending, other: String },
     #[error(
         "{} for the promotion of this standby, but run {run} is not finished. Finish it, or abandon it with \
          `etcd-sync journal --abandon`, then uninstall again",
-        waiting_count_text(*objects)
+        pending.text()
     )]
-    OpenRun { objects: u64, run: String },
+    OpenRun { pending: Pending, run: String },
     #[error(
         "{} for the promotion of this standby, and nothing was changed: {unfit} to `etcd-sync failover`, then \
          uninstall again. Alternatively, {SKIP_HOOK_HINT}",
-        waiting_count_text(*objects)
+        pending.text()
     )]
-    Unfit { objects: u64, unfit: Unfit },
+    Unfit { pending: Pending, unfit: Unfit },
     #[error(
         "some objects could not be activated: {done}. Fix the cause, then uninstall again. Alternatively, {SKIP_HOOK_HINT}"
     )]
@@ -81,8 +84,7 @@ pub enum Refusal {
 }
 
 /// The instruction for uninstalling despite a refusal.
-pub const SKIP_HOOK_HINT: &str =
-    "keep the waiting objects: run `helm uninstall --no-hooks`, or set the chart value uninstall.activate=false";
+pub const SKIP_HOOK_HINT: &str = "keep the waiting objects and the holds: run `helm uninstall --no-hooks`, or set the chart value uninstall.activate=false";
 
 /// The Helm release whose hook is running.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,12 +115,30 @@ impl HelmRelease {
     }
 }
 
-fn waiting_count_text(objects: u64) -> String {
-    format!(
-        "{} {} (volumes, unbound claims, autoscalers)",
-        count(objects, "object"),
-        if objects == 1 { "waits" } else { "wait" }
-    )
+/// The objects and controllers that wait for the promotion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pending {
+    objects: u64,
+    holds: Vec<String>,
+}
+
+impl Pending {
+    fn text(&self) -> String {
+        let Pending { objects, holds } = self;
+        let mut parts = Vec::new();
+        if *objects > 0 {
+            parts.push(format!("{} (such as volumes and Jobs)", count(*objects, "object")));
+        }
+        if !holds.is_empty() {
+            parts.push(format!("{} ({})", count(holds.len() as u64, "controller"), listed(holds)));
+        }
+        let verb = if objects + holds.len() as u64 == 1 { "waits" } else { "wait" };
+        format!("{} {verb}", parts.join(" and "))
+    }
+
+    fn unlink_effect(&self) -> &'static str {
+        if self.holds.is_empty() { "" } else { " Those controllers then start to act on the copies." }
+    }
 }
 
 /// Suggests a failover if the primary answers but may serve no users.
@@ -138,7 +158,7 @@ impl WaitingState {
     /// Chooses the action from the standby's state alone.
     pub fn task(&self) -> Task {
         match (&self.role, self.phase) {
-            _ if self.objects == 0 => Task::Nothing(SkipReason::NothingWaits),
+            _ if self.objects == 0 && self.holds.is_empty() => Task::Nothing(SkipReason::NothingWaits),
             (Role::Primary, _) => Task::Activate,
             (Role::Standby, None | Some(Phase::FirstSync)) => Task::Nothing(SkipReason::FirstSync),
             (Role::Standby, Some(Phase::Resync | Phase::Streaming)) => Task::Promote,
@@ -146,19 +166,35 @@ impl WaitingState {
         }
     }
 
+    /// The notice for an uninstallation that goes through without a promotion. Empty if there are no holds.
+    pub fn holds_left_text(&self) -> String {
+        if self.holds.is_empty() {
+            return String::new();
+        }
+        format!(
+            "The holds of these controllers stay: {}. Nothing renews their holds, so those built with client-go before 0.27 \
+             start to act. To start all of them: {RELEASE_COMMAND}\n",
+            listed(&self.holds)
+        )
+    }
+
+    fn pending(&self) -> Pending {
+        Pending { objects: self.objects, holds: self.holds.clone() }
+    }
+
     /// Refuses if the primary is alive, or may be.
     pub fn ensure_primary_down(&self, alive: Option<Alive>) -> Result<(), Refusal> {
-        let refusal = |alive| Refusal::Alive { link: self.link.clone(), objects: self.objects, alive };
+        let refusal = |alive| Refusal::Alive { link: self.link.clone(), pending: self.pending(), alive };
         alive.map_or(Ok(()), |alive| Err(refusal(alive)))
     }
 
     /// Refuses the promotion during a copy or an unfinished run, or while another link still receives from its primary.
     pub fn may_promote(&self, phase: Phase, open_run: Option<String>, other: Option<String>) -> Result<(), Refusal> {
-        let objects = self.objects;
+        let pending = self.pending();
         match (open_run, other) {
-            (Some(run), _) => Err(Refusal::OpenRun { objects, run }),
-            (None, Some(other)) => Err(Refusal::OtherLink { link: self.link.clone(), objects, other }),
-            (None, None) => decide::check_phase(phase, false).map_err(|unfit| Refusal::Unfit { objects, unfit }),
+            (Some(run), _) => Err(Refusal::OpenRun { pending, run }),
+            (None, Some(other)) => Err(Refusal::OtherLink { link: self.link.clone(), pending, other }),
+            (None, None) => decide::check_phase(phase, false).map_err(|unfit| Refusal::Unfit { pending, unfit }),
         }
     }
 }
@@ -168,7 +204,7 @@ mod tests {
     use super::*;
 
     fn waiting(objects: u64, role: Role, phase: Option<Phase>) -> WaitingState {
-        WaitingState { link: "prod".into(), objects, role, phase, is_rewinding: false }
+        WaitingState { link: "prod".into(), objects, holds: Vec::new(), role, phase, is_rewinding: false }
     }
 
     #[test]
@@ -190,6 +226,16 @@ mod tests {
     }
 
     #[test]
+    fn holds_alone_need_a_promotion_and_are_named_if_they_stay() {
+        let held = |phase| WaitingState { holds: vec!["shop/operator".into()], ..waiting(0, Role::Standby, phase) };
+        assert_eq!(held(Some(Phase::Streaming)).task(), Task::Promote);
+        let text = held(Some(Phase::Streaming)).ensure_primary_down(Some(Alive::Etcd)).unwrap_err().to_string();
+        assert!(text.starts_with("1 controller (shop/operator) waits") && text.contains("start to act"), "{text}");
+        assert_eq!(held(None).task(), Task::Nothing(SkipReason::FirstSync));
+        assert!(held(None).holds_left_text().contains("controllers stay: shop/operator"));
+    }
+
+    #[test]
     fn refusal_for_a_live_primary_lists_three_options() {
         let waiting = waiting(2, Role::Standby, Some(Phase::Streaming));
         assert_eq!(waiting.ensure_primary_down(None), Ok(()));
@@ -199,7 +245,7 @@ mod tests {
             for option in ["`etcd-sync switchover`", "`etcd-sync unlink prod`", "uninstall.activate=false"] {
                 assert!(text.contains(option), "{option}: {text}");
             }
-            assert!(text.starts_with("2 objects wait (volumes"), "{text}");
+            assert!(text.starts_with("2 objects (such as volumes and Jobs) wait for"), "{text}");
             assert_eq!(text.contains("--despite-live-primary"), !serves, "{text}");
         }
     }

@@ -1,5 +1,6 @@
 //! Records for the unit tests.
 
+use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 
@@ -22,5 +23,7 @@ pub fn checkpoint() -> Checkpoint {
         accepted_deletions: None,
         installed_until: None,
         is_only_installation: false,
+        base_format: None,
+        mode: StandbyMode::Acting,
     }
 }

@@ -8,6 +8,8 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use serde_json::{Value, json};
 
+use crate::holds::listed;
+
 /// The reason why nothing is removed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
@@ -39,6 +41,8 @@ pub struct Plan {
     pub keys: u64,
     pub saved: u64,
     pub waiting: u64,
+    /// The names of the holds, which are released.
+    pub holds: Vec<String>,
     /// Now, in Unix milliseconds.
     pub now_ms: u64,
 }
@@ -85,6 +89,14 @@ impl Plan {
                  link is running, it has them and nothing is lost. If it is gone, {rest}"
             ));
         }
+        if !self.holds.is_empty() {
+            lines.push(format!(
+                "This also releases {}. These controllers then start to act on the objects in this cluster, and on \
+                 whatever they manage outside it: {}.",
+                count(self.holds.len() as u64, "hold"),
+                listed(&self.holds)
+            ));
+        }
         if self.role == Role::Primary && self.checkpoint.is_some() {
             lines.push(
                 "This cluster was promoted: without this record the old primary cannot rejoin on this link.".to_owned(),
@@ -106,6 +118,7 @@ impl Plan {
             "keys": self.keys,
             "savedValues": self.saved,
             "waitingValues": self.waiting,
+            "holds": self.holds,
             "endsRole": self.ends_role(),
             "others": self.others,
             "removed": removed,
@@ -145,6 +158,7 @@ mod tests {
             keys: 12,
             saved: 0,
             waiting: 0,
+            holds: Vec::new(),
             now_ms: 2_000,
         }
     }

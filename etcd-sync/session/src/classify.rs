@@ -91,6 +91,11 @@ impl Classifier<'_> {
         Ok(match action {
             ValueAction::Write(header) => Change::Put(kv, header),
             ValueAction::Waits => Change::Wait(kv),
+            // An earlier value may be waiting, and must not be activated. For example, the status of a GitOps object can
+            // be the first sign that it installs the synchronizer.
+            ValueAction::Filtered if decision == Decision::InScope && self.ctx.scope.is_deferred(&kv.key) => {
+                Change::LeavesScope(kv)
+            }
             ValueAction::Filtered | ValueAction::Paused => Change::Filtered,
             ValueAction::LeavesScope => Change::LeavesScope(kv),
         })

@@ -9,6 +9,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::Event;
+use etcd_sync_core::link::mode::StandbyMode;
+use etcd_sync_core::link::passive::{next_mode, wants_passive};
 use etcd_sync_core::link::paused::{Pause, Skew};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
@@ -68,7 +70,7 @@ impl Session {
         start.overwrites.prefer_saving(config.deletion_guard, start.history.saved);
         let mode = decide_start(&start, &scope.fingerprint())?;
         start.overwrites.check(config.deletion_guard, start.history.saved)?;
-        let scope = if start.live_kinds.is_empty() { scope } else { Arc::new(scope.keeping_live(&start.live_kinds)) };
+        let scope = Arc::new(start.applied_scope(&scope));
         Brake::require_approval(&config.brake, &start)?;
         let (checkpoint, trust) = match &mode {
             StartMode::Resume(checkpoint) => (checkpoint.clone(), Trust::FULL),
@@ -119,8 +121,18 @@ impl Session {
             }
         };
         let mut session = Session { shared, stage, opening: deferred };
+        if session.checkpoint().mode != session.shared.ctx.mode {
+            session.request_checkpoint();
+        }
         session.update_stats();
         Ok(session)
+    }
+
+    /// Whether the session has completed its step in a change of the mode, so that the next session must take over.
+    pub fn has_changed_mode(&self) -> bool {
+        let checkpoint = self.checkpoint();
+        let is_recorded = self.shared.ctx.mode == StandbyMode::Changing && checkpoint.mode == StandbyMode::Changing;
+        is_recorded && next_mode(Some(checkpoint), wants_passive(self.scope(), Some(checkpoint))) != checkpoint.mode
     }
 
     /// Processes one input. An error ends the session.

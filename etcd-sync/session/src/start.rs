@@ -1,26 +1,29 @@
 //! The inputs of a session, and the decision whether it resumes or copies.
 
+mod continuity;
+
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Revision, printable};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_core::link::approval::{Evidence, Topic};
+use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
-use etcd_sync_core::link::history::{Contradiction, HistoryComparison, RaftReading, compare_with_record};
+use etcd_sync_core::link::history::RaftReading;
+use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::own_revisions::OwnRevisions;
 use etcd_sync_core::link::paused::Skew;
-use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, StateKeys, cluster_id_text};
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_core::walk::PageBudget;
 
+use self::continuity::{VerifiedHistory, verify_history};
 use super::brake::{BrakeLimits, BrakeState};
 use super::catch_up::CatchUp;
 use super::clock::Now;
@@ -153,10 +156,17 @@ pub struct Start {
     pub is_narrowed: bool,
     /// Resources that stay live although their profile makes them wait, because the standby has live copies.
     pub live_kinds: Vec<String>,
+    /// The mode that the session writes. Before a passive session copies, the caller must have set the holds.
+    pub mode: StandbyMode,
     pub now: Now,
 }
 
 impl Start {
+    /// The scope as the session applies it.
+    pub fn applied_scope(&self, scope: &Scope) -> Scope {
+        scope.keeping_live(&self.live_kinds).with_passive(self.mode.is_passive())
+    }
+
     /// The standby revisions that the synchronizer wrote, according to the stored state and the previous session.
     pub(super) fn own_revisions(&self, checkpoint: &Checkpoint) -> OwnRevisions {
         // Ignore inherited revisions after a restore, because the standby reuses their numbers.
@@ -272,6 +282,7 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
     if let Some(recorded) = &recorded
         && recorded.phase == Phase::Streaming
         && recorded.scope == scope_fingerprint
+        && recorded.mode.is_passive() == start.mode.is_passive()
         && is_comparable
         && start.witness_recognized == Some(true)
         && !start.force_copy
@@ -309,7 +320,10 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
     };
     let first = recorded.as_ref().is_none_or(|recorded| recorded.phase == Phase::FirstSync);
     let begin = Checkpoint {
+        // The commit sets the format and the mode. Until then, the session reports the recorded mode.
         format: Checkpoint::FORMAT,
+        base_format: None,
+        mode: recorded.as_ref().map_or(start.mode, |recorded| recorded.mode),
         primary: cluster,
         phase: if first { Phase::FirstSync } else { Phase::Resync },
         revision: recorded.as_ref().filter(|_| is_comparable).map_or(0, Checkpoint::applied),
@@ -332,109 +346,4 @@ pub fn decide_start(start: &Start, scope_fingerprint: &str) -> Result<StartMode,
     };
     let is_consistent = streamed && is_comparable && start.history.standby.contradiction.is_none();
     Ok(StartMode::Copy { begin, never_synchronized: recorded.is_none(), trust, backlog, is_consistent })
-}
-
-struct VerifiedHistory {
-    /// The primary's revisions can be compared with the record's.
-    is_comparable: bool,
-    trust: Trust,
-}
-
-/// Compares both clusters' histories with the record. Refuses a different history unless it is approved.
-fn verify_history(start: &Start, recorded: &Checkpoint, cluster: &str) -> Result<VerifiedHistory, Refusal> {
-    let facts = &start.history;
-    let approval_for = |topic| facts.approval_for(topic, cluster, start.now.unix_ms);
-    if let Some(contradiction) = facts.standby.contradiction
-        && approval_for(Topic::StandbyRestored).is_none()
-        && !facts.is_in_new_band(start.now.unix_ms)
-    {
-        let from = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(recorded.at_ms)).to_string();
-        return Err(match facts.standby.proved {
-            true => Refusal::StandbyRestored { contradiction, from },
-            false => Refusal::HistoryInDoubt { side: Side::Standby, contradiction },
-        });
-    }
-    if recorded.primary != cluster {
-        return match approval_for(Topic::OtherPrimary) {
-            Some(_) => Ok(VerifiedHistory { is_comparable: false, trust: Trust::FULL }),
-            None => Err(Refusal::OtherPrimary { recorded: recorded.primary.clone(), found: cluster.to_owned() }),
-        };
-    }
-    let by_keys = match &facts.record {
-        Some(record) if record.primary == cluster => compare_with_record(record, &facts.observed_keys),
-        _ => HistoryComparison::Unknown,
-    };
-    let comparison = match (start.witness_recognized, by_keys) {
-        // A conflict outranks the witness, because two histories may have deleted the witness key at the same revision.
-        (_, another @ HistoryComparison::Different(_)) => another,
-        (Some(true), _) => HistoryComparison::Same { revision: recorded.revision, standby_revision: Revision::MAX },
-        (_, by_keys) => by_keys,
-    };
-    if let Some(evidence) = evidence_of_different_history(start, recorded, cluster, &comparison) {
-        return match approval_for(Topic::OtherHistory) {
-            Some(approval) if approval.matches(Topic::OtherHistory, &evidence) => {
-                Ok(VerifiedHistory { is_comparable: false, trust: Trust::FULL })
-            }
-            _ => Err(Refusal::OtherHistory { evidence }),
-        };
-    }
-    if let Some(contradiction) = facts.primary.contradiction {
-        return Err(Refusal::HistoryInDoubt { side: Side::Primary, contradiction });
-    }
-    let floor = match (recorded.phase, &facts.record) {
-        (Phase::Streaming, _) => recorded.applied(),
-        (Phase::FirstSync | Phase::Resync, Some(record)) if record.primary == cluster => record.consistent,
-        (Phase::FirstSync | Phase::Resync, _) => 0,
-    };
-    let is_new_history_approved = approval_for(Topic::OtherPrimary).or(approval_for(Topic::OtherHistory)).is_some();
-    let trust = match comparison {
-        _ if recorded.phase == Phase::FirstSync => Trust::FULL,
-        // Nothing of this history is synchronized yet, and `accept` or `rejoin` has shown the losses.
-        _ if floor <= 0 && (is_new_history_approved || recorded.accepted_deletions.is_some()) => Trust::FULL,
-        _ if floor <= 0 => Trust::NOTHING,
-        HistoryComparison::Same { standby_revision: Revision::MAX, .. } => Trust { floor, ..Trust::FULL },
-        HistoryComparison::Same { revision, standby_revision } => Trust {
-            floor,
-            proved: revision,
-            proved_on_standby: standby_revision,
-            proves_by_value: true,
-            ..Trust::NOTHING
-        },
-        HistoryComparison::Unknown | HistoryComparison::Different(_) => {
-            Trust { floor, proves_by_value: true, ..Trust::NOTHING }
-        }
-    };
-    Ok(VerifiedHistory { is_comparable: true, trust })
-}
-
-/// The proof that the primary's history differs. The evidence of a pending request stays in effect until it is
-/// approved.
-fn evidence_of_different_history(
-    start: &Start,
-    recorded: &Checkpoint,
-    cluster: &str,
-    comparison: &HistoryComparison,
-) -> Option<Evidence> {
-    let pending = start.history.approval_request.as_ref();
-    if let Some(request) = pending.filter(|request| request.topic == Topic::OtherHistory && request.primary == cluster)
-    {
-        return Some(request.evidence.clone());
-    }
-    if let Some(contradiction) = start.history.primary.contradiction.filter(|_| start.history.primary.proved) {
-        return Some(Evidence::PrimaryRaft { contradiction });
-    }
-    if start.primary_revision < recorded.revision && start.history.primary.reading.is_none() {
-        let now = start.primary_revision;
-        let seen = recorded.revision;
-        return Some(Evidence::PrimaryRaft { contradiction: Contradiction::RevisionBack { now, seen } });
-    }
-    if start.witness_recognized == Some(false) {
-        let witness = recorded.witness.as_ref().map(|witness| (witness.revision, witness.key.as_str()));
-        let (revision, key) = witness.unwrap_or_default();
-        return Some(Evidence::WitnessMissing { key: key.to_owned(), revision });
-    }
-    match comparison {
-        HistoryComparison::Different(conflict) => Some(Evidence::RecordedKey { conflict: conflict.clone() }),
-        HistoryComparison::Same { .. } | HistoryComparison::Unknown => None,
-    }
 }

@@ -125,7 +125,7 @@ pub enum CommandArgs {
     /// Recover from a mistake on the primary
     #[command(subcommand)]
     Rewind(RewindArgs),
-    /// Activate waiting objects on a promoted cluster.
+    /// Activate waiting objects and release holds after a promotion.
     ///
     /// Runs the `activate` step of a switch again, on the cluster of --standby-endpoints.
     Activate(OutputArgs),

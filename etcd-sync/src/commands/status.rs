@@ -11,6 +11,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{BadRecord, cluster_id_text};
 use etcd_sync_inspect::links::{Link, demoted_source, others};
 use etcd_sync_inspect::situation::Observer;
+use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::{Record, damaged_keys, waiting_keys};
 use etcd_sync_pair::link::reverted::reverted_edits;
@@ -23,6 +24,7 @@ use etcd_sync_planner::verdict::CheckRecord;
 use etcd_sync_planner::volumes::VolumePods;
 use serde_json::{Value, json};
 
+use crate::executor::holds;
 use crate::executor::volumes::standby_pods;
 use crate::output::{Ending, Outcome, Report, palette};
 
@@ -39,6 +41,8 @@ pub async fn run(config: Config) -> Result<Ending> {
     let reverted = reverted_edits(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let others = others(&pair.standby, &pair.keys).await.context("the standby's other links cannot be read")?;
     let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
+    let encryption = &config.encryption_or_none();
+    let holds = holds::names(Holds { etcd: &pair.standby, keys: &pair.keys, encryption }).await?;
     let rewind = undo_log::reach(&pair.standby, &pair.keys, &record).await.context("the undo log cannot be read")?;
     let mut observer = Observer::for_command(&config)?.with_standby_record(record.clone());
     let is_standby = Role::of_key(record.role.as_ref()) == Role::Standby;
@@ -69,6 +73,7 @@ pub async fn run(config: Config) -> Result<Ending> {
         reverted,
         damage: damage.into_iter().map(|(key, damage)| (printable(&key), damage)).collect(),
         waiting: waiting.len() as u64,
+        holds,
         rewind,
         candidates: record.candidates.into_iter().map(candidate).collect(),
         condition: record.condition,

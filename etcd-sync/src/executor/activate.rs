@@ -1,4 +1,5 @@
-//! Activates the waiting objects of a promoted cluster. An interrupted activation can safely be repeated.
+//! Activates the waiting objects of a promoted cluster, and then releases its holds. An interrupted activation can safely
+//! be repeated.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,6 +17,8 @@ use etcd_sync_core::link::waiting::{WaitUntil, kind_of, volume_of};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_pair::link::holds::Holds;
+use etcd_sync_pair::link::record::applied_scope;
 use etcd_sync_planner::activate::{
     ActivationDecision, Blocker, activation_txn, decide, is_bound_elsewhere, required_claim,
 };
@@ -25,6 +28,8 @@ use etcd_sync_planner::write_back::families::{GENERATION_DELAY, Item, order};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use serde_json::{Value, json};
 use tokio::time::sleep;
+
+use super::holds;
 
 /// Values read at once.
 const PAGE: i64 = 250;
@@ -39,6 +44,7 @@ const NAMED_MAX: usize = 5;
 pub struct Activated {
     activated: u64,
     dropped: u64,
+    released: u64,
     kept: BTreeMap<Blocker, (u64, Vec<String>)>,
 }
 
@@ -48,21 +54,27 @@ impl Activated {
         self.kept.is_empty()
     }
 
-    /// Whether there were no waiting objects.
+    /// Whether there were no waiting objects and no holds.
     pub fn is_empty(&self) -> bool {
-        self.is_complete() && self.activated + self.dropped == 0
+        self.is_complete() && self.activated + self.dropped + self.released == 0
     }
 
     pub fn details(&self, other_links: Vec<String>) -> Details {
         let waiting = self.kept.values().map(|(count, _)| count).sum();
-        Details::Activated { activated: self.activated, discarded: self.dropped, waiting, other_links }
+        Details::Activated {
+            activated: self.activated,
+            discarded: self.dropped,
+            waiting,
+            released: self.released,
+            other_links,
+        }
     }
 
     pub fn json(&self) -> Value {
         let waiting = self.kept.iter();
         let waiting = waiting
             .map(|(blocker, (count, keys))| json!({ "reason": blocker.to_string(), "count": count, "keys": keys }));
-        json!({ "activated": self.activated, "discarded": self.dropped, "waiting": waiting.collect::<Vec<_>>() })
+        json!({ "activated": self.activated, "discarded": self.dropped, "waiting": waiting.collect::<Vec<_>>(), "releasedHolds": self.released })
     }
 
     fn count(&mut self, kv: &KeyValue, decision: ActivationDecision) {
@@ -86,6 +98,9 @@ impl fmt::Display for Activated {
         if self.dropped > 0 {
             write!(f, "; {} discarded (already present in this cluster)", count(self.dropped, "object"))?;
         }
+        if self.released > 0 {
+            write!(f, "; {} released", count(self.released, "hold"))?;
+        }
         for (blocker, (number, keys)) in &self.kept {
             let more = if *number > keys.len() as u64 { ", …" } else { "" };
             write!(f, "; {} still waiting ({blocker}): {}{more}", count(*number, "object"), keys.join(", "))?;
@@ -102,9 +117,19 @@ pub struct Activation<'a> {
 }
 
 impl Activation<'_> {
+    /// Activates the waiting objects, and then lets the controllers start. Objects that must keep waiting do not keep
+    /// the holds, because the cluster could not serve without its controllers.
+    pub async fn run(&self) -> Result<Activated> {
+        let scope = &applied_scope(self.etcd, self.keys, self.scope).await.context("cannot read the link's record")?;
+        let holds = Holds { etcd: self.etcd, keys: self.keys, encryption: self.encryption };
+        let activation = Activation { scope, ..*self };
+        let (done, released) = holds::release_after(holds, scope, activation.activate_objects()).await?;
+        Ok(Activated { released, ..done })
+    }
+
     /// Activates claims, then volumes, then deferred objects, dependents and finished Jobs. Fails unless the cluster is
     /// a primary.
-    pub async fn run(&self) -> Result<Activated> {
+    async fn activate_objects(&self) -> Result<Activated> {
         let mut done = Activated::default();
         let mut remaining = Vec::new();
         for volumes in [false, true] {

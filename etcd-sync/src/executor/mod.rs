@@ -3,6 +3,7 @@
 pub mod activate;
 pub mod dns;
 pub mod handover;
+pub mod holds;
 pub mod primary;
 pub mod private_file;
 pub mod procedure;

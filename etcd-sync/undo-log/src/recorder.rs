@@ -86,7 +86,7 @@ impl Recorder {
             keys: keys.clone(),
             manifest_key: LogKeys::new(keys).manifest,
             seen,
-            had_paused_kinds: checkpoint.format > format::FIRST,
+            had_paused_kinds: checkpoint.base_format() > format::FIRST,
             checkpoint,
             contact,
             local: local.into_iter().collect(),
@@ -247,7 +247,7 @@ impl Recorder {
             Phase::Streaming if self.is_in_resync() => Err(Ending::Resync),
             Phase::Streaming => Ok(()),
             Phase::Resync if next.scope == last.scope && !last.is_rewinding() => {
-                self.had_paused_kinds |= last.format > format::FIRST;
+                self.had_paused_kinds |= last.base_format() > format::FIRST;
                 self.before_resync = self.latest();
                 self.checkpoint = next.clone();
                 Ok(())

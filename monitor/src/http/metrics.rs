@@ -40,6 +40,7 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
     ("etcd_sync_monitor_members_agree", "1 while all members of the cluster's etcd hold the same data, 0 if not"),
     ("etcd_sync_monitor_paused", "1 while replication is paused"),
     MONITOR_PAUSED,
+    ("etcd_sync_monitor_holds", "Leases that keep this cluster's controllers from acting"),
     ("etcd_sync_monitor_open_run", "1 while a switchover, failover or rejoin is unfinished"),
     (
         "etcd_sync_monitor_old_primary_writes",
@@ -128,6 +129,7 @@ impl Metrics {
             observed.old_primary_writes.map_or(f64::NAN, f64::from),
         );
         let gauge = |name, value: Option<f64>| self.0.gauge(name, None, value.unwrap_or(f64::NAN));
+        gauge("etcd_sync_monitor_holds", observed.holds.map(|holds| holds as f64));
         gauge("etcd_sync_monitor_lag_revisions", observed.lag.revisions.map(|lag| lag as f64));
         gauge("etcd_sync_monitor_lag_seconds", observed.lag.seconds);
         // Report infinite headroom while the primary is idle, because compaction then never passes the checkpoint.

@@ -198,8 +198,8 @@ impl Kind {
                 "The object is copied unchanged, so it still points at the old primary after a switch."
             }
             Kind::ActsOutside => {
-                "The controllers of both clusters act on these objects. Jobs run twice, and machines, certificates \
-                 and load balancers are created twice."
+                "The objects are live, so each controller that is not held acts on them. Jobs can run twice, and \
+                 machines, certificates and load balancers can be created twice."
             }
         }
     }
@@ -263,8 +263,8 @@ impl Kind {
                  the standby."
             }
             Kind::ActsOutside => {
-                "Use --defer to make the listed resources wait for the promotion, or stop their controllers on the \
-                 standby. Do not defer Services, because other objects need them."
+                "Set --passive-standby, so that they wait for the promotion. Services stay live even then: hold their \
+                 load balancer's controller with --hold-controller. For other resources that stay live, use --defer."
             }
         }
     }

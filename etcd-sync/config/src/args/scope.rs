@@ -77,10 +77,30 @@ pub struct ScopeArgs {
 
     /// Resources whose objects wait until the promotion, together with the objects that they own.
     ///
-    /// Use it for resources that act outside the cluster, so that only one cluster acts. Name them as for kubectl, such
-    /// as `cronjobs.batch`. Comma-separated or repeated.
+    /// Use it for resources that act outside the cluster and have no profile. Name them as for kubectl, such as
+    /// `backups.example.com`. Comma-separated or repeated.
     #[arg(long, global = true, value_name = "RESOURCE,...", value_delimiter = ',', value_parser = non_empty_text)]
     pub defer: Vec<String>,
+
+    /// Keep the standby from acting until it is promoted.
+    ///
+    /// Its controllers are held by their Leases, and resources that act outside the cluster wait. The link records the
+    /// choice. Default: the recorded choice, which is true for a new link and false for one from before 0.6.0.
+    #[arg(long, global = true, switch = false, default_value = None)]
+    pub passive_standby: Option<bool>,
+
+    /// Controllers that run on a passive standby.
+    ///
+    /// Name their Leases, as in `flux-system/*`. They act on the copied objects that are live. Comma-separated or
+    /// repeated.
+    #[arg(long, global = true, value_name = "NAMESPACE/LEASE,...", value_delimiter = ',', value_parser = non_empty_text)]
+    pub run_controller: Vec<String>,
+
+    /// Controllers to hold in excluded namespaces.
+    ///
+    /// Name their Leases, as in `kube-system/cert-manager-controller`. Comma-separated or repeated.
+    #[arg(long, global = true, value_name = "NAMESPACE/LEASE,...", value_delimiter = ',', value_parser = non_empty_text)]
+    pub hold_controller: Vec<String>,
 
     /// Flags of an earlier release.
     #[command(flatten)]
@@ -108,6 +128,9 @@ impl From<ScopeArgs> for ScopeConfig {
             rules: args.rule,
             live_volumes: args.live_volumes,
             deferred: args.defer,
+            passive_standby: args.passive_standby,
+            running_controllers: args.run_controller,
+            held_controllers: args.hold_controller,
             ..ScopeConfig::default()
         })
     }

@@ -10,11 +10,13 @@ pub const PAUSED_KINDS: u32 = 2;
 /// Adds pauses for resources that the standby cannot decrypt. Their deletions are skipped too.
 pub const UNREADABLE_KINDS: u32 = 3;
 
-/// The newest format with which this program replicates. All older ones are supported.
-pub const NEWEST: u32 = UNREADABLE_KINDS;
-
 /// The format while a failover rewinds the standby. Earlier releases refuse it, so they neither replicate nor promote.
 pub const REWINDING: u32 = 4;
+/// The format while the standby may have [holds](super::holds). Earlier releases cannot release them, so they must not
+/// promote. The checkpoint then has one of the formats above as its `base_format`.
+pub const HOLDS: u32 = 5;
+/// The newest format that this program reads. All older ones are supported.
+pub const NEWEST: u32 = HOLDS;
 
 const MARK: &str = ".format-";
 

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::etcd::request::{Compare, Op, Txn};
+use crate::link::mode::StandbyMode;
 use crate::link::own_revisions::OwnRevisions;
 use crate::link::state::{BadRecord, Checkpoint, Phase, ROLE_STANDBY, StateKeys};
 
@@ -39,20 +40,30 @@ impl Rejoining {
     }
 }
 
+/// The settings of the resync with which a new standby starts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Resync {
+    /// The fingerprint of the link's scope.
+    pub scope: String,
+    /// The write counter of the old checkpoint.
+    pub writes: u64,
+    /// The approved number of deletions.
+    pub deletions: u64,
+    /// The mode that the link had before its promotion.
+    #[serde(default)]
+    pub mode: StandbyMode,
+}
+
 /// Makes the old primary a standby that starts with a resync. Keys up to revision `rejoining.from` count as
 /// synchronized. The transaction fails if `role` has changed (`None`: the key was absent).
 ///
 /// `others` are the cluster's other links. Their state is obsolete after the role change, and each rejoins separately.
-/// `scope` is the scope's fingerprint, `writes` the counter of the old checkpoint, and `deletions` the approved number
-/// of deletions.
 pub fn become_standby(
     keys: &StateKeys,
     others: &[StateKeys],
     role: Option<&KeyValue>,
     rejoining: &Rejoining,
-    scope: &str,
-    writes: u64,
-    deletions: u64,
+    resync: &Resync,
 ) -> Txn {
     let checkpoint = Checkpoint {
         format: Checkpoint::FORMAT,
@@ -61,19 +72,22 @@ pub fn become_standby(
         revision: 0,
         offset: 0,
         epoch: 0,
-        writes: writes + 1,
+        writes: resync.writes + 1,
         witness: None,
-        scope: scope.to_owned(),
+        scope: resync.scope.clone(),
         // Keys created later are not in the file, so they stay as local keys.
         seen: rejoining.from,
         own: OwnRevisions::default(),
         // As after a complete first sync, keys of any age may be synchronized ones.
         base: 0,
         at_ms: rejoining.at_ms,
-        accepted_deletions: Some(deletions),
+        accepted_deletions: Some(resync.deletions),
         installed_until: None,
         is_only_installation: false,
-    };
+        base_format: None,
+        mode: StandbyMode::Acting,
+    }
+    .with_format(resync.mode, Checkpoint::FORMAT);
     let put = |key: &Bytes, value: Bytes| Op::Put { key: key.clone(), value, lease: 0 };
     // These keys describe an earlier primary.
     let obsolete = |keys: &StateKeys| {

@@ -5,6 +5,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::format;
+use super::mode::StandbyMode;
 use super::own_revisions::OwnRevisions;
 use super::pause_reason::PauseReason;
 use super::witness::Witness;
@@ -84,6 +85,8 @@ pub struct StateKeys {
     pub saved_prefix: Bytes,
     /// Prefix of the waiting objects ([`super::waiting`]).
     pub waiting_prefix: Bytes,
+    /// Prefix of the records of the holds ([`super::holds::HoldRecord`]), by the keys of their Leases.
+    pub holds_prefix: Bytes,
     /// Values that were saved before this marker was written come from the standby's installation, and need no review.
     pub installation_saved: Bytes,
     /// Prefix of the revisions of a copy's transactions ([`super::commit_log`]).
@@ -123,6 +126,7 @@ impl StateKeys {
             edited_prefix: name("edited/"),
             saved_prefix: name("saved/"),
             waiting_prefix: name("waiting/"),
+            holds_prefix: name("holds/"),
             installation_saved: name("installation-saved"),
             commit_log_prefix: name("own-revisions/"),
             root: name(""),
@@ -165,6 +169,10 @@ impl StateKeys {
         entry.starts_with(&self.waiting_prefix).then(|| entry.slice(self.waiting_prefix.len()..))
     }
 
+    pub fn hold_entry(&self, key: &[u8]) -> Bytes {
+        [&self.holds_prefix[..], key].concat().into()
+    }
+
     /// Whether `key` is a marker, which identifies the transactions that write it as the synchronizer's.
     pub fn marks_own_revision(&self, key: &[u8]) -> bool {
         key == &self.checkpoint[..] || key == &self.copied[..]
@@ -198,6 +206,11 @@ impl Phase {
 pub struct Checkpoint {
     /// The [format](super::format) of all state keys of the link.
     pub format: u32,
+    /// With [`format::HOLDS`]: the format that the link would have without holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base_format: Option<u32>,
+    #[serde(default, skip_serializing_if = "StandbyMode::is_acting")]
+    pub mode: StandbyMode,
     /// The primary's cluster id, in hexadecimal.
     pub primary: String,
     pub phase: Phase,
@@ -242,7 +255,21 @@ impl Checkpoint {
 
     /// Whether a failover has stopped replication to rewind the standby, and has not finished.
     pub fn is_rewinding(&self) -> bool {
-        self.format == format::REWINDING
+        self.base_format() == format::REWINDING
+    }
+
+    /// The format apart from the holds.
+    pub fn base_format(&self) -> u32 {
+        self.base_format.unwrap_or(self.format)
+    }
+
+    /// Sets the mode, and the format that follows from it and from `base_format`.
+    pub fn with_format(self, mode: StandbyMode, base_format: u32) -> Checkpoint {
+        if mode.is_acting() {
+            Checkpoint { mode, format: base_format, base_format: None, ..self }
+        } else {
+            Checkpoint { mode, format: format::HOLDS, base_format: Some(base_format), ..self }
+        }
     }
 
     /// The last revision of the primary that is completely applied.
@@ -255,7 +282,7 @@ impl Checkpoint {
     }
 
     pub fn decode(value: &[u8]) -> Result<Self, BadRecord> {
-        BadRecord::decode("checkpoint", format::REWINDING, value)
+        BadRecord::decode("checkpoint", format::NEWEST, value)
     }
 }
 
@@ -344,6 +371,8 @@ mod tests {
             accepted_deletions: None,
             installed_until: None,
             is_only_installation: false,
+            base_format: None,
+            mode: StandbyMode::Acting,
         }
     }
 
@@ -358,10 +387,10 @@ mod tests {
 
     #[test]
     fn newer_format_and_invalid_json_give_different_errors() {
-        let newer = String::from_utf8(checkpoint().encode().to_vec()).unwrap().replace("\"format\":1", "\"format\":5");
+        let newer = String::from_utf8(checkpoint().encode().to_vec()).unwrap().replace("\"format\":1", "\"format\":6");
         assert_eq!(
             Checkpoint::decode(newer.as_bytes()),
-            Err(BadRecord::OtherFormat { what: "checkpoint", found: 5, known: 4 })
+            Err(BadRecord::OtherFormat { what: "checkpoint", found: 6, known: 5 })
         );
         assert!(matches!(Checkpoint::decode(b"rubbish"), Err(BadRecord::Unreadable { .. })));
     }

@@ -41,6 +41,12 @@ pub struct ScopeConfig {
     pub live_volumes: bool,
     /// Resources whose objects wait for the promotion, as kubectl names them: `cronjobs.batch`.
     pub deferred: Vec<String>,
+    /// Whether the standby shall be passive. `None` keeps the link's [mode](crate::link::mode).
+    pub passive_standby: Option<bool>,
+    /// Leases that a passive standby does not hold, as `NAMESPACE/LEASE` with wildcards.
+    pub running_controllers: Vec<String>,
+    /// Leases that a passive standby holds in addition to those in synchronized namespaces.
+    pub held_controllers: Vec<String>,
     /// Path of the configured rules file, if it does not exist.
     pub absent_rules_file: Option<String>,
     /// Synchronize the whole key space as plain keys.
@@ -74,6 +80,9 @@ impl Default for ScopeConfig {
             rules: Vec::new(),
             live_volumes: false,
             deferred: Vec::new(),
+            passive_standby: None,
+            running_controllers: Vec::new(),
+            held_controllers: Vec::new(),
             absent_rules_file: None,
             all_keys: false,
             profiles: Vec::new(),

@@ -136,6 +136,9 @@ pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) 
     if let Some(reason) = cluster_specific_reason(scope.profiles(), header).filter(|_| !scope.includes_by_name(key)) {
         return Decision::Out(reason);
     }
+    if is_installer(header) && !scope.includes_by_name(key) {
+        return Decision::Out(Reason::OwnInstallation);
+    }
     let installation = INSTALLATION.iter().any(|(group, kinds, label)| {
         header.api_version.starts_with(group)
             && kinds.contains(&header.kind.as_str())
@@ -169,6 +172,12 @@ pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) 
         }
     }
     Decision::InScope
+}
+
+/// Whether an object is the Flux or Argo CD object that installs the synchronizer into its cluster. Its values name the
+/// other cluster, so a copy would point the standby at itself.
+pub fn is_installer(header: &Header) -> bool {
+    header.installs.iter().any(|name| name == OWN_NAME)
 }
 
 /// The reason to filter an Endpoints object, EndpointSlice or lock that describes the processes of one cluster. The key

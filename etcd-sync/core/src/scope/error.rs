@@ -3,6 +3,7 @@
 use thiserror::Error;
 
 use crate::scope::config::EXCLUDED_NAMESPACES;
+use crate::scope::lease_pattern::PATTERNS_MAX;
 use crate::scope::policy::PatternError;
 use crate::scope::rules::{RULES_MAX, RuleError};
 
@@ -51,4 +52,13 @@ pub enum ScopeError {
     BadResource(String),
     #[error("the namespace {0} is both included and excluded: keep one of them")]
     Contradiction(String),
+    #[error(
+        "{0:?} does not name a Lease: write NAMESPACE/LEASE as `kubectl get leases -A` shows them, like \
+         flux-system/kustomize-controller-leader-election. `*` matches any characters"
+    )]
+    BadController(String),
+    #[error("there are {0} patterns, and the limit is {PATTERNS_MAX}: combine them, like flux-system/*")]
+    TooManyControllers(usize),
+    #[error("{0} cannot be held, because the standby does not work without it: remove it from the list")]
+    EssentialController(String),
 }

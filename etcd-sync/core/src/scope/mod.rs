@@ -3,10 +3,12 @@
 
 mod config;
 pub mod content;
+pub mod controllers;
 pub mod directory;
 mod error;
 mod fingerprint;
 mod including;
+mod lease_pattern;
 pub mod policy;
 mod prefixes;
 pub mod profile;
@@ -27,6 +29,7 @@ use self::rules::RuleError;
 use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::Header;
 use crate::object::object_key::{Parts, namespace_of, resource_of};
+use crate::scope::controllers::ControllerSettings;
 use crate::scope::directory::directory_of;
 use crate::scope::policy::{Line, MatchLevel, Policy, lines_with};
 use crate::scope::prefixes::{Prefix, check_key, prefixes};
@@ -51,6 +54,10 @@ pub struct Scope {
     live_volumes: bool,
     /// Directories relative to a Kubernetes prefix.
     deferred: Vec<String>,
+    passive_setting: Option<bool>,
+    /// Resources that act outside the cluster wait. The checkpoint records this, so the fingerprint omits it.
+    is_passive: bool,
+    controllers: ControllerSettings,
     fingerprint: Fingerprint,
     /// Fingerprints of the same flags with an earlier, shorter cluster-local policy.
     wider_fingerprints: Vec<String>,
@@ -128,6 +135,9 @@ impl Scope {
             wider_fingerprints,
             live_volumes: config.live_volumes,
             deferred,
+            passive_setting: config.passive_standby,
+            is_passive: false,
+            controllers: ControllerSettings::new(config)?,
             fingerprint,
             earlier_fingerprints: if config.rules.is_empty() && config.included_namespaces.iter().all(is_default) {
                 config.earlier_fingerprints.clone()
@@ -255,16 +265,16 @@ impl Scope {
         self.live_volumes
     }
 
-    /// Whether `--defer` names any resource.
+    /// Whether `--defer` or the link's mode makes resources wait.
     pub fn has_deferred(&self) -> bool {
-        !self.deferred.is_empty()
+        !self.deferred.is_empty() || self.is_passive
     }
 
-    /// Whether the key's resource waits for the promotion, because of `--defer` or its profile.
+    /// Whether the key's resource waits for the promotion, because of `--defer`, its profile or the link's mode.
     pub fn is_deferred(&self, key: &[u8]) -> bool {
-        self.split(key).is_some_and(|(_, relative)| {
-            self.defers(relative) || resource_of(relative).is_some_and(|directory| self.profiles.waits(directory))
-        })
+        let waits =
+            |directory| self.profiles.waits(directory) || self.is_passive && self.profiles.waits_if_passive(directory);
+        self.split(key).is_some_and(|(_, relative)| self.defers(relative) || resource_of(relative).is_some_and(waits))
     }
 
     /// Whether `--defer` names the resource of a key, given relative to the Kubernetes prefix.

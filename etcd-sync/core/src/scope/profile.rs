@@ -6,9 +6,10 @@ use common_text::yaml::{self, YamlError};
 use serde::{Deserialize, Serialize};
 
 use crate::scope::directory::directory_of;
+use crate::scope::lease_pattern::is_pattern;
 use crate::scope::policy::{PatternError, Policy};
 
-/// Maximum total number of resources, keys and kinds in one file.
+/// Maximum total number of resources, keys, kinds and controllers in one file.
 const NAMES_MAX: usize = 2_000;
 
 /// Class of a resource: how its objects behave on a standby.
@@ -19,7 +20,7 @@ pub enum Class {
     Local,
     /// The objects wait for the promotion.
     Wait,
-    /// The objects are live, and their controllers change resources outside the cluster.
+    /// The controllers of the objects change resources outside the cluster. On a passive standby, the objects wait.
     ActsOutside,
     /// The objects are live, and have no effect outside the cluster.
     Passive,
@@ -43,6 +44,10 @@ pub struct Profile {
     /// With `class: wait`: the objects represent no real resource, so a live copy is moved to the waiting objects
     /// without approval.
     pub removable: bool,
+    /// With `class: acts-outside`: the reason why the objects are live even on a passive standby.
+    pub stays_live: Option<String>,
+    /// The Leases of controllers that a standby needs and therefore does not hold, as `NAMESPACE/LEASE` with wildcards.
+    pub controllers: Vec<String>,
     /// A ConfigMap or Endpoints object with all of these annotations is a leader election lock, and is local.
     pub lock_annotations: Vec<String>,
     /// The kinds to which `own_fields` and `own_protobuf_fields` apply, as `Kind` or `Kind.group`.
@@ -80,12 +85,16 @@ pub enum EntryError {
     BadPattern { pattern: String, problem: PatternError },
     #[error("{0:?} is not a JSON pointer: write it like /spec/caBundle")]
     BadPointer(String),
-    #[error("it matches nothing: set `resources`, `keys`, `kinds` or `lock-annotations`")]
+    #[error("it matches nothing: set `resources`, `keys`, `kinds`, `controllers` or `lock-annotations`")]
     MatchesNothing,
     #[error("`lock-annotations` applies to all ConfigMaps and Endpoints: give it an entry of its own, without `class`")]
     LockAnnotationsNotAlone,
     #[error("`removable` needs `class: wait`")]
     RemovableWithoutWait,
+    #[error("`stays-live` needs `class: acts-outside`")]
+    LiveWithoutActing,
+    #[error("{0:?} does not name a Lease: write it like NAMESPACE/LEASE")]
+    BadController(String),
     #[error("use `kinds` together with `own-fields` or `own-protobuf-fields`")]
     UnpairedKinds,
     #[error("use `resources` together with `class`, `turnover` or `grants-access`")]
@@ -104,8 +113,10 @@ pub static BUILT_IN: LazyLock<Vec<Profile>> =
 pub fn parse(text: &str) -> Result<Vec<Profile>, ProfileError> {
     let profiles: Option<Vec<Profile>> = yaml::parse(text)?;
     let profiles = profiles.unwrap_or_default();
-    let names: usize =
-        profiles.iter().map(|profile| profile.resources.len() + profile.keys.len() + profile.kinds.len()).sum();
+    let names: usize = profiles
+        .iter()
+        .map(|profile| profile.resources.len() + profile.keys.len() + profile.kinds.len() + profile.controllers.len())
+        .sum();
     if names > NAMES_MAX {
         return Err(ProfileError::TooManyNames(names));
     }
@@ -140,16 +151,23 @@ impl Profile {
         if let Some(pointer) = self.own_fields.iter().find(|pointer| !pointer.starts_with('/')) {
             return Err(EntryError::BadPointer(pointer.clone()));
         }
+        if let Some(pattern) = self.controllers.iter().find(|pattern| !is_pattern(pattern)) {
+            return Err(EntryError::BadController(pattern.clone()));
+        }
         let has_fields = !self.own_fields.is_empty() || !self.own_protobuf_fields.is_empty();
         let names_keys = !self.resources.is_empty() || !self.keys.is_empty();
         let has_group = self.resources.iter().any(|name| name.starts_with('*'));
         let mistakes = [
-            (!names_keys && self.kinds.is_empty() && self.lock_annotations.is_empty(), EntryError::MatchesNothing),
+            (
+                !names_keys && self.kinds.is_empty() && self.lock_annotations.is_empty() && self.controllers.is_empty(),
+                EntryError::MatchesNothing,
+            ),
             (
                 !self.lock_annotations.is_empty() && (names_keys || !self.kinds.is_empty() || self.class.is_some()),
                 EntryError::LockAnnotationsNotAlone,
             ),
             (self.removable && self.class != Some(Class::Wait), EntryError::RemovableWithoutWait),
+            (self.stays_live.is_some() && self.class != Some(Class::ActsOutside), EntryError::LiveWithoutActing),
             (has_fields == self.kinds.is_empty(), EntryError::UnpairedKinds),
             (
                 names_keys != (self.class.is_some() || self.turnover || self.grants_access),
@@ -184,6 +202,8 @@ mod tests {
             ("{resources: ['*.example.com'], class: wait}", "name each resource"),
             ("{resources: [a], class: local, removable: true}", "needs `class: wait`"),
             ("{resources: [secrets], class: local, lock-annotations: [a]}", "an entry of its own"),
+            ("{resources: [a], class: wait, stays-live: b}", "needs `class: acts-outside`"),
+            ("{controllers: [operator]}", "NAMESPACE/LEASE"),
             ("{kinds: [Widget]}", "together with `own-fields`"),
             ("{kinds: [Widget], own-fields: [spec.ca]}", "JSON pointer"),
         ] {

@@ -25,6 +25,10 @@ pub(super) const UNHASHED_PATTERNS: &[&str] =
 pub struct Profiles {
     /// The first matching selector applies.
     classes: Vec<(Selector, Class)>,
+    /// The resources that wait on a passive standby, each with the position of its entry in `classes`.
+    acting: Vec<(Selector, usize)>,
+    /// Patterns of the Leases that are not held.
+    controllers: Vec<String>,
     turnover: Vec<Selector>,
     granting_access: Vec<Selector>,
     /// The names of the resources that wait, by directory.
@@ -79,10 +83,14 @@ impl Profiles {
                     table.waiting.insert(directory.clone().into_bytes(), selector.name.clone());
                     table.removable.extend(profile.removable.then(|| directory.clone()));
                 }
+                if profile.class == Some(Class::ActsOutside) && profile.stays_live.is_none() {
+                    table.acting.push((selector.clone(), table.classes.len()));
+                }
                 table.turnover.extend(profile.turnover.then(|| selector.clone()));
                 table.granting_access.extend(profile.grants_access.then(|| selector.clone()));
                 table.classes.extend(class.map(|class| (selector, class)));
             }
+            table.controllers.extend(profile.controllers.iter().cloned());
             table.own_fields.extend((!profile.kinds.is_empty()).then(|| profile.clone()));
             table.locks.extend((!profile.lock_annotations.is_empty()).then(|| profile.lock_annotations.clone()));
         }
@@ -114,6 +122,16 @@ impl Profiles {
 
     pub fn waits(&self, directory: &[u8]) -> bool {
         self.waiting.contains_key(directory)
+    }
+
+    /// Whether a resource waits on a passive standby, because it acts outside the cluster.
+    pub fn waits_if_passive(&self, directory: &[u8]) -> bool {
+        let is_first = |position: usize| !self.classes[..position].iter().any(|(other, _)| other.matches(directory));
+        self.acting.iter().any(|(selector, position)| selector.matches(directory) && is_first(*position))
+    }
+
+    pub(super) fn controllers(&self) -> &[String] {
+        &self.controllers
     }
 
     /// The names of the resources that wait, and whose live copies must not be removed without the operator.
@@ -207,6 +225,22 @@ mod tests {
         let own = parse("- {resources: [horizontalpodautoscalers], class: passive}").unwrap();
         let table = Profiles::new(&own, false);
         assert!(!table.waits(b"horizontalpodautoscalers") && !table.is_removable(b"horizontalpodautoscalers"));
+    }
+
+    #[test]
+    fn acting_resources_wait_unless_a_profile_or_live_volumes_keep_them_live() {
+        let own = parse(
+            "- {resources: [jobs.batch], class: passive}\n\
+             - {resources: [backups.velero.io], class: acts-outside, stays-live: Each site has its own.}",
+        )
+        .unwrap();
+        let table = Profiles::new(&own, true);
+        for directory in ["cronjobs", "velero.io/schedules", "infrastructure.cluster.x-k8s.io/awsmachines"] {
+            assert!(table.waits_if_passive(directory.as_bytes()), "{directory}");
+        }
+        for directory in ["jobs", "velero.io/backups", "longhorn.io/volumes", "example.com/widgets", "secrets"] {
+            assert!(!table.waits_if_passive(directory.as_bytes()), "{directory}");
+        }
     }
 
     #[test]

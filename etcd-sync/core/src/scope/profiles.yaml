@@ -3,6 +3,12 @@
 #
 # A built-in resource has no group in its key (`leases/<namespace>/<name>`), and some have an old name (`minions`). The entries for
 # add-ons are model-labelled from the source that each one names; they were not tested with the running add-on.
+#
+# `acts-outside` resources wait for the promotion, unless `stays-live` gives a reason. The first entry that gives a resource a class
+# applies, so put an exception before its group.
+#
+# `controllers` lists Leases that are never held, as NAMESPACE/LEASE. List only what a standby needs for itself, and remember that
+# such a controller also sees the copied objects.
 
 # Kubernetes: cluster-local resources
 - keys: [masterleases/**]
@@ -278,6 +284,12 @@
   label: fleet
   why: This cluster's hub and agents run here; a copy would give the standby's agent the primary's key and credentials.
   source: https://github.com/clusternet/clusternet/tree/19245ba/deploy
+- controllers: ["clusternet-system*/*"]
+  why: The standby's own hub and agents report its link, and can carry its replication through a tunnel.
+  source: https://github.com/clusternet/clusternet/tree/19245ba/deploy
+- controllers: ["*/clusternet-agent"]
+  why: In a child's namespace this Lease is a heartbeat, so a renewed hold would make a silent child look alive.
+  source: https://github.com/clusternet/clusternet/tree/19245ba
 
 # OpenShift: the cluster itself, its machines and its networks
 - keys: [config.openshift.io/**]
@@ -436,6 +448,7 @@
   source: https://github.com/kubernetes/kubernetes/tree/v1.36.3/pkg/controller/cronjob
 - resources: ["*.platform.tkestack.io"]
   class: acts-outside
+  stays-live: The standby's own platform needs these objects to run.
   why: Both management clusters would install and change the same workload clusters and machines.
   source: https://github.com/alauda/acp-docs
 
@@ -479,6 +492,28 @@
   why: The leader of a KubeBlocks component renews these annotations in the ConfigMap COMPONENT-leader.
   source: https://github.com/apecloud/kubeblocks/blob/039a2dc1563c/pkg/lorry/dcs/k8s.go
 
+# Cloud controller managers, kube-vip and node agents
+# A cloud controller manager also creates load balancers for copied Services. Karpenter and the Service locks of kube-vip are not
+# listed, because they would act on the primary's machines and addresses.
+- controllers: ["kube-system/cloud-controller-manager"]
+  why: A new node of the standby accepts no workloads until this controller has initialized it.
+  source: https://github.com/kubernetes/kubernetes/blob/v1.36.3/staging/src/k8s.io/cloud-provider/options/options.go
+- controllers: ["*/plndr-cp-lock"]
+  why: The leader announces the virtual IP of the standby's own API servers.
+  source: https://github.com/kube-vip/kube-vip/blob/bee5cfe4a249/cmd/kube-vip.go
+- controllers: ["*/kubelet-csr-approver"]
+  why: It approves the serving certificates of the standby's own kubelets.
+  source: https://github.com/postfinance/kubelet-csr-approver/blob/993754fb9c44/internal/cmd/cmd.go
+- controllers: ["*/flatcar-linux-update-operator-lock"]
+  why: It coordinates the reboots that update the standby's own nodes.
+  source: https://github.com/flatcar/flatcar-linux-update-operator/blob/8dd83d71a7d4/pkg/operator/operator.go
+- controllers: ["*/nfd-master.nfd.kubernetes.io"]
+  why: It labels the standby's own nodes with their hardware, and drivers are scheduled by those labels.
+  source: https://github.com/kubernetes-sigs/node-feature-discovery/blob/76e6cc8cc0d5/pkg/nfd-master/nfd-master.go
+- controllers: ["*/53822513.nvidia.com"]
+  why: NVIDIA's GPU operator installs the drivers and device plugins on the standby's own nodes.
+  source: https://github.com/NVIDIA/gpu-operator/blob/a22dbf671f2e/cmd/gpu-operator/main.go
+
 # Calico
 - resources: [ipamblocks.crd.projectcalico.org, blockaffinities.crd.projectcalico.org, ipamhandles.crd.projectcalico.org]
   class: local
@@ -514,6 +549,9 @@
   class: local
   why: The operator reports the health of its own cluster's Calico components in them.
   source: https://github.com/tigera/operator/blob/2cd38bcb8a5b/pkg/crds/operator/operator.tigera.io_tigerastatuses.yaml
+- controllers: ["tigera-operator/operator-lock"]
+  why: The operator installs and maintains Calico on the standby's own nodes.
+  source: https://github.com/tigera/operator/blob/40788b9b6bef/cmd/main.go
 
 # Cilium
 - resources: [ciliumidentities.cilium.io]
@@ -540,6 +578,9 @@
   class: passive
   why: Each cluster enforces these policies only on its own pods and nodes.
   source: https://github.com/cilium/cilium/blob/18cde1cf406b/Documentation/internals/cilium_operator.rst
+- controllers: ["*/cilium-operator-resource-lock"]
+  why: The operator gives the standby's own nodes their pod addresses.
+  source: https://github.com/cilium/cilium/blob/005ef51cc929/operator/cmd/root.go
 
 # Kube-OVN
 - resources:
@@ -555,6 +596,9 @@
   class: passive
   why: Each defines a load balancer address that exists only inside a virtual network of the cluster.
   source: https://github.com/kubeovn/docs/blob/05d347307af9/docs/vpc/vpc.en.md
+- controllers: ["*/kube-ovn-controller"]
+  why: The controller gives each of the standby's own pods its address and network port.
+  source: https://github.com/kubeovn/kube-ovn/blob/1533681d7a6b/cmd/controller/controller.go
 
 # Antrea
 - resources: [antreaagentinfos.crd.antrea.io]
@@ -579,6 +623,20 @@
   class: passive
   why: The rules only restrict outgoing traffic of the cluster's own pods.
   source: https://github.com/ovn-org/ovn-kubernetes/blob/192500eb0e37/docs/features/network-security-controls/egress-firewall.md
+- controllers: ["*/ovn-kubernetes-master", "*/ovn-kubernetes-master-*"]
+  why: These controllers assign subnets to the standby's own nodes, and connect its pods.
+  source: https://github.com/ovn-org/ovn-kubernetes/blob/6c366bb49d6f/go-controller/cmd/ovnkube/ovnkube.go
+- controllers: ["*/ovnkube-identity"]
+  why: It approves the client certificates of the network agents on the standby's own nodes.
+  source: https://github.com/ovn-org/ovn-kubernetes/blob/6c366bb49d6f/go-controller/cmd/ovnkube-identity/ovnkubeidentity.go
+
+# Coil
+- controllers: ["kube-system/coil-ipam-leader"]
+  why: The controller assigns address blocks to the standby's own nodes.
+  source: https://github.com/cybozu-go/coil/blob/572041abb96a/v2/cmd/coil-ipam-controller/sub/run.go
+- controllers: ["kube-system/coil-egress-leader"]
+  why: The controller runs the standby's own NAT pods, and some releases serve their webhook only while they lead.
+  source: https://github.com/cybozu-go/coil/blob/572041abb96a/v2/cmd/coil-egress-controller/sub/run.go
 
 # Multus and Whereabouts
 - resources: [ippools.whereabouts.cni.cncf.io, overlappingrangeipreservations.whereabouts.cni.cncf.io]
@@ -593,6 +651,9 @@
   class: passive
   why: Each is a CNI configuration that takes effect only when a pod asks for that network.
   source: https://github.com/k8snetworkplumbingwg/multus-cni/blob/0029828181fd/deployments/multus-daemonset.yml
+- controllers: ["*/whereabouts"]
+  why: The plugin takes this lock to allocate an address, so a hold would keep the standby's pods from starting.
+  source: https://github.com/k8snetworkplumbingwg/whereabouts/blob/3a262bd0cd87/pkg/storage/kubernetes/ipam.go
 
 # MetalLB
 - resources: [servicel2statuses.metallb.io, servicebgpstatuses.metallb.io]
@@ -655,6 +716,12 @@
   class: acts-outside
   why: Both clusters would run the schedule, which can write backups and remove old ones.
   source: https://github.com/longhorn/longhorn-manager/blob/0c15a0866301/k8s/pkg/apis/longhorn/v1beta2/recurringjob.go
+- controllers: ["*/longhorn-manager-upgrade-lock"]
+  why: Each manager takes this lock when it starts, so a hold would leave the standby's own volumes without one.
+  source: https://github.com/longhorn/longhorn-manager/blob/5ddaa369fa7e/upgrade/upgrade.go
+- controllers: ["*/longhorn-manager-webhook-lock"]
+  why: Each manager takes this lock to start its webhooks, and does not continue without it.
+  source: https://github.com/longhorn/longhorn-manager/blob/5ddaa369fa7e/app/daemon.go
 
 # Rook
 - resources: [cephclusters.ceph.rook.io]
@@ -740,6 +807,18 @@
   class: local
   why: A copied plan would drain and upgrade the standby's nodes at the same time as the primary's.
   source: https://github.com/rancher/system-upgrade-controller/blob/032b131d8e09/README.md
+- controllers: ["kube-system/k3s", "kube-system/k3s-etcd"]
+  why: These controllers manage the standby's own nodes, etcd members and packaged components.
+  source: https://github.com/k3s-io/k3s/issues/10231
+- controllers: ["kube-system/k3s-cloud-controller-manager"]
+  why: It initializes the standby's own nodes.
+  source: https://github.com/k3s-io/k3s/issues/8956
+- controllers: ["kube-system/rke2", "kube-system/rke2-etcd", "kube-system/rke2-cloud-controller-manager"]
+  why: These controllers manage the standby's own nodes, etcd members and packaged components.
+  source: https://github.com/rancher/rke2/issues/5866
+- controllers: ["*/system-upgrade-controller"]
+  why: It upgrades the standby's own nodes, by Plans that are never copied.
+  source: https://github.com/rancher/system-upgrade-controller/blob/d357e2302999/manifests/system-upgrade-controller.yaml
 
 # OpenShift
 - keys: [oauth/clients/console]
@@ -847,6 +926,12 @@
   why: The core, bootstrap, control plane and infrastructure providers of both clusters would create, join and delete real machines.
   source: https://github.com/kubernetes-sigs/cluster-api/blob/011ed380b5a1/docs/book/src/user/concepts.md
 
+# Karpenter
+- resources: [nodeclaims.karpenter.sh]
+  class: acts-outside
+  why: Each stands for a real machine, which the standby's Karpenter would terminate when the copy expires.
+  source: https://github.com/kubernetes-sigs/karpenter/blob/007859a5f3c3/pkg/controllers/nodeclaim/expiration/controller.go
+
 # Crossplane
 - resources: [compositions.apiextensions.crossplane.io]
   class: passive
@@ -924,6 +1009,9 @@
   source: https://github.com/vmware-tanzu/velero/blob/183ead3944d5/site/content/docs/main/how-velero-works.md
 
 # Open Cluster Management
+- controllers: ["*/managed-cluster-lease"]
+  why: This Lease is a heartbeat, so a renewed hold would make a silent managed cluster look alive.
+  source: https://github.com/open-cluster-management-io/ocm/blob/33310619d903/pkg/registration/hub/lease/controller.go
 - resources: [appliedmanifestworks.work.open-cluster-management.io]
   class: local
   why: The agent records in them what it applied to its own cluster, and deleting one removes those objects.
@@ -946,6 +1034,11 @@
   source: https://github.com/open-cluster-management-io/api/blob/1d0a8b80f5eb/work/v1/types.go
 
 # cert-manager
+- resources: [issuers.cert-manager.io, clusterissuers.cert-manager.io]
+  class: acts-outside
+  stays-live: The standby's own Certificates need their issuer, and an issuer alone orders no certificate.
+  why: Both clusters would use the same account at an external certificate authority.
+  source: https://github.com/cert-manager/website/blob/1a0ccb1b0cdc/content/docs/concepts/issuer.md
 - resources: ["*.cert-manager.io"]
   class: acts-outside
   why: Both clusters would order and renew the same certificates, and publish ACME challenges over DNS or HTTP.
@@ -987,6 +1080,19 @@
   class: passive
   why: A store only describes how to reach an external secret service.
   source: https://github.com/external-secrets/external-secrets/blob/287051a7e1b5/docs/introduction/overview.md
+
+# Linkerd
+- controllers: ["*/policy-controller-write"]
+  why: The controller only writes statuses in its own cluster, and its library would sleep until the end that a hold states.
+  source: https://github.com/olix0r/kubert/blob/f46649ed7ce2/kubert/src/lease.rs
+
+# Kyverno
+- controllers: ["*/kyvernopre", "*/kyvernopre-lock"]
+  why: The init container waits for its lock, so a hold would leave the webhooks that admit the standby's pods without a server.
+  source: https://github.com/kyverno/kyverno/blob/111e07bbecc6/cmd/kyverno-init/main.go
+- controllers: ["*/kyverno-health"]
+  why: This Lease elects no leader, and records whether the standby's own API server reaches the webhook.
+  source: https://github.com/kyverno/kyverno/blob/111e07bbecc6/pkg/controllers/webhook/controller.go
 
 # Credentials and bindings
 - resources: [secrets, serviceaccounts]

@@ -13,6 +13,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::link::finished::Finished;
+use etcd_sync_core::link::holds;
 use etcd_sync_core::link::provenance::Origin;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::too_large::TooLarge;
@@ -160,9 +161,11 @@ impl<'a> KeyClassifier<'a> {
         let in_scope = self.scope.in_scope(key);
         let namespace = self.metadata.namespaces.missing_namespace_of(self.scope, key);
         let entry = (in_scope && self.metadata.waiting.contains(key)).then(|| self.pair.keys.waiting_entry(key));
+        // The value of a Lease shows whether it is a hold.
+        let keys_only = !in_scope && self.scope.lease_name(key).is_none();
         let requests = |is_wanted: bool, entry: Option<Bytes>, revision| {
             [
-                is_wanted.then(|| ReadRange::single(key.clone(), !in_scope, revision)),
+                is_wanted.then(|| ReadRange::single(key.clone(), keys_only, revision)),
                 entry.map(|entry| ReadRange::single(entry, false, revision)),
                 namespace.clone().map(|namespace| ReadRange::single(namespace, true, revision)),
             ]
@@ -182,8 +185,10 @@ impl<'a> KeyClassifier<'a> {
         )?;
         let in_scope = |kv: Option<KeyValue>| kv.filter(|kv| self.scope.decide_kv(kv) == Decision::InScope);
         let has_namespace = in_scope(primary_namespace).or(in_scope(standby_namespace)).is_some();
+        // A hold may precede its namespace, and the synchronizer removes it soon after the namespace.
+        let is_hold = |kv: &KeyValue| holds::is_hold(&self.encryption.keyring, kv);
         Ok(ValuesOfKey {
-            is_orphan: lacked_namespace && !has_namespace && live.is_some(),
+            is_orphan: lacked_namespace && !has_namespace && live.as_ref().is_some_and(|kv| !is_hold(kv)),
             primary: in_scope(primary),
             live: in_scope(live),
             waiting: waiting.map(|kv| KeyValue { key: key.clone(), ..kv }),

@@ -8,6 +8,7 @@ pub mod follow;
 mod follow_error;
 pub mod headroom;
 pub mod history;
+pub mod holds;
 pub mod identity;
 pub mod lag;
 pub mod live_kinds;

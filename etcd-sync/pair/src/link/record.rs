@@ -18,6 +18,7 @@ use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::history::HistoryRecord;
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
+use etcd_sync_core::link::passive::is_passive;
 use etcd_sync_core::link::pause_reason::PauseReason;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::provenance::{LOCAL_KEYS_MAX, OriginBounds};
@@ -218,6 +219,14 @@ impl Record {
         let marks = [&self.checkpoint, &self.copied];
         marks.iter().filter_map(|mark| mark.as_ref().map(|kv| kv.mod_revision)).max().unwrap_or(0)
     }
+}
+
+/// Reads the checkpoint, and returns the scope as the link applies it. A checkpoint that cannot be decoded counts as
+/// that of a new link.
+pub async fn applied_scope(standby: &Etcd, keys: &StateKeys, scope: &Scope) -> Result<Scope, Error> {
+    let (stored, _) = standby.get(&keys.checkpoint).await?;
+    let checkpoint = stored.and_then(|stored| Checkpoint::decode(&stored.value).ok());
+    Ok(scope.with_passive(is_passive(scope, checkpoint.as_ref())))
 }
 
 /// Reads the ledger of local keys. The result may exceed [`LOCAL_KEYS_MAX`] by up to one page.

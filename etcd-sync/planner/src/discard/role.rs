@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::mark;
-use etcd_sync_core::link::rejoining::{self, Rejoining, role_unchanged};
+use etcd_sync_core::link::rejoining::{self, Rejoining, Resync, role_unchanged};
 use etcd_sync_core::link::state::StateKeys;
 use serde::{Deserialize, Serialize};
 
@@ -23,20 +23,16 @@ pub struct SavedLink {
     pub promoted_at: Revision,
     /// The record to write with the role.
     pub rejoining: Rejoining,
-    /// The fingerprint of the link's scope.
-    pub scope: String,
-    /// The write counter of the link's checkpoint.
-    pub writes: u64,
-    /// The number of saved keys that the copy will delete.
-    pub deletions: u64,
+    #[serde(flatten)]
+    pub resync: Resync,
 }
 
 /// Makes the cluster the standby of all `links`. It applies only if the role is unchanged and no run was abandoned.
 pub fn take_role(links: &[SavedLink], role: Option<&KeyValue>) -> Txn {
     let mut txn = Txn { compares: Vec::new(), success: Vec::new(), failure: Vec::new() };
-    for SavedLink { link, run, rejoining, scope, writes, deletions, .. } in links {
+    for SavedLink { link, run, rejoining, resync, .. } in links {
         let keys = StateKeys::new(link);
-        let single = rejoining::become_standby(&keys, &[], role, rejoining, scope, *writes, *deletions);
+        let single = rejoining::become_standby(&keys, &[], role, rejoining, resync);
         txn.compares.extend(single.compares);
         txn.compares.push(Compare::Value { key: keys.open_run, value: run.clone().into_bytes().into() });
         txn.success.extend(single.success);

@@ -1,6 +1,8 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::link::mode::StandbyMode;
+use etcd_sync_core::link::rejoining::Resync;
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::state::BadRecord;
 
@@ -159,9 +161,7 @@ fn role_change_txn_for_several_links_has_no_duplicate_puts() {
         run: "r2".into(),
         promoted_at: 50,
         rejoining: rejoining(),
-        scope: String::new(),
-        writes: 1,
-        deletions: 0,
+        resync: Resync { scope: String::new(), writes: 1, deletions: 0, mode: StandbyMode::Acting },
     };
     let txn = take_role(&[saved("one"), saved("two")], None);
     let puts = txn.success.iter().filter_map(|op| if let Op::Put { key, .. } = op { Some(key) } else { None });

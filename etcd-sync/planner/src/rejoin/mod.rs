@@ -26,6 +26,7 @@ use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 
+use crate::holds::left_after_promotion;
 use crate::situation::Obstacle;
 
 /// The point of divergence of the two clusters' histories.
@@ -170,6 +171,8 @@ pub enum Refusal {
     OtherHistory { evidence: String },
     #[error("run {run} on the new primary is not finished, so users may still be on the old primary")]
     UnfinishedRun { run: String },
+    #[error("on the new primary, {}", left_after_promotion(holds))]
+    HoldsLeft { holds: Vec<String> },
     #[error(
         "the cluster that would become the standby is the one that became the primary last. Check `etcd-sync status`"
     )]
@@ -209,6 +212,7 @@ impl Refusal {
             | Refusal::StillSynchronized { .. }
             | Refusal::NotSwitched { .. }
             | Refusal::NoPromotion { .. }
+            | Refusal::HoldsLeft { .. }
             | Refusal::OtherLink
             | Refusal::OtherPrimary { .. }
             | Refusal::UnknownRole { .. }

@@ -6,7 +6,8 @@ use crate::procedure::{Command, Details, Outcome as Ended, Place, Run, State, St
 use common_text::style::Palette;
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::history::Witness;
-use etcd_sync_core::link::rejoining::become_standby;
+use etcd_sync_core::link::mode::StandbyMode;
+use etcd_sync_core::link::rejoining::{Resync, become_standby};
 use etcd_sync_core::link::role::PromotionKind;
 use etcd_sync_core::link::state::StateKeys;
 
@@ -207,7 +208,13 @@ fn partly_applied_revision_counts_as_after_the_divergence() {
 fn role_change_is_guarded_and_treats_existing_keys_as_synchronized() {
     let keys = StateKeys::new("default");
     let other = StateKeys::new("other");
-    let txn = become_standby(&keys, std::slice::from_ref(&other), None, &rejoining(), "s", 3, 7);
+    let txn = become_standby(
+        &keys,
+        std::slice::from_ref(&other),
+        None,
+        &rejoining(),
+        &Resync { scope: "s".to_owned(), writes: 3, deletions: 7, mode: StandbyMode::Acting },
+    );
     assert!(matches!(&txn.compares[..], [Compare::ModRevision { revision: 0, .. }]));
     let record = txn.success.iter().find_map(|op| match op {
         Op::Put { key, value, .. } if *key == keys.checkpoint => Checkpoint::decode(value).ok(),

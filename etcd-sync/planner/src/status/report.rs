@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::{ahead, end_of_replication, primary_now};
 use crate::accept::name;
+use crate::holds::left_after_promotion;
 use crate::read_back;
 use crate::revisions::Revisions;
 use crate::situation::is_stalled;
@@ -58,6 +59,8 @@ pub struct Status {
     pub damage: BTreeMap<String, Damage>,
     /// Values that wait on the standby until the promotion.
     pub waiting: u64,
+    /// The names of the holds that are in place.
+    pub holds: Vec<String>,
     /// How far back the undo log reaches.
     pub rewind: Reach,
     /// The stored progress of a running copy.
@@ -157,6 +160,7 @@ impl Status {
             "revertedEdits": crate::reverted::json(&self.reverted),
             "damage": self.damage,
             "waiting": self.waiting,
+            "holds": self.holds.len(),
             "rewind": self.rewind,
             "checkpoint": self.checkpoint,
             "copied": self.copied,
@@ -223,6 +227,14 @@ impl Status {
         if self.waiting > 0 {
             let waiting = self.waiting;
             rows.push(("Waiting", format!("{waiting} (such as volumes), activated at the promotion")));
+        }
+        let holds_label = palette.paint(Tone::Bad, "HOLDS LEFT");
+        if !self.holds.is_empty() {
+            let controllers = count(self.holds.len() as u64, "controller");
+            rows.push(match self.role {
+                Role::Standby => ("Holds", format!("{controllers}, released at the promotion")),
+                _ => (holds_label.as_str(), left_after_promotion(&self.holds)),
+            });
         }
         if self.saved > 0 {
             let saved = self.saved;

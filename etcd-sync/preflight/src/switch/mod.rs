@@ -9,6 +9,7 @@ mod compaction;
 mod comparison;
 mod conflicts;
 mod context;
+mod controllers;
 mod dns;
 mod facts;
 mod failover;
@@ -61,6 +62,7 @@ fn checks<'a>(context: &'a SwitchContext<'_>) -> Vec<LocalBoxFuture<'a, Decide>>
         check(clocks::gather(context), clocks::decide),
         check(machines::gather(context), machines::decide),
         check(volumes::gather(context), volumes::decide),
+        check(controllers::gather(context), controllers::decide),
         check(outside::gather(context), outside::decide),
         check(conflicts::gather(context), conflicts::decide),
         check_facts(filtered::decide),

@@ -15,6 +15,7 @@ use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::link::live_kinds::live_kinds;
 use etcd_sync_pair::link::pair::Pair;
+use etcd_sync_pair::link::record::applied_scope;
 use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
@@ -34,8 +35,12 @@ const NAMED_MAX: usize = 10;
 /// The synchronized resources, classified by their profiles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OutsideFact {
-    /// The number of objects of each resource whose controllers have external effects on the standby too.
+    /// The number of live objects of each resource that has external effects, apart from those in `would_wait`.
     pub acting: Vec<(String, u64)>,
+    /// Like `acting`, for the resources that would wait if the standby were passive.
+    pub would_wait: Vec<(String, u64)>,
+    /// The operator has set `--passive-standby=false`.
+    pub is_acting_by_choice: bool,
     /// Custom resources that have no profile.
     pub without_profile: Vec<String>,
     /// Resources that should wait for the promotion, but have live copies on the standby.
@@ -62,15 +67,22 @@ pub fn decide(facts: &Facts, outside: Result<OutsideFact, String>) -> Vec<Findin
         }
     };
     let mut findings = Vec::new();
+    if !fact.would_wait.is_empty() {
+        let evidence = format!("the standby is not passive, so {} act there too", listed(&fact.would_wait));
+        findings.push(if fact.is_acting_by_choice {
+            Finding::pass(check, format!("{evidence} (--passive-standby=false)"))
+        } else {
+            let fix = "set --passive-standby (docs/passive-standby.md), or --passive-standby=false to keep it so";
+            Finding::warn(check, WarningId::NotPassive.about(&[]), evidence, fix)
+        });
+    }
     if !fact.acting.is_empty() {
-        let acting: Vec<String> = fact.acting.iter().map(|(resource, count)| format!("{resource} ({count})")).collect();
-        let listed_names = first(&acting, acting.len() as u64, NAMED_MAX);
-        findings.push(Finding::pass(
-            check,
-            format!(
-                "{listed_names} act on the standby too. To make them wait for the promotion, see --defer in docs/scope.md"
-            ),
-        ));
+        let evidence = format!(
+            "{} are live, so a controller that is not held can act on them. Hold it with --hold-controller, or make \
+             resources other than Services wait with --defer",
+            listed(&fact.acting)
+        );
+        findings.push(Finding::pass(check, evidence));
     }
     // One finding per resource, so that reviewing one does not hide a new one.
     findings.extend(fact.live.iter().map(|resource| {
@@ -81,14 +93,20 @@ pub fn decide(facts: &Facts, outside: Result<OutsideFact, String>) -> Vec<Findin
     }));
     findings.extend(fact.without_profile.iter().map(|resource| {
         let warning = WarningId::NoProfile.about(&[&resource]);
-        let evidence = format!("{resource} have no profile, so their effect on the standby is not known");
+        let evidence =
+            format!("{resource} have no profile and are live, so an operator of theirs that is not held can act");
         let fix = "add a resource profile (see docs/scope.md)";
         Finding::warn(check, warning, evidence, fix)
     }));
     if findings.is_empty() {
-        findings.push(Finding::pass(check, "no synchronized object is known to have effects outside the clusters"));
+        findings.push(Finding::pass(check, "no live object is known to have effects outside the clusters"));
     }
     findings
+}
+
+fn listed(counts: &[(String, u64)]) -> String {
+    let names: Vec<String> = counts.iter().map(|(resource, count)| format!("{resource} ({count})")).collect();
+    first(&names, names.len() as u64, NAMED_MAX)
 }
 
 /// Counts the objects with external effects, by resource. `samples` must have an object of every synchronized resource.
@@ -99,7 +117,10 @@ async fn count_objects(
     encryption: &Encryption,
     samples: &[Sample],
 ) -> Result<OutsideFact, Error> {
+    let scope = &applied_scope(standby, keys, scope).await?;
+    let passive = scope.with_passive(true);
     let mut found = ExternalResources::default();
+    let mut would_wait = ExternalResources::default();
     // The key prefix of each resource, and whether its values are needed.
     let resources: BTreeSet<(String, bool)> = samples
         .iter()
@@ -116,19 +137,22 @@ async fn count_objects(
     let mut pages = stream::iter(pages).flatten_unordered(RESOURCES_AT_ONCE);
     while let Some(page) = pages.try_next().await? {
         encryption.unwrap_keys(&page.kvs).await;
-        for kv in page.kvs.iter().filter(|kv| scope.in_scope(&kv.key)) {
+        for kv in page.kvs.iter().filter(|kv| scope.in_scope(&kv.key) && !scope.is_deferred(&kv.key)) {
             let Some(name) = scope.split(&kv.key).and_then(|(_, relative)| ObjectKey::parse(relative)) else {
                 continue;
             };
             // The encryption check reports values that cannot be decrypted.
             let plain = encryption.keyring.decrypt(&kv.key, &kv.value).unwrap_or_default();
-            found.add_live_object(scope.profiles(), &kv.key, &name, &plain);
+            let list = if passive.is_deferred(&kv.key) { &mut would_wait } else { &mut found };
+            list.add_live_object(scope.profiles(), &kv.key, &name, &plain);
         }
     }
     let unknown: BTreeSet<String> =
         samples.iter().filter_map(|sample| without_profile(scope, sample.key.as_bytes())).collect();
     Ok(OutsideFact {
         acting: found.counts(),
+        would_wait: would_wait.counts(),
+        is_acting_by_choice: scope.passive_setting() == Some(false),
         without_profile: unknown.into_iter().collect(),
         live: live_kinds(Sides { primary, standby }, keys, scope).await?,
     })

@@ -6,6 +6,7 @@ use etcd_sync_config::certificates::{Certificate, CertificateError};
 use etcd_sync_core::etcd::accounts::Accounts;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::band::BAND;
+use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
@@ -98,6 +99,8 @@ fn checkpoint(phase: Phase) -> Checkpoint {
         accepted_deletions: None,
         installed_until: None,
         is_only_installation: false,
+        base_format: None,
+        mode: StandbyMode::Acting,
     }
 }
 
@@ -556,10 +559,10 @@ fn preflight_lists_resources_with_external_effects_and_warns_about_unclassified_
         worst_finding(&case, Check::Outside).1
     };
     let counts = ["cronjobs.batch", "services of type LoadBalancer"].map(|name| (name.to_owned(), 3));
-    let expected_text = "cronjobs.batch (3), services of type LoadBalancer (3) act on the standby too. To make them wait for the \
-         promotion, see --defer in docs/scope.md";
+    let expected_text = "cronjobs.batch (3), services of type LoadBalancer (3) are live, so a controller that is not held can act on \
+         them. Hold it with --hold-controller, or make resources other than Services wait with --defer";
     assert_eq!(text_of(Ok(OutsideFact { acting: counts.into(), ..OutsideFact::default() })), expected_text);
-    assert!(text_of(Ok(OutsideFact::default())).starts_with("no synchronized object"));
+    assert!(text_of(Ok(OutsideFact::default())).starts_with("no live object"));
     let unknown = OutsideFact { without_profile: vec!["widgets.example.com".into()], ..OutsideFact::default() };
     assert!(text_of(Ok(unknown)).starts_with("widgets.example.com have no profile"));
     assert!(text_of(Err("no answer".into())).contains("not known"));

@@ -12,6 +12,7 @@ use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::history::{HistoryRecord, KeyState, Observer, RaftMark};
+use etcd_sync_core::link::mode::StandbyMode;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Phase, StateKeys, cluster_id_text};
 use etcd_sync_core::link::waiting::Waiting;
@@ -201,6 +202,7 @@ impl Daemon {
             is_upgrade: false,
             is_narrowed: false,
             live_kinds: vec![],
+            mode: StandbyMode::Acting,
             skew: Default::default(),
             fence: Fence { keys: self.keys.clone(), leader_key, epoch },
             role: record(&self.keys.role).map(|kv| kv.value),

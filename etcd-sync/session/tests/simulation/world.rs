@@ -7,7 +7,8 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Op, TxnReply};
 use etcd_sync_core::link::foreign::{self, Damage, DamageKind};
-use etcd_sync_core::link::rejoining::{Rejoining, become_standby};
+use etcd_sync_core::link::mode::StandbyMode;
+use etcd_sync_core::link::rejoining::{Rejoining, Resync, become_standby};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::link::waiting::value_waits;
@@ -289,7 +290,13 @@ impl World {
             done: false,
         };
         let keys = &self.daemons[0].keys;
-        let txn = become_standby(keys, &[], None, &rejoining, &self.scope.fingerprint(), 0, 1_000);
+        let txn = become_standby(
+            keys,
+            &[],
+            None,
+            &rejoining,
+            &Resync { scope: self.scope.fingerprint(), writes: 0, deletions: 1_000, mode: StandbyMode::Acting },
+        );
         assert!(self.standby.txn(&txn).succeeded);
     }
 

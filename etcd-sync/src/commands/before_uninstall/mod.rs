@@ -1,6 +1,6 @@
-//! `etcd-sync before-uninstall`: the chart's pre-delete hook. It activates the waiting objects or blocks the
-//! uninstallation, so that they are not left behind. It never blocks the removal of an installation that has never
-//! worked.
+//! `etcd-sync before-uninstall`: the chart's pre-delete hook. It activates the waiting objects and releases the holds,
+//! or blocks the uninstallation, so that they are not left behind. It never blocks the removal of an installation that
+//! has never worked.
 
 pub mod flags;
 mod record;
@@ -13,11 +13,13 @@ use common_text::{causes, count};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, printable};
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::holds;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_inspect::damage::{History, Scanner};
 use etcd_sync_inspect::links;
 use etcd_sync_inspect::verdict::remove_arrived;
+use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
 use etcd_sync_planner::before_uninstall::{Refusal, Task, WaitingState};
@@ -69,13 +71,16 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
     let task = waiting.task();
     if let Task::Nothing(reason) = task {
         print(&format!("The synchronizer can be uninstalled: {reason}.\n"));
+        print(&waiting.holds_left_text());
         return Ok(HookResult::Allowed);
     }
     // Load the encryption configuration before anything changes, because the activation needs it.
     let pair = Pair::new(config)?;
     let encryption = config.encryption()?;
     if task == Task::Promote {
-        if let Some(copied) = copy_autoscalers(&pair, &config.scope, &encryption).await? {
+        if waiting.holds.is_empty()
+            && let Some(copied) = copy_autoscalers(&pair, &config.scope, &encryption).await?
+        {
             print(&format!(
                 "The synchronizer can be uninstalled: only autoscalers were waiting, so this cluster stays a standby.\n\
                  Now live here: {}. They scale by this cluster's load until a synchronizer starts again.\n",
@@ -117,8 +122,12 @@ async fn read_state(config: &Config) -> Result<WaitingState> {
     let keys = StateKeys::new(&config.link);
     let began = Instant::now();
     let all = ReadRange { range: KeyRange::prefix(&keys.waiting_prefix), limit: 1, keys_only: true, revision: 0 };
-    let read = || async { Ok((Record::read(&standby, &keys).await?, standby.read(all.clone()).await?.count)) };
-    let (record, objects) = read
+    let encryption = &config.encryption_or_none();
+    let read = || async {
+        let holds = Holds { etcd: &standby, keys: &keys, encryption }.list().await?;
+        Ok((Record::read(&standby, &keys).await?, standby.read(all.clone()).await?.count, holds))
+    };
+    let (record, objects, holds) = read
         .retry(retry::constant(RETRY_DELAY))
         .when(|error: &common_etcd::Error| error.is_transient() && began.elapsed() < READ_TIMEOUT)
         .notify(|error, _| warn!(%error, "the standby's etcd cannot be read: trying again"))
@@ -128,7 +137,8 @@ async fn read_state(config: &Config) -> Result<WaitingState> {
     let is_rewinding = checkpoint.as_ref().is_some_and(Checkpoint::is_rewinding);
     let phase = checkpoint.map(|checkpoint| checkpoint.phase);
     let role = Role::of_key(record.role.as_ref());
-    Ok(WaitingState { link: config.link.clone(), objects: objects.unsigned_abs(), role, phase, is_rewinding })
+    let holds = holds.iter().map(|key| holds::name(key)).collect();
+    Ok(WaitingState { link: config.link.clone(), objects: objects.unsigned_abs(), holds, role, phase, is_rewinding })
 }
 
 /// Promotes this cluster if the primary is down. After that, no synchronizer can write to it.

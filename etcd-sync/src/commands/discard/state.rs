@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use common_etcd::Etcd;
 use etcd_sync_config::Connection;
 use etcd_sync_core::link::history::{self, HistoryComparison, unchanged_keys};
+use etcd_sync_core::link::passive::wants_passive;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{StateKeys, cluster_id_text};
@@ -110,6 +111,7 @@ impl State {
             writes: checkpoint.map_or(0, |checkpoint| checkpoint.writes),
             // The kept cluster is the origin of the data, so none of its keys counts as local.
             new_checkpoint: None,
+            is_passive: wants_passive(&shared.config.scope, checkpoint),
             new_last_write: kept.revision,
             local,
         };

@@ -6,6 +6,7 @@ use common_runtime::Shutdown;
 use common_text::count;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Op;
+use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::WAITING_KEYS_MAX;
@@ -23,6 +24,7 @@ use super::{runs, writers};
 use crate::commands::rejoin::context::Rejoin;
 use crate::commands::rejoin::differences::SaveResult;
 use crate::commands::rejoin::steps::{EntryPoint, RejoinSteps, unless_interrupted};
+use crate::executor::holds::hold_former_primary;
 use crate::executor::procedure::Steps;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::steps::clear_demoted;
@@ -114,6 +116,11 @@ impl<'a> DiscardSteps<'a> {
     async fn return_to_waiting(&mut self) -> Result<Outcome> {
         let Prepared { saved, to_wait, .. } = self.prepared.as_ref().context("the values were not saved yet")?;
         self.role = self.shared.migrated_role(&self.state.rejoin_state).await?;
+        // Hold the controllers before their objects disappear.
+        if self.state.rejoin_state.is_passive {
+            let Rejoin { config, pair, encryption, .. } = self.shared;
+            hold_former_primary(config, pair, encryption, role_unchanged(&pair.keys, self.role.as_ref())).await?;
+        }
         // Record the local keys first, because moving them makes them look like a synchronizer's writes.
         self.shared.prepare_ledger(self.role.as_ref(), &saved.kept_local_keys).await?;
         Ok(match move_to_waiting(&self.shared.pair, self.role.as_ref(), to_wait).await? {
@@ -137,9 +144,7 @@ impl<'a> DiscardSteps<'a> {
             run: journal.run().id.clone(),
             promoted_at: *promoted_at,
             rejoining: rejoining.clone(),
-            scope: config.scope.fingerprint(),
-            writes: state.writes,
-            deletions,
+            resync: state.resync(&config.scope, deletions),
         };
         // Record this link in the journal before reading the other links. If two links are discarded concurrently, at
         // least one then sees the other.

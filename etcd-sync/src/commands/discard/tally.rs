@@ -12,17 +12,17 @@ use crate::commands::rejoin::differences::ClassifiedKey;
 use crate::commands::rejoin::state::RejoinState;
 
 /// The result of one comparison.
-pub struct PlanBuilder<'a> {
-    scope: &'a Scope,
+pub struct PlanBuilder {
+    scope: Scope,
     pub plan: Plan,
     /// The live objects that must wait again, up to the limit of waiting keys.
     pub to_wait: Vec<Bytes>,
 }
 
-impl<'a> PlanBuilder<'a> {
-    pub async fn new(shared: &Rejoin<'a>, state: &RejoinState, divergence: Divergence) -> Result<Self> {
+impl PlanBuilder {
+    pub async fn new(shared: &Rejoin<'_>, state: &RejoinState, divergence: Divergence) -> Result<Self> {
         let plan = Plan::new(shared.empty_plan(state, divergence).await?);
-        Ok(PlanBuilder { scope: &shared.config.scope, plan, to_wait: Vec::new() })
+        Ok(PlanBuilder { scope: shared.config.scope.with_passive(state.is_passive), plan, to_wait: Vec::new() })
     }
 
     pub fn add(&mut self, ClassifiedKey { class, key, old, new_revision, is_superseded, .. }: &ClassifiedKey) {
@@ -30,7 +30,7 @@ impl<'a> PlanBuilder<'a> {
         self.plan.differences.superseded += u64::from(*is_superseded);
         let is_live = old.is_some() && !matches!(class, KeyClass::KeptLocal | KeyClass::NeverActivated);
         // Skip PersistentVolumeClaims and leave them to the copy, because bound claims stay live.
-        if is_live && kind_of(self.scope, key).is_some_and(|kind| kind.until != WaitUntil::Bound) {
+        if is_live && kind_of(&self.scope, key).is_some_and(|kind| kind.until != WaitUntil::Bound) {
             self.plan.objects_to_defer += 1;
             if self.to_wait.len() < WAITING_KEYS_MAX {
                 self.to_wait.push(Bytes::copy_from_slice(key));

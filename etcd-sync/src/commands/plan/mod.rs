@@ -16,9 +16,11 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Walk;
 use etcd_sync_inspect::plan::{Planning, walk_options};
 use etcd_sync_inspect::{overwrites, start};
+use etcd_sync_pair::link::holds;
 use etcd_sync_pair::link::identity;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::Record;
+use etcd_sync_planner::controllers::Controllers;
 use etcd_sync_planner::preflight::{Finding, Level};
 use etcd_sync_planner::{plan, status};
 use etcd_sync_preflight::{Clients, CopyReport, apply_reviews, before_copy};
@@ -81,9 +83,12 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
     pair.walk(&mut walk, None, |chunk, _| planning.add_chunk(chunk)).await.context("the plan is incomplete")?;
     let Planning { mut plan, scope, .. } = planning;
     let conflicts = plan.take_conflicts(&scope, served.as_ref());
+    let (leases, _) = holds::leases(&pair.primary, &scope).await.context("the plan is incomplete")?;
+    // A primary without Leases runs no controllers, for example because it has only plain keys.
+    let controllers = (!leases.is_empty()).then(|| Controllers::new(&scope, &leases, None));
     let phase = checkpoint.as_ref().map(|checkpoint| checkpoint.phase.name());
     let failed = paused.is_some() || findings.iter().any(|finding| finding.level == Level::Fail);
-    let report = PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings };
+    let report = PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers };
     Ok(Ending::new(report, Ok(Outcome::success_if(!failed))))
 }
 
@@ -96,17 +101,20 @@ struct PlanReport {
     paused: Option<String>,
     phase: Option<&'static str>,
     findings: Vec<Finding>,
+    controllers: Option<Controllers>,
 }
 
 impl Report for PlanReport {
     fn text(&self) -> String {
-        let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings } = self;
-        plan::text(plan, scope, conflicts, first_sync, paused.is_some(), *phase, findings)
+        let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers } = self;
+        let text = plan::text(plan, scope, conflicts, first_sync, paused.is_some(), *phase, findings);
+        text + &controllers.as_ref().map(Controllers::text).unwrap_or_default()
     }
 
     fn json(&self) -> serde_json::Value {
-        let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings } = self;
-        let document = plan::json(plan, scope, conflicts, first_sync, paused.as_deref(), *phase, findings);
+        let PlanReport { plan, scope, conflicts, first_sync, paused, phase, findings, controllers } = self;
+        let mut document = plan::json(plan, scope, conflicts, first_sync, paused.as_deref(), *phase, findings);
+        document["controllers"] = serde_json::json!(controllers);
         etcd_sync_compat::output::plan(document)
     }
 }

@@ -14,6 +14,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::value_waits;
 use etcd_sync_core::scope::Decision;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
 use etcd_sync_pair::link::record::{local_keys, waiting_values};
@@ -59,6 +60,8 @@ pub struct ClassifiedKey {
 
 /// The input for classifying keys.
 struct Classifier {
+    /// The scope as the copy will apply it.
+    scope: Scope,
     divergence: Divergence,
     old_kinds: Kinds,
     new_kinds: Kinds,
@@ -189,6 +192,7 @@ impl Rejoin<'_> {
         .await?;
         let drops_superseded = divergence.is_known() && self.save_destination().0.is_in_etcd();
         Ok(Classifier {
+            scope: self.config.scope.with_passive(state.is_passive),
             divergence,
             drops_superseded,
             replicated: if drops_superseded { self.replicated_keys(state).await? } else { None },
@@ -255,12 +259,13 @@ impl Rejoin<'_> {
         let filtered = |kv: &Option<KeyValue>, kinds: &Kinds| {
             kv.as_ref().is_some_and(|kv| content::is_filtered(&self.config.scope, kinds, keyring, kv))
         };
-        let is_local = old.as_ref().zip(state.local.as_ref()).is_some_and(|(kv, local)| local.contains(kv));
+        let is_listed = old.as_ref().zip(state.local.as_ref()).is_some_and(|(kv, local)| local.contains(kv));
+        let is_local = is_listed || filtered(&old, &classifier.old_kinds);
         let pair = rejoin::Pair {
             old: old.as_ref(),
             // Ignore a value that is deferred until promotion, because it does not replace a local object.
-            new: new.as_ref().filter(|kv| !(is_local && value_waits(&self.config.scope, keyring, kv))),
-            old_filtered: is_local || filtered(&old, &classifier.old_kinds),
+            new: new.as_ref().filter(|kv| !(is_local && value_waits(&classifier.scope, keyring, kv))),
+            old_filtered: is_local,
             new_filtered: filtered(&new, &classifier.new_kinds),
             new_is_local: new.as_ref().is_some_and(|kv| {
                 let created = kv.create_revision;

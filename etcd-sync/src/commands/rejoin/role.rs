@@ -46,7 +46,7 @@ impl Rejoin<'_> {
         let role = self.migrated_role(state).await?;
         self.prepare_ledger(role.as_ref(), &saved.kept_local_keys).await?;
         let rejoining = saved.record(state);
-        let scope = self.config.scope.fingerprint();
+        let resync = state.resync(&self.config.scope, deletions);
         let keys = &self.pair.keys;
         // Reset the other links' state, unless one of them has already rejoined and made this cluster a standby.
         let others = match Role::of_key(state.role.as_ref()) {
@@ -54,7 +54,7 @@ impl Rejoin<'_> {
             _ => others(&self.pair.standby, keys).await.context("the links of this cluster cannot be read")?,
         };
         let others: Vec<StateKeys> = others.iter().map(|link| StateKeys::new(&link.name)).collect();
-        let mut txn = become_standby(keys, &others, role.as_ref(), &rejoining, &scope, state.writes, deletions);
+        let mut txn = become_standby(keys, &others, role.as_ref(), &rejoining, &resync);
         // An abandoned run must not change the role.
         txn.compares.push(Compare::Value { key: keys.open_run.clone(), value: run.to_owned().into_bytes().into() });
         match self.checked_order().await? {

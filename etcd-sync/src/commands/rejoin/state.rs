@@ -4,11 +4,15 @@ use anyhow::{Context, Result};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::history::unchanged_keys;
-use etcd_sync_core::link::rejoining::Rejoining;
+use etcd_sync_core::link::mode::StandbyMode;
+use etcd_sync_core::link::passive::{is_passive, wants_passive};
+use etcd_sync_core::link::rejoining::{Rejoining, Resync};
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_core::scope::Decision;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::record::{Record, read_recorded_keys, verify_witness};
 use etcd_sync_planner::discard::LocalKeys;
 use etcd_sync_planner::preflight::refusal;
@@ -16,6 +20,7 @@ use etcd_sync_planner::rejoin::{Facts, Refusal, StartingPoint, decide_start};
 use etcd_sync_preflight::{Clients, before_copy};
 
 use super::context::Rejoin;
+use crate::executor::holds;
 use crate::output::refuse;
 
 /// Values read at once in the search for a key to synchronize.
@@ -33,11 +38,25 @@ pub struct RejoinState {
     pub role: Option<KeyValue>,
     /// The write counter of the old primary's checkpoint.
     pub writes: u64,
+    /// Whether the cluster becomes a passive standby.
+    pub is_passive: bool,
     /// The new primary's last checkpoint as a standby.
     pub new_checkpoint: Option<Checkpoint>,
     pub new_last_write: Revision,
     /// The local keys that stay on the cluster that becomes the standby. Only a discard has them.
     pub local: Option<LocalKeys>,
+}
+
+impl RejoinState {
+    /// The settings of the resync that follows the role change. `deletions` is their approved number.
+    pub fn resync(&self, scope: &Scope, deletions: u64) -> Resync {
+        Resync {
+            scope: scope.fingerprint(),
+            writes: self.writes,
+            deletions,
+            mode: StandbyMode::initial(self.is_passive),
+        }
+    }
 }
 
 impl Rejoin<'_> {
@@ -106,13 +125,25 @@ impl Rejoin<'_> {
         {
             return refuse(Refusal::UnfinishedRun { run: printable(&run.value) });
         }
+        // After the rejoin, no command would look for holds on the new primary.
+        if matches!(start, StartingPoint::Diverged(_)) {
+            let holds = holds::names(Holds { etcd: new, keys, encryption: &self.encryption }).await?;
+            if !holds.is_empty() {
+                return refuse(Refusal::HoldsLeft { holds });
+            }
+        }
         if matches!(start, StartingPoint::Diverged(_))
             && let Some(why) = self.preflight().await?
         {
             return refuse(Refusal::Preflight(why));
         }
+        let is_passive = match start {
+            StartingPoint::Diverged(_) => wants_passive(scope, facts.new_checkpoint.as_ref()),
+            _ => is_passive(scope, facts.old_checkpoint.as_ref()),
+        };
         Ok(RejoinState {
             start,
+            is_passive,
             clusters: [facts.old_cluster, facts.new_cluster].map(cluster_id_text),
             promotion: facts.promotion.map(|(promotion, _)| promotion),
             role: old_record.role,

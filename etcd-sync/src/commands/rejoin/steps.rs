@@ -14,6 +14,7 @@ use super::converge::Synchronizer;
 use super::differences::SaveResult;
 use super::late_writes::WriteRecorder;
 use super::state::RejoinState;
+use crate::executor::holds::hold_former_primary;
 use crate::executor::procedure::Steps;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::save_to::SaveTo;
@@ -118,6 +119,10 @@ impl<'a> RejoinSteps<'a> {
             Some(recorder) => recorder,
             None => rejoin.record_writes(&self.place.path, &self.state.clusters[0], rejoining.from + 1),
         };
+        if self.state.is_passive {
+            let Rejoin { config, pair, encryption, .. } = rejoin;
+            unless_interrupted(stop, hold_former_primary(config, pair, encryption, is_standby(&pair.keys))).await?;
+        }
         let synchronizer = Synchronizer::start(rejoin, stop)?;
         let copy = unless_interrupted(stop, Box::pin(rejoin.converge(&synchronizer)));
         // Report other clients' writes even if the copy fails.

@@ -13,7 +13,7 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::state::{Checkpoint, Phase, cluster_id_text};
 use etcd_sync_pair::link::compare::CheckError;
 use etcd_sync_pair::link::pair::Pair;
-use etcd_sync_pair::link::record::Record;
+use etcd_sync_pair::link::record::{Record, applied_scope};
 use etcd_sync_pair::link::role::{keys_for_writes, role};
 use etcd_sync_planner::prune::ensure_standby;
 use etcd_sync_planner::restore::{Item, Refusal, State};
@@ -38,7 +38,9 @@ pub async fn run(config: Config, options: RestoreConfig) -> Result<Ending> {
     let unreadable = "this cluster's role cannot be read";
     pair.keys = keys_for_writes(&pair.standby, &pair.keys).await.context(unreadable)?;
     let role = role(&pair.standby).await.context(unreadable)?;
-    let source = Source::read(&pair, &role, &config.scope, &encryption, &options.source).await?;
+    let scope = applied_scope(&pair.standby, &pair.keys, &config.scope).await;
+    let scope = scope.context("this cluster's record cannot be read")?;
+    let source = Source::read(&pair, &role, &scope, &encryption, &options.source).await?;
     if options.source == (RestoreSource::Saved { discard: true }) {
         return discard(&source.place, &source.values, &source.items, &options).await;
     }

@@ -13,7 +13,7 @@ use common_text::{moment, wrap};
 use etcd_sync_compat::{plans, records};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::fence::other_role;
+use etcd_sync_core::link::fence::{is_standby, other_role};
 use etcd_sync_core::link::role::{Promotion, Role, revert_promotion};
 use etcd_sync_inspect::links::others;
 use etcd_sync_inspect::roles::{FIRST_TIMEOUT, observe};
@@ -28,6 +28,7 @@ use self::flags::UndoConfig;
 use self::history::HistorySincePromotion;
 use self::old_primary::{check_data, is_superseded, old_primary};
 use self::report::{UndoReport, Undone};
+use crate::executor::holds::hold_former_primary;
 use crate::executor::procedure::journal::Journal;
 use crate::executor::procedure::lock::RunLock;
 use crate::executor::procedure::steps::clear_demoted;
@@ -137,6 +138,14 @@ async fn undo(
     run_lock.release().await;
     let (old_role, saved, run) = undone?;
     let mut tasks = Vec::new();
+    if checkpoint.mode.is_passive()
+        && let Err(error) = hold_former_primary(&config, &pair, &encryption, is_standby(keys)).await
+    {
+        tasks.push(ManualTask::urgent(format!(
+            "Start the synchronizer, and wait for \"Start Sync update\" in its log. Until then, this cluster still acts: \
+             {error:#}."
+        )));
+    }
 
     if matches!(old_role, Role::Demoted { .. }) {
         tasks.push(ManualTask::urgent("Start the old primary's API servers if they were stopped."));

@@ -12,12 +12,14 @@ use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::links::links;
+use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::record::{Record, waiting_keys};
 use etcd_sync_pair::link::role::migrate;
 use etcd_sync_pair::link::saved::count_saved;
 use etcd_sync_planner::unlink::{Plan, Refusal, remove};
 
 use self::flags::UnlinkArgs;
+use crate::executor::holds;
 use crate::output::{Ending, Outcome, Report, refuse, show};
 
 /// Entries read at once.
@@ -51,7 +53,9 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
     if let Some(run) = &record.open_run {
         return refuse(Refusal::OpenRun { link, run: printable(&run.value) });
     }
+    let holds = Holds { etcd: &standby, keys: &keys, encryption: &config.encryption_or_none() };
     let plan = Plan {
+        holds: holds::names(holds).await?,
         prefixes: known.iter().find(|found| found.name == link).and_then(|found| found.prefixes()),
         checkpoint: record.checkpoint().ok().flatten(),
         role: Role::of_key(record.role.as_ref()),
@@ -76,6 +80,8 @@ pub async fn run(config: Config, options: UnlinkArgs) -> Result<Ending> {
     if !is_removed.context("cannot tell whether the record was removed; run the command again")? {
         return refuse(Refusal::Changed { link: plan.link });
     }
+    // The records name the holds, so release them first.
+    holds.release(&[]).await.context("the holds were not released; run the command again")?;
     clear(&standby, range, &marker).await.context("part of the record was not removed; run the command again")?;
     Ok(Ending::new(UnlinkReport { plan, is_removed: true }, Ok(Outcome::Success)))
 }

@@ -8,16 +8,54 @@ use serde_json::{Value, json};
 
 const RELEASES: &str = "/registry/helm.toolkit.fluxcd.io/helmreleases/flux-system";
 const APPLICATIONS: &str = "/registry/argoproj.io/applications/argocd";
+const ROOT: &str = "/registry/kustomize.toolkit.fluxcd.io/kustomizations/flux-system/root";
 
-async fn put(cluster: &Cluster, key: &str, uid: &str, spec: &Value) -> Result<()> {
-    let metadata = json!({"name": key.rsplit('/').next(), "uid": uid});
-    let object = json!({"apiVersion": "v1", "kind": "Object", "metadata": metadata, "spec": spec});
+/// Writes an object with the fields of `body`, and the type that its key implies.
+async fn put(cluster: &Cluster, key: &str, uid: &str, body: &Value) -> Result<()> {
+    let segments: Vec<&str> = key.split('/').collect();
+    let mut object = body.clone();
+    object["apiVersion"] = json!(format!("{}/v1", segments[2]));
+    object["kind"] = json!(match segments[3] {
+        "helmreleases" => "HelmRelease",
+        "applications" => "Application",
+        _ => "Kustomization",
+    });
+    object["metadata"] = json!({"name": segments[5], "uid": uid});
     cluster.put(key, object.to_string()).await.map(drop)
 }
 
-#[tokio::test]
-async fn the_printed_rules_keep_exactly_the_installers_local() -> Result<()> {
+async fn uid(cluster: &Cluster, key: &str) -> Result<Option<String>> {
+    let Some(stored) = cluster.get(key).await? else { return Ok(None) };
+    let object: Value = serde_json::from_slice(&stored.value)?;
+    Ok(object["metadata"]["uid"].as_str().map(str::to_owned))
+}
+
+/// A Kustomization whose status shows that it has applied the release of etcd-sync.
+fn applying_the_release() -> Value {
+    json!({"status": {"inventory": {"entries": [{"id": "flux-system_etcd-sync_helm.toolkit.fluxcd.io_HelmRelease"}]}}})
+}
+
+async fn start_pair() -> Result<Link> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    link.primary.put("/registry/configmaps/apps/first", "x").await?;
+    Ok(link)
+}
+
+/// Promotes the standby, and rejoins the old primary.
+async fn switch(link: &Link) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let flags = ["--yes", "--accept-unchecked", "--despite-live-primary=lose its writes", &journal];
+    let failover = link.run("failover", &flags).await?;
+    ensure!(failover.is_complete() && !failover.contains_text("still waiting"), "{failover:?}");
+    let backup = format!("--backup={}", folder.path().join("saved").display());
+    let rejoin = link.run("rejoin", &["--yes", &journal, &backup]).await?;
+    ensure!(rejoin.code == Some(0), "{rejoin:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_cluster_keeps_exactly_its_installers_through_streaming_and_a_switch() -> Result<()> {
     let chart = json!({"spec": {"chart": "./charts/etcd-sync"}});
     let source = json!({"chart": "etcd-sync"});
     let objects = [
@@ -29,43 +67,63 @@ async fn the_printed_rules_keep_exactly_the_installers_local() -> Result<()> {
         (format!("{APPLICATIONS}/several"), json!({"sources": [{"ref": "values"}, source]}), true),
         (format!("{APPLICATIONS}/remote"), json!({"source": source, "destination": {"server": "https://b"}}), false),
     ];
-    for (index, (key, spec, _)) in objects.iter().enumerate() {
-        put(&link.standby, key, "own", spec).await?;
-        // The primary gets the first one only after the first sync.
-        if index > 0 {
-            put(&link.primary, key, "copy", spec).await?;
+    for mode in ["--passive-standby=true", "--passive-standby=false"] {
+        let link = start_pair().await?;
+        let daemon = link.daemon(&[mode])?;
+        daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+        for (key, spec, is_installer) in &objects {
+            if *is_installer {
+                put(&link.standby, key, "b", &json!({"spec": spec})).await?;
+            }
+            put(&link.primary, key, "a", &json!({"spec": spec})).await?;
         }
-    }
-    let paused = link.daemon(&[])?;
-    await_ready(&paused, 503, "installs etcd-sync", WAIT_TIMEOUT).await?;
-    paused.terminate(WAIT_TIMEOUT).await?;
-
-    let report = link.run("preflight", &["-o=json"]).await?.stdout;
-    let rules = report.split('`').filter(|part| part.starts_with("exclude "));
-    let flags: Vec<String> = rules.map(|rule| format!("--rule={rule}")).collect();
-    let daemon = link.daemon(&Vec::from_iter(flags.iter().map(String::as_str)))?;
-    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
-    put(&link.primary, &objects[0].0, "copy", &objects[0].1).await?;
-    link.primary.put("/registry/configmaps/apps/last", "x").await?;
-    link.await_caught_up(WAIT_TIMEOUT).await?;
-    for (key, _, is_installer) in &objects {
-        let stored: Value = serde_json::from_slice(&link.standby.get(key).await?.context("it is gone")?.value)?;
-        ensure!((stored["metadata"]["uid"] == "own") == *is_installer, "{key}: {flags:?}");
+        link.await_caught_up(WAIT_TIMEOUT).await?;
+        let check = link.run("check", &["--deep"]).await?;
+        ensure!(check.code == Some(0), "{mode}: {check:?}");
+        daemon.terminate(WAIT_TIMEOUT).await?;
+        switch(&link).await?;
+        for (key, _, is_installer) in &objects {
+            let expected = if *is_installer { "b" } else { "a" };
+            ensure!(uid(&link.standby, key).await?.as_deref() == Some(expected), "{mode}: {key}");
+            ensure!(!is_installer || uid(&link.primary, key).await?.as_deref() == Some("a"), "{mode}: {key}");
+        }
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn a_link_that_resumes_names_the_installer() -> Result<()> {
-    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
-    link.primary.put("/registry/configmaps/apps/first", "x").await?;
-    let first = link.daemon(&[])?;
-    first.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
-    first.terminate(WAIT_TIMEOUT).await?;
-    put(&link.standby, &format!("{RELEASES}/etcd-sync"), "own", &json!({})).await?;
-    let resumed = link.daemon(&[])?;
-    for line in ["namespace=flux-system name=etcd-sync", "Start Sync update"] {
-        resumed.wait_line(line, WAIT_TIMEOUT).await?;
+async fn waiting_object_that_turns_out_to_be_an_installer_is_not_activated() -> Result<()> {
+    let link = start_pair().await?;
+    put(&link.primary, ROOT, "a", &json!({})).await?;
+    let daemon = link.daemon(&[])?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    link.standby.get(link.keys.waiting_entry(ROOT.as_bytes())).await?.context("it does not wait")?;
+    put(&link.primary, ROOT, "a", &applying_the_release()).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    switch(&link).await?;
+    ensure!(uid(&link.standby, ROOT).await?.is_none() && uid(&link.primary, ROOT).await?.is_some());
+    Ok(())
+}
+
+#[tokio::test]
+async fn other_object_of_the_same_name_waits_or_needs_the_printed_rule() -> Result<()> {
+    for is_passive in [true, false] {
+        let link = start_pair().await?;
+        put(&link.standby, ROOT, "b", &applying_the_release()).await?;
+        put(&link.primary, ROOT, "a", &json!({})).await?;
+        let mut flags = vec![format!("--passive-standby={is_passive}")];
+        if !is_passive {
+            let paused = link.daemon(&[&flags[0]])?;
+            await_ready(&paused, 503, "installs etcd-sync", WAIT_TIMEOUT).await?;
+            paused.terminate(WAIT_TIMEOUT).await?;
+            let report = link.run("preflight", &["-o=json", &flags[0]]).await?.stdout;
+            let rules = report.split('`').filter(|part| part.starts_with("exclude "));
+            flags.extend(rules.map(|rule| format!("--rule={rule}")));
+        }
+        let daemon = link.daemon(&Vec::from_iter(flags.iter().map(String::as_str)))?;
+        daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+        ensure!(uid(&link.standby, ROOT).await?.as_deref() == Some("b"), "{flags:?}");
     }
     Ok(())
 }

@@ -41,6 +41,7 @@ mod members;
 mod monitor;
 mod overwrites;
 mod pace;
+mod passive;
 mod plain;
 mod preflight;
 mod primary_down;

@@ -23,7 +23,7 @@ const UNDECRYPTABLE: &str = "cannot be decrypted";
 const WITHHELD: &str = "changes of secrets are not replicated";
 
 /// A test encryption key, derived from its number.
-fn secret(number: u8) -> [u8; 32] {
+pub fn secret(number: u8) -> [u8; 32] {
     [number; 32]
 }
 
@@ -73,10 +73,15 @@ impl Fixture {
 
 /// A Secret as an API server stores it, encrypted with this key.
 fn encrypted(number: u8, name: &str) -> Result<Vec<u8>> {
-    let mut object = format!(
+    let object = format!(
         "{{\"apiVersion\":\"v1\",\"kind\":\"Secret\",\"metadata\":{{\"name\":\"{name}\",\"namespace\":\"team-a\",\"uid\":\"{name}\"}}}}"
     )
     .into_bytes();
+    encrypt(number, object)
+}
+
+/// Encrypts a value with aescbc and this key.
+pub fn encrypt(number: u8, mut object: Vec<u8>) -> Result<Vec<u8>> {
     let key = UnboundCipherKey::new(&AES_256, &secret(number)).ok().context("a key")?;
     let key = PaddedBlockEncryptingKey::cbc_pkcs7(key).ok().context("a cipher")?;
     let DecryptionContext::Iv128(iv) = key.encrypt(&mut object).ok().context("it is encrypted")? else {

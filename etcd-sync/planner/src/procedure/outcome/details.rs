@@ -85,8 +85,15 @@ pub enum Details {
         phase: Phase,
         late_writes: LateWrites,
     },
-    /// The numbers of waiting objects, by result. `other_links` have waiting objects too.
-    Activated { activated: u64, discarded: u64, waiting: u64, other_links: Vec<String> },
+    /// The numbers of waiting objects, by result, and of released holds. `other_links` have waiting objects or holds too.
+    Activated {
+        activated: u64,
+        discarded: u64,
+        waiting: u64,
+        #[serde(default)]
+        released: u64,
+        other_links: Vec<String>,
+    },
     /// The old primary's client port is open at these addresses.
     PortChecked { open: Vec<String> },
     /// The domain had these addresses already.

@@ -11,12 +11,8 @@ use etcd_sync_undo_log::Moment;
 /// The operations that stop replication. A running synchronizer's next commit fails on the changed checkpoint, and no
 /// release starts a session from it.
 pub fn stop_ops(keys: &StateKeys, checkpoint: &Checkpoint, history: Option<HistoryRecord>, target: Moment) -> Vec<Op> {
-    let stopped = Checkpoint {
-        format: format::REWINDING,
-        phase: Phase::Resync,
-        writes: checkpoint.writes + 1,
-        ..checkpoint.clone()
-    };
+    let stopped = Checkpoint { phase: Phase::Resync, writes: checkpoint.writes + 1, ..checkpoint.clone() }
+        .with_format(checkpoint.mode, format::REWINDING);
     // A later resync must treat the primary's changes after the target as new, and not as a rollback of the primary.
     let history =
         history.map(|history| HistoryRecord { consistent: history.consistent.min(target.revision), ..history });
@@ -47,7 +43,8 @@ pub fn abandoned(stopped: &Checkpoint, paused: &Paused) -> Checkpoint {
 /// The checkpoint from before the stop, for a rewind that is abandoned before it has changed a key.
 pub fn resumed(stopped: &Checkpoint, paused: &Paused) -> Checkpoint {
     let format = paused.0.values().map(Pause::format).max().unwrap_or(format::FIRST);
-    Checkpoint { format, phase: Phase::Streaming, writes: stopped.writes + 1, ..stopped.clone() }
+    Checkpoint { phase: Phase::Streaming, writes: stopped.writes + 1, ..stopped.clone() }
+        .with_format(stopped.mode, format)
 }
 
 fn put(key: &Bytes, value: Bytes) -> Op {

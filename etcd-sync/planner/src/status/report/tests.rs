@@ -27,6 +27,7 @@ fn streaming() -> Status {
         reverted: RevertedEdits::default(),
         damage: BTreeMap::new(),
         waiting: 0,
+        holds: Vec::new(),
         rewind: Reach::default(),
         copied: Some(json!({ "done": 3, "total": 8 })),
         primary: Ok(Head { cluster: "c1".into(), revision: 160 }),

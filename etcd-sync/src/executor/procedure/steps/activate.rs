@@ -1,8 +1,10 @@
-//! The step `activate`: activates the waiting objects.
+//! The step `activate`: activates the waiting objects, and releases the holds.
 
 use anyhow::{Context as _, Result};
+use common_kms::Encryption;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_inspect::links::others;
+use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::waiting_keys;
 use etcd_sync_planner::procedure::Outcome;
@@ -14,12 +16,12 @@ pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
     let Context { pair, scope, encryption, .. } = context;
     let done = Activation { etcd: &pair.standby, keys: &pair.keys, scope, encryption }.run().await?;
     let left =
-        other_links_with_waiting_objects(pair).await.context("the waiting objects of other links cannot be read")?;
+        other_links_to_activate(pair, encryption).await.context("the waiting objects of other links cannot be read")?;
     let details = done.details(left.clone());
     if !left.is_empty() {
         let links = left.join(", ");
         let message = format!(
-            "{done}; other links also have waiting objects ({links}). For each link, run `etcd-sync activate` with \
+            "{done}; other links also have waiting objects or holds ({links}). For each link, run `etcd-sync activate` with \
              its --link and scope"
         );
         return Ok(Outcome::warned(details, message));
@@ -31,11 +33,13 @@ pub async fn activate(context: &Context<'_>) -> Result<Outcome> {
     })
 }
 
-/// The cluster's other links that have waiting objects. A promotion applies to all links.
-async fn other_links_with_waiting_objects(pair: &Pair) -> Result<Vec<String>> {
+/// The cluster's other links that have waiting objects or holds. A promotion applies to all links.
+async fn other_links_to_activate(pair: &Pair, encryption: &Encryption) -> Result<Vec<String>> {
     let mut left = Vec::new();
     for link in others(&pair.standby, &pair.keys).await? {
-        if !waiting_keys(&pair.standby, &StateKeys::new(&link.name)).await?.is_empty() {
+        let keys = &StateKeys::new(&link.name);
+        let holds = Holds { etcd: &pair.standby, keys, encryption };
+        if !waiting_keys(&pair.standby, keys).await?.is_empty() || !holds.list().await?.is_empty() {
             left.push(link.name);
         }
     }

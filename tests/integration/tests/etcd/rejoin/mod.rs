@@ -16,7 +16,8 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Op, Txn};
-use etcd_sync_core::link::rejoining::{Rejoining, become_standby};
+use etcd_sync_core::link::mode::StandbyMode;
+use etcd_sync_core::link::rejoining::{Rejoining, Resync, become_standby};
 use etcd_sync_core::link::role::{Promotion, PromotionKind, promote};
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, cluster_id_text};
 use etcd_sync_core::scope::{Scope, ScopeConfig};
@@ -290,7 +291,8 @@ async fn rejoin_applies_deletion_limit_to_deletions_beyond_those_confirmed() -> 
     let before = dump_old_primary(&link).await?;
     for (accepted, fits) in [(299, false), (300, true)] {
         let role = link.standby.get(&link.keys.role).await?;
-        let txn = become_standby(&link.keys, &[], role.as_ref(), &rejoining, &scope, 7, accepted);
+        let resync = Resync { scope: scope.clone(), writes: 7, deletions: accepted, mode: StandbyMode::Acting };
+        let txn = become_standby(&link.keys, &[], role.as_ref(), &rejoining, &resync);
         ensure!(link.standby.client().txn(txn).await?.succeeded, "the role was not taken");
         let daemon = link.daemon(&[])?;
         if fits {

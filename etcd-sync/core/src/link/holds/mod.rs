@@ -1,0 +1,103 @@
+//! Holds: Leases on the standby whose holder is no process, so that the controllers there stay followers.
+//!
+//! Each hold has a [`HoldRecord`] in the link's state, which is written in the same transaction. The records name the
+//! holds to restore while the primary is down, and those to release at the promotion.
+
+mod changes;
+mod select;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+pub use self::changes::{Change, Planner, Renewal, Unencryptable, release, renew};
+pub use self::select::{HOLDS_MAX, RETENTION_MS, Selection, Source, select};
+use crate::etcd::kv::{KeyValue, Revision, printable};
+use crate::object::encryption::Keyring;
+use crate::object::lease::Lease;
+
+/// The `holderIdentity` of every hold.
+pub const HOLDER: &str = "etcd-sync-hold";
+/// The label of every hold.
+pub const LABEL: &str = "etcd-sync.io/hold";
+/// The command that releases all holds without etcd-sync.
+pub const RELEASE_COMMAND: &str = "kubectl delete leases --all-namespaces -l etcd-sync.io/hold";
+/// The `leaseDurationSeconds` of a hold: 63 years, which fits the field's 32 bits.
+pub const DURATION_SECONDS: u64 = 2_000_000_000;
+/// Time between renewals. client-go before 0.27 takes a Lease that has not changed for the program's own Lease
+/// duration, usually 15 s.
+pub const RENEWAL_INTERVAL_MS: u64 = 3_000;
+
+/// The stored state of one hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct HoldRecord {
+    /// Since when the primary lacks the Lease, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub absent_since_ms: Option<u64>,
+    /// The hold has replaced a leader, which may act for this many seconds. A process that finds this field waits for
+    /// the whole time, so that no clocks of different machines are compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step_down_seconds: Option<u64>,
+}
+
+/// A Lease and its record on the standby, at one revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Slot {
+    pub record: Option<HoldRecord>,
+    /// The record's `mod_revision`, or 0.
+    pub record_revision: Revision,
+    /// `None` if the Lease is absent or cannot be read.
+    pub lease: Option<Lease>,
+    /// The Lease's `mod_revision`, or 0 if it is absent.
+    pub lease_revision: Revision,
+}
+
+/// Slots by the keys of their Leases.
+pub type Slots = BTreeMap<Bytes, Slot>;
+
+impl Slot {
+    /// A record that cannot be decoded counts as an empty one, because its key alone names the hold.
+    pub fn set_record(&mut self, stored: &KeyValue) {
+        self.record = Some(serde_json::from_slice(&stored.value).unwrap_or_default());
+        self.record_revision = stored.mod_revision;
+    }
+
+    pub fn set_lease(&mut self, keyring: &Keyring, stored: &KeyValue) {
+        self.lease = decode(keyring, stored);
+        self.lease_revision = stored.mod_revision;
+    }
+
+    /// Whether the Lease is a hold. One that cannot be decrypted counts as a hold unless it was written after
+    /// `promoted_at`, the revision at which the cluster became the primary.
+    pub fn is_hold(&self, promoted_at: Option<Revision>) -> bool {
+        match &self.lease {
+            Some(lease) => lease.holder == HOLDER,
+            None => self.lease_revision > 0 && promoted_at.is_none_or(|revision| self.lease_revision < revision),
+        }
+    }
+}
+
+/// Whether a stored value is a hold.
+pub fn is_hold(keyring: &Keyring, stored: &KeyValue) -> bool {
+    decode(keyring, stored).is_some_and(|lease| lease.holder == HOLDER)
+}
+
+/// The name of a hold as `NAMESPACE/LEASE`, for display.
+pub fn name(key: &[u8]) -> String {
+    let (namespace, name) = namespace_and_name(key);
+    format!("{namespace}/{name}")
+}
+
+fn namespace_and_name(key: &[u8]) -> (String, String) {
+    let mut segments = key.rsplit(|&byte| byte == b'/').map(printable);
+    let name = segments.next().unwrap_or_default();
+    (segments.next().unwrap_or_default(), name)
+}
+
+fn decode(keyring: &Keyring, stored: &KeyValue) -> Option<Lease> {
+    Lease::decode(&keyring.decrypt(&stored.key, &stored.value).ok()?)
+}

@@ -1,0 +1,99 @@
+//! Keeps the standby's controllers held while this replica is the leader.
+//!
+//! The task is independent of sessions, because the holds matter most while replication is paused or the primary is
+//! down.
+
+mod primary;
+mod task;
+
+use std::sync::Arc;
+
+use common_etcd::Error;
+use etcd_sync_core::etcd::request::Compare;
+use etcd_sync_core::link::fence::{Fence, is_standby};
+use etcd_sync_core::link::mode::StandbyMode;
+use etcd_sync_core::link::pause_reason::PauseReason;
+use etcd_sync_pair::link::holds::{HoldError, Holds, Keeper};
+use etcd_sync_session::Ended;
+use tokio::task::JoinSet;
+use tracing::warn;
+
+use self::task::HoldTask;
+use crate::Daemon;
+use crate::drive::Outcome;
+
+/// The facts about a session that is about to run.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Upcoming {
+    /// The mode that the session writes.
+    pub mode: StandbyMode,
+    /// The mode in the stored checkpoint, if there is one.
+    pub recorded: Option<StandbyMode>,
+    pub begins_with_copy: bool,
+}
+
+impl Daemon {
+    /// Starts the task at the beginning of a term, from the standby's record alone.
+    pub(super) fn resume_holds(&mut self, fence: &Fence) {
+        self.hold_task = JoinSet::from_iter([self.hold_task(fence).resume()]);
+    }
+
+    /// Sets or releases the holds as the session's mode requires.
+    pub(super) async fn prepare_holds(&mut self, fence: &Fence, session: Upcoming) -> Result<(), Outcome> {
+        match session.mode {
+            StandbyMode::Passive => {
+                if session.begins_with_copy {
+                    self.keeper(fence).hold_controllers(&self.primary).await.map_err(outcome)?;
+                }
+                // Replace the task, because each session has a new client of the primary and the current keys.
+                self.hold_task = JoinSet::from_iter([self.hold_task(fence).run(Some(self.primary_cluster.clone()))]);
+            }
+            // Even a link without a checkpoint can have holds, from a first sync that ended before its first write.
+            StandbyMode::Acting if session.recorded != Some(StandbyMode::Acting) => {
+                self.hold_task.shutdown().await;
+                let holds = Holds { etcd: &self.standby, keys: &self.keys, encryption: &self.encryption };
+                let released = holds.release(&guard(fence)).await.map_err(outcome)?;
+                if released > 0 {
+                    warn!(
+                        released,
+                        "released all holds, because the standby is no longer passive. Its controllers act"
+                    );
+                }
+                self.health.set_holds(Some(0));
+            }
+            StandbyMode::Acting | StandbyMode::Changing => {}
+        }
+        Ok(())
+    }
+
+    fn keeper(&self, fence: &Fence) -> Keeper {
+        let scope = Arc::clone(&self.scope);
+        Keeper::new(self.standby.clone(), self.keys.clone(), scope, self.encryption.clone(), guard(fence))
+    }
+
+    fn hold_task(&self, fence: &Fence) -> HoldTask {
+        HoldTask {
+            keeper: self.keeper(fence),
+            pair: self.pair(),
+            scope: Arc::clone(&self.scope),
+            keyring: Arc::clone(&self.encryption.keyring),
+            health: Arc::clone(&self.health),
+        }
+    }
+}
+
+fn guard(fence: &Fence) -> Vec<Compare> {
+    vec![is_standby(&fence.keys), fence.is_leader()]
+}
+
+fn outcome(error: HoldError) -> Outcome {
+    let restart = |reason| Outcome::Ended(Ended::Restart { force_copy: false, reason });
+    match error {
+        HoldError::Etcd(Error::Compacted { .. }) => restart("the Leases were compacted while they were read"),
+        HoldError::Etcd(error) => Outcome::Failed(error),
+        HoldError::Unencryptable(error) => Outcome::Paused(PauseReason::EncryptionConfig, error.to_string()),
+        // The next session finds out whether the role or the leader has changed.
+        HoldError::Fenced => restart("the holds could not be written"),
+        HoldError::Contended => restart("other clients keep changing the Leases"),
+    }
+}

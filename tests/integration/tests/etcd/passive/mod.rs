@@ -1,0 +1,86 @@
+//! A passive standby, as its etcd shows it. `kubernetes::passive` tests the same with real controllers.
+
+mod holds;
+mod modes;
+mod switches;
+
+use anyhow::{Context, Result};
+use etcd_sync_core::link::holds::HOLDER;
+use etcd_sync_core::object::lease::Lease;
+use etcd_sync_harness::compare::await_true;
+use etcd_sync_harness::daemon::Daemon;
+use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
+use etcd_sync_harness::exact::WAIT_TIMEOUT;
+use etcd_sync_harness::link::Link;
+use serde_json::{Value, json};
+
+const NAMESPACE: &str = "/registry/namespaces/shop";
+const LEASE: &str = "/registry/leases/shop/operator";
+/// A resource that acts outside the cluster, and a dependent of it.
+const MACHINE: &str = "/registry/cluster.x-k8s.io/machines/shop/a";
+const MACHINE_SECRET: &str = "/registry/secrets/shop/a";
+
+fn object(api_version: &str, kind: &str, name: &str) -> Value {
+    json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": name, "uid": format!("{kind}-{name}")}})
+}
+
+/// A Lease that a controller leads, with this duration.
+fn leader(seconds: u64) -> Vec<u8> {
+    Lease { holder: "pod".to_owned(), duration_seconds: Some(seconds), ..Lease::default() }.encode()
+}
+
+/// Starts a pair whose primary runs an operator that manages one machine.
+async fn start_pair() -> Result<Link> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    for cluster in [&link.primary, &link.standby] {
+        cluster.put("/registry/namespaces/kube-system", object("v1", "Namespace", "kube-system").to_string()).await?;
+    }
+    let machine = object("cluster.x-k8s.io/v1beta2", "Machine", "a");
+    let mut secret = object("v1", "Secret", "a");
+    secret["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": machine["apiVersion"], "kind": "Machine", "name": "a", "uid": "Machine-a"}]);
+    for (key, value) in [(NAMESPACE, object("v1", "Namespace", "shop")), (MACHINE, machine), (MACHINE_SECRET, secret)] {
+        link.primary.put(key, value.to_string()).await?;
+    }
+    link.primary.put(LEASE, leader(1)).await?;
+    Ok(link)
+}
+
+/// Starts a synchronizer, and waits until it streams.
+async fn stream(link: &Link, flags: &[&str]) -> Result<Daemon> {
+    let daemon = link.daemon(flags)?;
+    daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await.with_context(|| daemon.tail())?;
+    Ok(daemon)
+}
+
+async fn is_held(cluster: &Cluster, key: &str) -> Result<bool> {
+    let lease = cluster.get(key).await?.and_then(|stored| Lease::decode(&stored.value));
+    Ok(lease.is_some_and(|lease| lease.holder == HOLDER))
+}
+
+async fn await_hold(cluster: &Cluster, key: &str, expected: bool) -> Result<()> {
+    let what = format!("{key} {} a hold", if expected { "has" } else { "lacks" });
+    await_true(&what, WAIT_TIMEOUT, || async { Ok(is_held(cluster, key).await? == expected) }).await
+}
+
+/// Whether the operator is held, and its objects wait.
+async fn is_passive(link: &Link, cluster: &Cluster) -> Result<bool> {
+    for key in [MACHINE, MACHINE_SECRET] {
+        let entry = cluster.get(link.keys.waiting_entry(key.as_bytes())).await?;
+        if cluster.get(key).await?.is_some() || entry.is_none() {
+            return Ok(false);
+        }
+    }
+    is_held(cluster, LEASE).await
+}
+
+/// Whether the operator can run, and its objects are live.
+async fn is_acting(cluster: &Cluster) -> Result<bool> {
+    let is_live = cluster.get(MACHINE).await?.is_some() && cluster.get(MACHINE_SECRET).await?.is_some();
+    Ok(is_live && !is_held(cluster, LEASE).await?)
+}
+
+async fn status(link: &Link) -> Result<Value> {
+    Ok(serde_json::from_str(&link.run("status", &["-o=json"]).await?.stdout)?)
+}
