@@ -271,7 +271,7 @@ structure: ## Check dependencies between crates, pure code, import cycles, and s
 words: ## Words that were replaced, in texts and identifiers (scripts/words.txt)
 	@scripts/words
 
-TOOLS := etcd demo-etcd-3.6 etcd-3.6 etcd-3.7 kubernetes kubernetes-1.36 kwok prometheus helm kubeconform crds toxiproxy informer cert-manager crane actionlint
+TOOLS := etcd demo-etcd-3.6 etcd-3.6 etcd-3.7 kubernetes kubernetes-1.36 kwok prometheus helm kubeconform crds toxiproxy informer pool-operator cert-manager crane actionlint
 .PHONY: $(TOOLS)
 $(TOOLS):
 	@scripts/require go

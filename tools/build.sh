@@ -2,14 +2,14 @@
 # Builds the pinned test programs once, outside the tree, and prints one line for each: NAME-VERSION DIRECTORY.
 # Usage: tools/build.sh [NAME | NAME-VERSION]...     (a name alone means all its versions; default: everything)
 #
-# Programs that import client-go share a Go module, and so compile it once: kubernetes-1.36/ also has kwok, the informer and
-# cert-manager, and helm/ has both Helms and promtool.
+# Programs that import client-go share a Go module, and so compile it once: kubernetes-1.36/ also has kwok, the informer, the
+# pool operator and cert-manager, and helm/ has both Helms and promtool.
 set -euo pipefail
 cd "$(dirname "$0")"
 
 tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.5.21 etcd-3.6.5 demo-etcd-3.6
   kubernetes-1.36 kubernetes-1.31 kubernetes-1.34 kubernetes-1.37 kubeadm-1.34 coredns-1
-  kwok-0.8 informer-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
+  kwok-0.8 informer-0.36 pool-operator-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
   kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
 
 cache="${ETCD_SYNC_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/etcd-sync/tools}"
@@ -157,6 +157,14 @@ build_informer() {
   dir="$cache/informer-$(cat kubernetes-1.36/{informer/main.go,go.sum} | sha256sum | cut -c1-12)"
   build_program kubernetes-1.36 ./informer "$dir/informer" -ldflags "-s -w"
   echo "informer-$line $dir"
+}
+
+# Our own program: built again when its source changes.
+build_pool_operator() {
+  local line="$1" dir
+  dir="$cache/pool-operator-$(cat kubernetes-1.36/{pool-operator/main.go,go.sum} | sha256sum | cut -c1-12)"
+  build_program kubernetes-1.36 ./pool-operator "$dir/pool-operator" -ldflags "-s -w"
+  echo "pool-operator-$line $dir"
 }
 
 # Our own program over the module's packages, and beside it the definitions of its kinds.

@@ -141,6 +141,12 @@ pub fn informer() -> Result<PathBuf> {
     Ok(find("informer", "0.36", "informer")?.join("informer"))
 }
 
+/// The path of `pool-operator`, which manages imitated machines while it leads. Override its directory with
+/// `ETCD_SYNC_POOL_OPERATOR_0_36`.
+pub fn pool_operator() -> Result<PathBuf> {
+    Ok(find("pool-operator", "0.36", "pool-operator")?.join("pool-operator"))
+}
+
 /// The path of `go-template`, which renders templates with Go and Sprig. Override its directory with
 /// `ETCD_SYNC_GO_TEMPLATE_1`.
 pub fn go_template() -> Result<PathBuf> {

@@ -41,9 +41,9 @@ pub async fn account(plane: &ControlPlane, folder: &Path, name: &str, rules: Val
 }
 
 /// Simulates in-cluster configuration, with environment variables and service account files.
-struct Pod<'a> {
-    plane: &'a ControlPlane,
-    token: PathBuf,
+pub struct Pod<'a> {
+    pub plane: &'a ControlPlane,
+    pub token: PathBuf,
 }
 
 impl Pod<'_> {
@@ -61,14 +61,14 @@ impl Pod<'_> {
         [("POD_NAME", name), ("POD_NAMESPACE", NAMESPACE), ("KUBERNETES_SERVICE_HOST", "127.0.0.1")]
     }
 
-    fn daemon(&self, pair: &KubePair, name: &str) -> Result<Daemon> {
+    pub fn daemon(&self, pair: &KubePair, name: &str) -> Result<Daemon> {
         let mut flags = pair.flags(&[])?;
         flags.extend(self.flags());
         Daemon::start(&flags, &Self::environment(name))
     }
 }
 
-fn lease_rules() -> Value {
+pub fn lease_rules() -> Value {
     let resource_names = json!(["etcd-sync-mirror"]);
     json!([
         { "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["create"] },

@@ -22,6 +22,7 @@ mod namespaces;
 mod new_standby;
 mod own;
 mod owners;
+mod passive;
 mod proof;
 mod proxy;
 mod prune;
