@@ -3,14 +3,15 @@
 # Usage: tools/build.sh [NAME | NAME-VERSION]...     (a name alone means all its versions; default: everything)
 #
 # Programs that import client-go share a Go module, and so compile it once: kubernetes-1.36/ also has kwok, the informer, the
-# pool operator and cert-manager, and helm/ has both Helms and promtool.
+# pool operator and cert-manager, helm/ has both Helms and promtool, and controllers/ has Cluster API and Flux.
 set -euo pipefail
 cd "$(dirname "$0")"
 
 tools=(etcd-3.6 etcd-3.5 etcd-3.7 etcd-3.5.21 etcd-3.6.5 demo-etcd-3.6
   kubernetes-1.36 kubernetes-1.31 kubernetes-1.34 kubernetes-1.37 kubeadm-1.34 coredns-1
   kwok-0.8 informer-0.36 pool-operator-0.36 cert-manager-1.21 helm-4.3 helm-3.22 prometheus-0.315 go-template-1
-  kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
+  kubeconform-0.8 crds-1 testdata-1 schema-1 toxiproxy-2.12 cluster-api-1.14 flux-1.9
+  crane-0.22 actionlint-1.7 cargo-nextest-0.9.132 cargo-deny-0.19.0)
 
 cache="${ETCD_SYNC_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/etcd-sync/tools}"
 
@@ -181,11 +182,43 @@ build_cert_manager() {
   echo "cert-manager-$line $dir"
 }
 
+# Prints the source directory of a pinned module, or of MODULE@VERSION.
+# Usage: module_source MODULE_DIR MODULE
+module_source() { (cd "$1" && go mod download -json "$2" | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p'); }
+
+# Cluster API's core manager without optimization, and beside it its CRDs and webhooks.
+# After changing a version in controllers/go.mod, run `go list -mod=mod -deps tool`, not `go mod tidy`.
+build_cluster_api() {
+  local line="$1" module=sigs.k8s.io/cluster-api source dir
+  dir="$cache/cluster-api-$(pinned_version controllers "$module")"
+  if [ ! -x "$dir/cluster-api" ]; then
+    source="$(module_source controllers "$module")"
+    install -D -m 0644 -t "$dir/crds" "$source"/core/config/crd/bases/*.yaml
+    install -m 0644 "$source/core/config/webhook/manifests.yaml" "$dir/webhooks.yaml"
+  fi
+  build_program controllers "$module/core" "$dir/cluster-api" -gcflags "all=-N -l -dwarf=false" -ldflags "-s -w"
+  echo "cluster-api-$line $dir"
+}
+
+# Flux's kustomize-controller without optimization, and beside it the CRDs that it watches.
+build_flux() {
+  local line="$1" module=github.com/fluxcd/kustomize-controller sources=github.com/fluxcd/source-controller source dir
+  dir="$cache/flux-$(pinned_version controllers "$module")"
+  if [ ! -x "$dir/kustomize-controller" ]; then
+    for source in "$module" "$sources@$(pinned_version controllers "$sources/api")"; do
+      source="$(module_source controllers "$source")"
+      install -D -m 0644 -t "$dir/crds" "$source"/config/crd/bases/*.yaml
+    done
+  fi
+  build_program controllers "$module" "$dir/kustomize-controller" -gcflags "all=-N -l -dwarf=false" -ldflags "-s -w"
+  echo "flux-$line $dir"
+}
+
 # Nothing is built: the CRDs of other projects' kinds that the chart may render, as these projects publish them.
 build_crds() {
   local prometheus cert_manager dir
-  prometheus="$(cd crds && go mod download -json github.com/prometheus-operator/prometheus-operator | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p')"
-  cert_manager="$(cd crds && go mod download -json github.com/cert-manager/cert-manager | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p')"
+  prometheus="$(module_source crds github.com/prometheus-operator/prometheus-operator)"
+  cert_manager="$(module_source crds github.com/cert-manager/cert-manager)"
   dir="$cache/crds-$(basename "$prometheus")-$(basename "$cert_manager")"
   if [ ! -d "$dir" ]; then
     mkdir -p "$dir.$$"

@@ -159,6 +159,18 @@ pub fn cert_manager() -> Result<PathBuf> {
     find("cert-manager", "1.21", "cert-manager")
 }
 
+/// The directory with Cluster API's core manager `cluster-api`, its `crds` and its `webhooks.yaml`; only in `make soak`.
+/// Override it with `ETCD_SYNC_CLUSTER_API_1_14`.
+pub fn cluster_api() -> Result<PathBuf> {
+    find("cluster-api", "1.14", "cluster-api")
+}
+
+/// The directory with Flux's `kustomize-controller` and the `crds` that it watches; only in `make soak`. Override it
+/// with `ETCD_SYNC_FLUX_1_9`.
+pub fn flux() -> Result<PathBuf> {
+    find("flux", "1.9", "kustomize-controller")
+}
+
 /// The directory with the CRDs of Prometheus and cert-manager. Override it with `ETCD_SYNC_CRDS_1`.
 pub fn crds() -> Result<PathBuf> {
     find("crds", "1", "cert-manager.io_certificates.yaml")
