@@ -26,6 +26,8 @@ pub struct AuditEvent {
     pub status: u64,
     /// The user agent, or an empty string.
     pub agent: String,
+    /// Whether the client asked the API server to store nothing.
+    pub is_dry_run: bool,
 }
 
 impl AuditEvent {
@@ -50,6 +52,7 @@ impl AuditEvent {
             name: text("/objectRef/name"),
             status,
             agent: text("/userAgent"),
+            is_dry_run: text("/requestURI").contains("dryRun="),
         })
     }
 }

@@ -171,6 +171,9 @@ impl Sites<'_> {
         let (output, operated) = tokio::join!(command, operator);
         let output = output?;
         operated.with_context(|| format!("{output:?}"))?;
+        // The site may hand over again later.
+        std::fs::remove_file(&asked)?;
+        std::fs::remove_file(&done)?;
         Ok(output)
     }
 

@@ -27,6 +27,7 @@ mod proof;
 mod proxy;
 mod prune;
 mod readiness;
+mod real_controllers;
 mod references;
 mod repair;
 mod resources;
