@@ -2,7 +2,7 @@
 
 use crate::etcd::kv::KeyRange;
 use crate::object::object_key::ObjectKey;
-use crate::scope::content::namespace_key;
+use crate::scope::content::NAMESPACES;
 use crate::scope::lease_pattern::{PATTERNS_MAX, is_pattern, matches_any};
 use crate::scope::{Scope, ScopeConfig, ScopeError};
 
@@ -77,11 +77,21 @@ impl Scope {
             Controller::Held
         } else if matches_any(self.profiles.controllers(), name) {
             Controller::RunByProfile
-        } else if matches_any(hold, name) || namespace_key(self, key).is_some_and(|key| self.in_scope(&key)) {
+        } else if matches_any(hold, name) || self.is_in_synchronized_namespace(key) {
             Controller::Held
         } else {
             Controller::InExcludedNamespace
         }
+    }
+
+    /// Whether the key's Namespace or the Deployments in it are copied. The Namespace `default` is local even if its
+    /// contents are in scope.
+    fn is_in_synchronized_namespace(&self, key: &[u8]) -> bool {
+        let Some((prefix, relative)) = self.split(key) else { return false };
+        let Some(namespace) = ObjectKey::parse(relative).and_then(|name| name.namespace) else { return false };
+        [format!("{prefix}{NAMESPACES}{namespace}"), format!("{prefix}deployments/{namespace}/name")]
+            .iter()
+            .any(|key| self.in_scope(key.as_bytes()))
     }
 
     /// The ranges of all Leases except the heartbeats of nodes.
@@ -128,6 +138,14 @@ mod tests {
             assert_eq!(scope.controller(format!("/registry/leases/{name}").as_bytes()), expected, "{name}");
         }
         assert_eq!(scope.controller(b"/registry/secrets/shop/operator"), Controller::NeverHeld);
+    }
+
+    #[test]
+    fn controller_in_an_included_default_namespace_is_held() {
+        let key = b"/registry/leases/default/operator";
+        assert_eq!(scope(&[], &[]).unwrap().controller(key), Controller::InExcludedNamespace);
+        let config = ScopeConfig { included_namespaces: vec!["default".to_owned()], ..ScopeConfig::default() };
+        assert_eq!(Scope::new(&config).unwrap().controller(key), Controller::Held);
     }
 
     #[test]
