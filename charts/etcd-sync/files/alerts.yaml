@@ -249,7 +249,8 @@ groups:
           summary: This cluster was promoted, but its controllers are still held and do not run.
           description: >-
             The promotion was interrupted before it released the holds. Run the same command again, or etcd-sync
-            activate. If neither is possible, release the holds with kubectl (docs/runbook.md).
+            activate. If neither is possible, release the holds with kubectl (docs/runbook.md). If this cluster is
+            being discarded, the holds are intended: finish the discard.
       - alert: EtcdSyncNoStandby
         # A short gap in the data must not restart the one-day timer.
         expr: >-

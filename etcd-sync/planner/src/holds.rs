@@ -14,8 +14,9 @@ pub fn listed(holds: &[String]) -> String {
 /// The problem and the remedy for a promoted cluster that still has holds.
 pub fn left_after_promotion(holds: &[String]) -> String {
     format!(
-        "the promotion has left {}, so these controllers do not run: {}. Finish the promotion, or run `etcd-sync \
-         activate` for the promoted cluster. If that is not possible, run there: {RELEASE_COMMAND}",
+        "an unfinished command has left {}, so these controllers do not run: {}. If it was a discard, finish it. \
+         Otherwise finish the promotion, or run `etcd-sync activate` for the promoted cluster. If that is not \
+         possible, run there: {RELEASE_COMMAND}",
         count(holds.len() as u64, "hold"),
         listed(holds)
     )

@@ -10,6 +10,7 @@ use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use tracing::warn;
 
 use crate::executor::activate::{Activated, Activation};
+use crate::executor::procedure::facts;
 use crate::executor::procedure::liveness::probe_primary;
 use crate::executor::undo_log::expire_if_promoted;
 use crate::output::{Ending, Outcome, Report, refuse};
@@ -19,11 +20,27 @@ pub async fn run(config: Config) -> Result<Ending> {
     let etcd = config.standby.etcd()?;
     let keys = StateKeys::new(&config.link);
     let encryption = config.encryption()?;
-    refuse_if_primary_serves(&config).await?;
+    if promoting_link(&Pair::new(&config)?).await? != Some(PromotingLink::This) {
+        refuse_if_primary_serves(&config).await?;
+    }
     let done = Activation { etcd: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption }.run().await?;
     expire_if_promoted(&config, &etcd).await;
     let outcome = Outcome::success_if(done.is_complete());
     Ok(Ending::new(done, Ok(outcome)))
+}
+
+/// The link through which a cluster was promoted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PromotingLink {
+    This,
+    Other,
+}
+
+/// Reads which link has promoted the standby. `None` if no promotion is recorded.
+pub async fn promoting_link(pair: &Pair) -> Result<Option<PromotingLink>> {
+    let record = facts::record(pair).await?;
+    let Some((promotion, checkpoint)) = record.promotion()?.zip(record.checkpoint()?) else { return Ok(None) };
+    Ok(Some(if promotion.primary == checkpoint.primary { PromotingLink::This } else { PromotingLink::Other }))
 }
 
 /// After a failover of another link, this link's primary may still run and manage the same volumes.

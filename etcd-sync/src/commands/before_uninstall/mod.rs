@@ -31,7 +31,7 @@ use etcd_sync_planner::verdict::{CheckRecord, LastCheckSummary};
 use tracing::warn;
 
 use self::flags::BeforeUninstallArgs;
-use super::activate::refuse_if_primary_serves;
+use super::activate::{PromotingLink, promoting_link, refuse_if_primary_serves};
 use crate::executor::activate::Activation;
 use crate::executor::procedure::account::{add_repairs, link_state};
 use crate::executor::procedure::facts::{self, FinalPosition};
@@ -89,7 +89,7 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
             return Ok(HookResult::AutoscalersCopied);
         }
         print(&format!("{}.\n", promote(config, &pair, &waiting, silent_for).await?));
-    } else if is_promoted_through_other_link(&pair).await? {
+    } else if promoting_link(&pair).await? == Some(PromotingLink::Other) {
         refuse_if_primary_serves(config).await?;
     }
     let Pair { standby, keys, .. } = &pair;
@@ -102,17 +102,12 @@ async fn handle_waiting_objects(config: &Config, waiting: WaitingState, silent_f
     Ok(HookResult::Activated)
 }
 
-async fn is_promoted_through_other_link(pair: &Pair) -> Result<bool> {
-    let record = facts::record(pair).await?;
-    let records = record.promotion()?.zip(record.checkpoint()?);
-    Ok(records.is_some_and(|(promotion, checkpoint)| promotion.primary != checkpoint.primary))
-}
-
 /// Reports that the check failed, and allows the uninstallation. Most likely, this installation has never worked.
 pub fn allow_unchecked(reason: &str) -> Outcome {
     print(&format!(
         "The synchronizer can be uninstalled, but the check for waiting volumes failed: {reason}\n\
-         If this cluster was synchronized and must take over, promote it with `etcd-sync failover`.\n"
+         If this cluster was synchronized, its objects keep waiting and its controllers stay held. If it must take \
+         over, promote it with `etcd-sync failover`.\n"
     ));
     Outcome::Success
 }
