@@ -125,6 +125,7 @@ struct Daemon {
     undo_feed: Arc<undo_log::Feed>,
     /// The task that keeps the holds during a term of leadership.
     hold_task: JoinSet<()>,
+    hold_task_has_old_keys: bool,
 }
 
 /// Why a term of leadership is over.
@@ -241,6 +242,7 @@ fn new_daemon(config: &Config, run: RunConfig, health: Arc<Health>, stop: Shutdo
         is_reversed: config.is_reversed_by_roles(),
         undo_feed: Arc::default(),
         hold_task: JoinSet::new(),
+        hold_task_has_old_keys: false,
     })
 }
 

@@ -105,6 +105,7 @@ impl Daemon {
         let primary = self.primary.renewed().map_err(Outcome::Failed)?;
         self.primary = primary.clone();
         self.renew_encryption().map_err(|error| Outcome::Paused(PauseReason::EncryptionConfig, error.to_string()))?;
+        self.renew_hold_keys(fence);
         self.consume_accept_flags().await.map_err(Outcome::Failed)?;
         upgrade_record(&self.standby, fence, &self.scope).await?;
         // Check the role first, so that a promotion is detected even if the primary is down.

@@ -38,6 +38,13 @@ impl Daemon {
         self.hold_task = JoinSet::from_iter([self.hold_task(fence).resume()]);
     }
 
+    /// Restarts the task if the encryption keys were reloaded, because no session starts while the primary is down.
+    pub(super) fn renew_hold_keys(&mut self, fence: &Fence) {
+        if std::mem::take(&mut self.hold_task_has_old_keys) {
+            self.resume_holds(fence);
+        }
+    }
+
     /// Sets or releases the holds as the session's mode requires.
     pub(super) async fn prepare_holds(&mut self, fence: &Fence, session: Upcoming) -> Result<(), Outcome> {
         match session.mode {
