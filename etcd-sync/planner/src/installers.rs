@@ -41,6 +41,16 @@ impl Installer {
         })
     }
 
+    /// Says that this object of the primary stays there, because it may also deploy other things.
+    pub fn not_copied(&self) -> Finding {
+        let Installer { resource, namespace, name } = self;
+        let evidence = format!(
+            "{resource} {namespace}/{name} installs etcd-sync on the primary, so it is not copied. The standby needs \
+             its own"
+        );
+        Finding::pass(Check::Rules, evidence)
+    }
+
     /// Names the object, and the rule that keeps it local.
     pub fn finding(&self, is_failure: bool) -> Finding {
         let Installer { resource, namespace, name } = self;

@@ -6,40 +6,42 @@ use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_inspect::installers;
 use etcd_sync_planner::installers::Installer;
 use etcd_sync_planner::preflight::{Check, Finding};
+use futures_util::future::try_join;
 
 use super::context::CopyContext;
 use crate::options::Clients;
 
+#[derive(Default)]
 pub struct Input {
-    /// The standby's installers that are at risk.
-    installers: Vec<Installer>,
+    /// The primary's installers.
+    not_copied: Vec<Installer>,
+    /// The standby's installers that a copy could replace.
+    at_risk: Vec<Installer>,
     is_first_sync: bool,
 }
 
 pub async fn gather(context: &CopyContext<'_>) -> Input {
-    let clients = context.clients;
-    let installers = context.read(Check::Rules, Box::pin(at_risk(clients))).await;
-    Input { installers, is_first_sync: clients.is_first_sync }
+    context.read(Check::Rules, Box::pin(read(context.clients))).await
 }
 
 /// Fails only before a first sync. A rejoin could not follow the advice, because it must keep the scope.
 pub fn decide(input: &Input) -> Vec<Finding> {
-    input.installers.iter().map(|installer| installer.finding(input.is_first_sync)).collect()
+    let at_risk = input.at_risk.iter().map(|installer| installer.finding(input.is_first_sync));
+    at_risk.chain(input.not_copied.iter().map(Installer::not_copied)).collect()
 }
 
 /// An installer is safe on a passive standby, where the primary's object waits, or if the primary's is an installer too.
-async fn at_risk(
-    Clients { primary, standby, scope, encryption, keys, .. }: Clients<'_>,
-) -> Result<Vec<Installer>, Error> {
-    let mut found = installers::read(standby, scope, encryption).await?;
-    if found.is_empty() {
-        return Ok(found);
+async fn read(
+    Clients { primary, standby, scope, encryption, keys, is_first_sync, .. }: Clients<'_>,
+) -> Result<Input, Error> {
+    let read = |etcd| installers::read(etcd, scope, encryption);
+    let (not_copied, mut at_risk) = try_join(read(primary), read(standby)).await?;
+    at_risk.retain(|installer| !not_copied.contains(installer));
+    if !at_risk.is_empty() {
+        let (checkpoint, _) = standby.get(&keys.checkpoint).await?;
+        if wants_passive(scope, checkpoint.and_then(|stored| Checkpoint::decode(&stored.value).ok()).as_ref()) {
+            at_risk.clear();
+        }
     }
-    let (checkpoint, _) = standby.get(&keys.checkpoint).await?;
-    if wants_passive(scope, checkpoint.and_then(|stored| Checkpoint::decode(&stored.value).ok()).as_ref()) {
-        return Ok(Vec::new());
-    }
-    let on_primary = installers::read(primary, scope, encryption).await?;
-    found.retain(|installer| !on_primary.contains(installer));
-    Ok(found)
+    Ok(Input { not_copied, at_risk, is_first_sync })
 }

@@ -80,6 +80,8 @@ async fn each_cluster_keeps_exactly_its_installers_through_streaming_and_a_switc
         link.await_caught_up(WAIT_TIMEOUT).await?;
         let check = link.run("check", &["--deep"]).await?;
         ensure!(check.code == Some(0), "{mode}: {check:?}");
+        let preflight = link.run("preflight", &["-o=json"]).await?;
+        ensure!(preflight.contains_text("argocd/dr installs etcd-sync on the primary"), "{mode}: {preflight:?}");
         daemon.terminate(WAIT_TIMEOUT).await?;
         switch(&link).await?;
         for (key, _, is_installer) in &objects {
