@@ -15,7 +15,7 @@ publish_images() {
   run_on admin <<END
 ldd target/core/*/etcd-sync | grep -oP '\s\K/\S+' | tar -chf /tmp/libraries.tar --files-from=-
 crane append --base $REGISTRY/$image --new_layer /tmp/libraries.tar --new_tag $REGISTRY/$image
-crane append --base $REGISTRY/earlier/$image --new_layer /tmp/libraries.tar --new_tag $REGISTRY/etcd-sync-core:0.1.0
+crane append --base $REGISTRY/earlier/$image --new_layer /tmp/libraries.tar --new_tag $REGISTRY/etcd-sync-core:$EARLIER_VERSION
 END
 }
 

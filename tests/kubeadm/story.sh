@@ -9,8 +9,10 @@ run_story() {
   step "Install the application" install_application
   step "Install release $EARLIER_RELEASE" install_earlier_release
   step "Upgrade" upgrade
+  step "Make the standby passive" make_passive
   step "Restore a deleted namespace" restore_namespace
   step "Install on both clusters" install_on_both_clusters
+  step "Hold a new Lease" hold_new_lease
   step "Prepare the nodes, and rehearse" prepare_nodes
   step "Refuse an upgrade and an uninstallation, and roll back" roll_back_after_refusals
   step "Uninstall while packets are dropped" uninstall_while_packets_are_dropped
@@ -28,12 +30,12 @@ run_story() {
 }
 
 install_earlier_release() {
-  local encryption="--set encryption.hostFile=/etc/kubernetes/encryption-provider.conf"
+  local values="--set encryption.hostFile=/etc/kubernetes/encryption-provider.conf --set config.defer=cronjobs.batch"
   # The block's last command, `check`, succeeds only after the first sync.
-  manual_block README.md "install etcd-sync charts/etcd-sync" | sed -e '1i cd /shared/earlier' -e "s|--wait|& $encryption|" -e '$d' |
+  manual_block README.md "install etcd-sync charts/etcd-sync" | sed -e '1i cd /shared/earlier' -e "s|--wait|& $values|" -e '$d' |
     run_on admin
   await_replication site-b
-  prints "etcd-sync 0.1.0" console site-b --version
+  prints "etcd-sync $EARLIER_VERSION" console site-b --version
 }
 
 upgrade() {
@@ -43,6 +45,25 @@ upgrade() {
   await prints "Acquired leader lease" synchronizer_logs site-b
   await_replication site-b
   must_fail prints "resync by difference begins" synchronizer_logs site-b
+}
+
+# The next installation has neither this setting nor `config.defer`, so the rest of the story runs with the defaults.
+make_passive() {
+  manual_block docs/passive-standby.md "helm upgrade" | run_on admin
+  await_rollouts site-b
+  await prints '"mode":"passive"' read_key site-b /etcd-sync/default/checkpoint
+  await_replication site-b
+}
+
+# Usage: list_holds SITE
+list_holds() {
+  on "$1" kubectl get leases --all-namespaces --selector etcd-sync.io/hold
+}
+
+# Gives the primary a Lease, as an operator would.
+hold_new_lease() {
+  on site-a kubectl -n shop create -f /test/lease.yaml
+  await prints operator list_holds site-b
 }
 
 synchronizer_logs() {
@@ -101,6 +122,7 @@ raise_revisions() {
 switch_over() {
   operate "$2" "$1" switchover
   await serves "$2"
+  prints "No resources" list_holds "$2"
   prints "STATUS: deployed" on "$2" helm status shop --namespace shop
 }
 
