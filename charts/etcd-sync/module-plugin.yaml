@@ -45,15 +45,15 @@ spec:
     svc=$(kubectl -n cpaas-system get svc etcd-sync-monitor -o jsonpath='{.spec.clusterIP}'); curl http://$svc/check
     （IPv6 先执行 svc="[$svc]"）。只要 LOCAL ETCD missed keys 不为 0，就不要继续：缺少属主对象时，备用集群的垃圾回收会删除其全部从属对象，
     缺少 Machine 对象时会销毁虚拟机。如果主集群已经失效，/check 会返回 CANNOT TELL
-    以及最后一次比较的结果。该结果保存在备用集群的 etcd 中，etcd-sync failover 会读取它：请在卸载之前执行该命令。如果有存储卷（PersistentVolume）在等待提升：主集群仍在服务时，卸载会失败；主集群已失效时，卸载会将本集群提升为主集群，并启用这些存储卷。
+    以及最后一次比较的结果。该结果保存在备用集群的 etcd 中，etcd-sync failover 会读取它：请在卸载之前执行该命令。如果有控制器被暂停或有对象在等待提升：主集群仍在服务时，卸载会失败；主集群已失效时，卸载会将本集群提升为主集群，并启动其控制器。
   deleteRiskDescriptionEn: >-
     Uninstalling stops the synchronization. Check the consistency first, on the standby:
     svc=$(kubectl -n cpaas-system get svc etcd-sync-monitor -o jsonpath='{.spec.clusterIP}'); curl http://$svc/check
     (with IPv6 set svc="[$svc]" first). Do not continue while LOCAL ETCD missed keys is not 0: if an owner is missing, the
     standby's garbage collection deletes everything that belongs to it, and if a Machine is missing, this destroys a virtual
     machine. If the primary is gone, /check returns CANNOT TELL and the last verdict. The verdict is saved in the standby's etcd, where
-    etcd-sync failover reads it. Run that command before you uninstall. If volumes are waiting for the promotion, uninstalling fails while
-    the primary is up. If the primary is down, uninstalling promotes this cluster and activates the volumes.
+    etcd-sync failover reads it. Run that command before you uninstall. If controllers are held or objects wait, uninstalling fails while
+    the primary is up. If the primary is down, uninstalling promotes this cluster and starts its controllers.
   upgradeRiskLevel: low
   upgradeRiskDescription: >-
     升级期间由另一个副本接管同步，并从检查点继续，不会重新全量复制。
