@@ -34,7 +34,7 @@ use self::flags::BeforeUninstallArgs;
 use super::activate::{PromotingLink, promoting_link, refuse_if_primary_serves};
 use crate::executor::activate::Activation;
 use crate::executor::procedure::account::{add_repairs, link_state};
-use crate::executor::procedure::facts::{self, FinalPosition};
+use crate::executor::procedure::facts::FinalPosition;
 use crate::executor::procedure::liveness::PrimaryProbe;
 use crate::executor::procedure::steps::commit_promotion;
 use crate::executor::removable::copy_autoscalers;
