@@ -11,7 +11,7 @@ use etcd_sync_harness::load::{Writer, WriterOptions};
 use crate::build::{Build, json};
 use crate::recording::{testdata, text};
 use crate::surface::Surface;
-use crate::{FIRST, FOURTH, RELEASES, SECOND, THIRD, scenario};
+use crate::{FIFTH, FIRST, FOURTH, RELEASES, SECOND, THIRD, scenario};
 
 async fn loaded_link() -> Result<(Link, Writer)> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
@@ -81,6 +81,12 @@ async fn an_upgrade_from_the_third_release_and_a_rollback_lose_nothing() -> Resu
 #[ignore = "runs in make soak"]
 async fn an_upgrade_from_the_fourth_release_and_a_rollback_lose_nothing() -> Result<()> {
     upgrade_and_roll_back(FOURTH).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
+async fn an_upgrade_from_the_fifth_release_and_a_rollback_lose_nothing() -> Result<()> {
+    upgrade_and_roll_back(FIFTH).await
 }
 
 async fn upgrade_and_roll_back(release: &'static str) -> Result<()> {
@@ -200,6 +206,8 @@ async fn approvals_work_in_both_directions_during_an_upgrade_from_the_third_rele
         let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
         let keys = config_keys(60);
         put_all(&link.primary, &keys).await?;
+        // The earlier release creates the link, because it cannot read the record of a passive one.
+        old.start_caught_up_daemon(&link, &flags).await?.terminate(WAIT_TIMEOUT).await?;
         let leader = requester.start_caught_up_daemon(&link, &flags).await?;
         delete_all(&link.primary.client(), &keys[..50]).await?;
         await_ready(&leader, 503, "the brake is on", WAIT_TIMEOUT).await?;

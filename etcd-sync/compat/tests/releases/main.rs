@@ -6,6 +6,7 @@ mod approvals;
 mod build;
 mod flags;
 mod live;
+mod passive;
 mod plans;
 mod recording;
 mod records;
@@ -27,4 +28,7 @@ const THIRD: &str = "082be663";
 /// The first release with an undo log.
 const FOURTH: &str = "35ce0624";
 
-const RELEASES: [&str; 4] = [FIRST, SECOND, THIRD, FOURTH];
+/// Version 0.5.0, the last release without holds.
+const FIFTH: &str = "080524d9";
+
+const RELEASES: [&str; 5] = [FIRST, SECOND, THIRD, FOURTH, FIFTH];

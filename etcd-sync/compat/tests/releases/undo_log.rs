@@ -29,6 +29,8 @@ async fn rewind_across(first: &Build, second: &Build) -> Result<()> {
         link.primary.put(key, object("ConfigMap", key, "original")).await?;
     }
     let to = format!("--to=revision:{}", link.primary.revision().await?);
+    // The earlier release creates the link, because it cannot read the record of a passive one.
+    Build::of_release(FOURTH)?.start_caught_up_daemon(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
     for (build, keys) in [first, second].into_iter().zip(SYNCHRONIZED.chunks(2)) {
         let daemon = build.start_caught_up_daemon(&link, &[]).await?;
         await_true("the undo log has started", WAIT_TIMEOUT, || async {
