@@ -4,12 +4,14 @@ use anyhow::{Context, Result};
 use etcd_sync_config::Config;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_pair::link::holds::Holds;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::role::role;
 use etcd_sync_planner::procedure::liveness::{Liveness, Server};
 use tracing::warn;
 
 use crate::executor::activate::{Activated, Activation};
+use crate::executor::holds;
 use crate::executor::procedure::facts;
 use crate::executor::procedure::liveness::probe_primary;
 use crate::executor::undo_log::expire_if_promoted;
@@ -20,7 +22,9 @@ pub async fn run(config: Config) -> Result<Ending> {
     let etcd = config.standby.etcd()?;
     let keys = StateKeys::new(&config.link);
     let encryption = config.encryption()?;
-    if promoting_link(&Pair::new(&config)?).await? != Some(PromotingLink::This) {
+    // A rejoin needs the old primary's etcd, and refuses until the holds are released. So that etcd may run then.
+    let has_holds = !holds::names(Holds { etcd: &etcd, keys: &keys, encryption: &encryption }).await?.is_empty();
+    if !has_holds || promoting_link(&Pair::new(&config)?).await? != Some(PromotingLink::This) {
         refuse_if_primary_serves(&config).await?;
     }
     let done = Activation { etcd: &etcd, keys: &keys, scope: &config.scope, encryption: &encryption }.run().await?;

@@ -122,11 +122,11 @@ impl Rejoin<'_> {
     }
 
     /// Lists the other candidates in the election.
-    pub async fn other_candidates(&self, synchronizer: &Synchronizer) -> Result<Vec<String>> {
+    pub async fn other_candidates(&self) -> Result<Vec<String>> {
         let record =
             Record::read(&self.pair.standby, &self.pair.keys).await.context("cannot list the other synchronizers")?;
         let holders = record.candidates.into_iter().map(|candidate| candidate.holder);
-        Ok(holders.filter(|holder| *holder != synchronizer.holder).collect())
+        Ok(holders.filter(|holder| *holder != self.options.holder).collect())
     }
 
     /// Compares everything, values included, while the synchronizer runs.

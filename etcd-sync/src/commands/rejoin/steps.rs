@@ -119,18 +119,23 @@ impl<'a> RejoinSteps<'a> {
             Some(recorder) => recorder,
             None => rejoin.record_writes(&self.place.path, &self.state.clusters[0], rejoining.from + 1),
         };
-        if self.state.is_passive {
-            let Rejoin { config, pair, encryption, .. } = rejoin;
-            unless_interrupted(stop, hold_former_primary(config, pair, encryption, is_standby(&pair.keys))).await?;
-        }
-        let synchronizer = Synchronizer::start(rejoin, stop)?;
-        let copy = unless_interrupted(stop, Box::pin(rejoin.converge(&synchronizer)));
+        let mut synchronizer = None;
+        let hold_and_copy = async {
+            if self.state.is_passive {
+                let Rejoin { config, pair, encryption, .. } = rejoin;
+                hold_former_primary(config, pair, encryption, is_standby(&pair.keys)).await?;
+            }
+            rejoin.converge(synchronizer.insert(Synchronizer::start(rejoin, stop)?)).await
+        };
+        let copy = unless_interrupted(stop, Box::pin(hold_and_copy));
         // Report other clients' writes even if the copy fails.
         let (converged, late_writes) = match recorder.record_during(copy, || rejoin.standby_revision()).await {
             Ok(results) => results,
             Err(error) => {
-                let others = rejoin.other_candidates(&synchronizer).await?;
-                synchronizer.stop().await?;
+                let others = rejoin.other_candidates().await?;
+                if let Some(synchronizer) = synchronizer {
+                    synchronizer.stop().await?;
+                }
                 return Err(match others.is_empty() {
                     true => error,
                     false => error.context(format!(
@@ -157,7 +162,7 @@ impl<'a> RejoinSteps<'a> {
             journal.note(json!({ "laterSavedIn": done.later_file, "laterSaved": done.later_saved })).await?;
         }
         (done.revision, done.synchronizer) = converged?;
-        self.synchronizer = Some(synchronizer);
+        self.synchronizer = synchronizer;
         Ok(self.done.converge_outcome())
     }
 

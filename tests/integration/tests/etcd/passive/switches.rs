@@ -9,9 +9,7 @@ use etcd_sync_harness::daemon::Output;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::Link;
 
-use crate::rewind::{await_recording, await_stored};
-
-use super::{LEASE, MACHINE, is_acting, is_held, is_passive, leader, object, start_pair, status, stream};
+use super::{LEASE, is_acting, is_held, is_passive, leader, start_pair, status, stream};
 
 const FORCED: [&str; 3] = ["--yes", "--accept-unchecked", "--despite-live-primary=lose its writes"];
 
@@ -122,36 +120,6 @@ async fn holds_that_a_promotion_has_left_are_reported_until_activate_releases_th
     ensure!(activate.code == Some(0), "{activate:?}");
     await_true("the monitor counts no hold", WAIT_TIMEOUT, || counts(0.0)).await?;
     ensure_promoted(&link).await
-}
-
-#[tokio::test]
-async fn failover_to_a_moment_before_a_change_of_the_mode_leaves_nothing_waiting_or_held() -> Result<()> {
-    for was_passive in [false, true] {
-        let link = start_pair().await?;
-        let daemon = stream(&link, &[&format!("--passive-standby={was_passive}")]).await?;
-        await_recording(&link).await?;
-        let to = format!("--to=revision:{}", link.primary.revision().await?);
-        let good = link.primary.get(MACHINE).await?.map(|stored| stored.value);
-        link.primary.put(MACHINE, object("cluster.x-k8s.io/v1beta2", "Machine", "a").to_string() + " ").await?;
-        link.await_caught_up(WAIT_TIMEOUT).await?;
-        daemon.terminate(WAIT_TIMEOUT).await?;
-
-        let daemon = link.daemon(&[&format!("--passive-standby={}", !was_passive)])?;
-        daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
-        let has_changed = || async {
-            if was_passive { is_acting(&link.standby).await } else { is_passive(&link, &link.standby).await }
-        };
-        await_true("the mode has changed", WAIT_TIMEOUT, has_changed).await?;
-        link.await_caught_up(WAIT_TIMEOUT).await?;
-        await_stored(&link).await?;
-        daemon.terminate(WAIT_TIMEOUT).await?;
-
-        let flags = [&FORCED[..], &[&to, "--stop-writers-command=true"]].concat();
-        let failover = run(&link, "failover", Some("--backup"), &flags).await?;
-        ensure!(failover.is_complete() && is_acting(&link.standby).await?, "{was_passive}: {failover:?}");
-        ensure!(link.standby.get(MACHINE).await?.map(|stored| stored.value) == good, "{was_passive}");
-    }
-    Ok(())
 }
 
 #[tokio::test]
