@@ -260,7 +260,7 @@ mod tests {
             (one.may_promote(Phase::Resync, None, None), "--accept-unchecked to `etcd-sync failover`"),
         ] {
             let text = refused.unwrap_err().to_string();
-            assert!(text.starts_with("1 object waits") && text.contains(expected), "{text}");
+            assert!(text.starts_with("1 object (such as volumes and Jobs) waits") && text.contains(expected), "{text}");
         }
     }
 }

@@ -275,7 +275,7 @@ pass  certificates   all 2 certificates are valid. The next one expires on
                      2027-04-15T08:00:00Z (in 90 days): etcd https://e:2379
 pass  clocks         the clocks of 2 servers agree with this machine's
 pass  machines       all Machines are running (2 on both clusters together)
-pass  outside        no synchronized object is known to have effects outside the
+pass  outside        no live object is known to have effects outside the
                      clusters
 pass  conflicts      no conflicts were found
 pass  filtered       no user data is filtered by its key, its lease or your

@@ -145,7 +145,7 @@ pass api-servers not checked: neither etcd holds Kubernetes data \
 pass certificates all N certificates are valid. The next one expires on N-N-NTN:N:NZ (in N days): --primary-cacert CA \
 pass clocks the clocks of N servers agree with this machine's \
 pass machines there are no Machines \
-pass outside no synchronized object is known to have effects outside the clusters \
+pass outside no live object is known to have effects outside the clusters \
 pass dns not checked: --domain is not set \
 pass client-port primary N.N.N.N:N: open, standby N.N.N.N:N: open \
 Everything passed.";
