@@ -131,7 +131,7 @@ impl Recorder<'_> {
         let daemon = self.build.start_caught_up_daemon(link, &[]).await?;
         link.standby.put(DEFINITION, definition(2, &["v1", "v2"])).await?;
         await_true("the record has format 2", WAIT_TIMEOUT, || async {
-            Ok(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.format == 2))
+            Ok(link.checkpoint().await?.is_some_and(|checkpoint| checkpoint.base_format() == 2))
         })
         .await?;
         self.command(link, "status", &[]).await?;

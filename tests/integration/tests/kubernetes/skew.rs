@@ -137,7 +137,7 @@ async fn version_not_served_by_standby_pauses_only_that_kind() -> Result<()> {
 
 async fn check_unserved_version(pair: &KubePair, daemon: &Daemon) -> Result<()> {
     const KEY: &str = "/registry/horizontalpodautoscalers/apps/web";
-    let format = async || anyhow::Ok(pair.link.checkpoint().await?.map(|checkpoint| checkpoint.format));
+    let format = async || anyhow::Ok(pair.link.checkpoint().await?.map(|checkpoint| checkpoint.base_format()));
     // If a replica cannot read the record of paused kinds, the whole link is paused.
     let older = pair.sync(&["--state-format=1"]).await?;
     let scaler = json!({
