@@ -18,7 +18,7 @@ const JOBS: &str = "/registry/jobs/apps/";
 async fn start_streaming_link() -> Result<(Link, Daemon)> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     link.primary.put("/registry/configmaps/apps/first", "1").await?;
-    let daemon = link.daemon(&["--checkpoint-interval=100ms"])?;
+    let daemon = link.daemon(&["--checkpoint-interval=100ms", "--passive-standby=false"])?;
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
     Ok((link, daemon))
 }

@@ -92,7 +92,7 @@ async fn conflicts_after_first_sync_are_reported_whether_primary_is_up_or_down()
         ("configmaps/shop/pinned", "ConfigMap", json!({"data": {"node": "east-1"}})),
         ("validatingwebhookconfigurations/policy", "ValidatingWebhookConfiguration", webhook),
         ("rolebindings/kube-system/api", "RoleBinding", json!({"subjects": [subject]})),
-        ("cronjobs/shop/report", "CronJob", json!({})),
+        ("services/specs/shop/front", "Service", json!({"spec": {"type": "LoadBalancer"}})),
     ] {
         put(&link.primary, key, kind, object).await?;
     }

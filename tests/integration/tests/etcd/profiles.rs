@@ -126,7 +126,7 @@ async fn kind_without_profile_is_reported_until_one_is_added() -> Result<()> {
     let flag = profiles_file(&folder, "{resources: ['*.acme.io'], class: acts-outside}")?;
     ensure!(profiles_in_plan(&link, &[&flag]).await?["without_profile"] == json!({}));
     let preflight = link.run("preflight", &[&flag]).await?;
-    ensure!(preflight.contains_text("widgets.acme.io (1) act on the standby too"), "{preflight:?}");
+    ensure!(preflight.contains_text("widgets.acme.io should wait for the promotion"), "{preflight:?}");
 
     let refused = link.run("plan", &[&profiles_file(&folder, "{resources: [Widget], class: local}")?]).await?;
     ensure!(

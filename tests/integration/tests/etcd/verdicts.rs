@@ -139,15 +139,16 @@ async fn preflight_reports_add_ons_with_external_or_unknown_side_effects() -> Re
     for resource in known.iter().chain(&["acme.io/widgets"]) {
         link.primary.put(format!("/registry/{resource}/team-a/one"), "{}").await?;
     }
-    let _daemon = link.daemon(&[])?;
+    let acting = "--passive-standby=false";
+    let _daemon = link.daemon(&[acting])?;
     link.await_equal(WAIT_TIMEOUT).await?;
     link.record_check_result(&[]).await?;
-    let output = link.run("preflight", &[]).await?;
+    let output = link.run("preflight", &[acting]).await?;
     for (group, plural) in known.iter().filter_map(|resource| resource.split_once('/')) {
         ensure!(output.contains_text(&format!("{plural}.{group} (1)")), "{output:?}");
     }
     ensure!(output.code == Some(1) && output.contains_text("widgets.acme.io have no profile"), "{output:?}");
-    let output = link.run("preflight", &["--reviewed=outside:widgets.acme.io"]).await?;
+    let output = link.run("preflight", &[acting, "--reviewed=outside:widgets.acme.io"]).await?;
     ensure!(output.code == Some(0), "{output:?}");
     Ok(())
 }

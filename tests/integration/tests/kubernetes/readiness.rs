@@ -154,8 +154,10 @@ async fn preflight_checks_api_servers_and_machines() -> Result<()> {
 
         pair.primary.api().create_all(&objects_with_external_effects()).await?;
         pair.caught_up().await?;
-        let both = "cronjobs.batch (1), machines.platform.tkestack.io (2), services of type LoadBalancer (1) act on the standby";
-        assert_found(&run_check(&args, "outside").await?, "pass", &[both]);
+        let outside = run_check(&args, "outside").await?;
+        let live = "machines.platform.tkestack.io (2), services of type LoadBalancer (1) are live";
+        assert_found(&outside, "pass", &[live]);
+        assert!(!outside.1.contains("cronjobs"), "the CronJob does not wait: {outside:?}");
 
         pair.standby.kill_apiserver()?;
         for args in [&args, &by_kubeconfig] {

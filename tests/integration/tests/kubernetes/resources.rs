@@ -54,7 +54,7 @@ async fn resource_table_matches_all_releases() -> Result<()> {
 
 This generated table shows whether each built-in kind is synchronized with the default [scope](../scope.md). A test
 creates one object of each kind through a real API server and synchronizes it. Single objects may still be filtered by
-name or content, and volumes [wait for the promotion](../concepts.md#waiting-objects).
+name or content. Volumes, Jobs and CronJobs [wait for the promotion](../concepts.md#waiting-objects).
 
 | resource | Kubernetes | synchronized | why |
 |---|---|---|---|

@@ -13,6 +13,8 @@ use crate::fixture::{Fixture, Sites};
 
 const NAMESPACE: &str = "deferred";
 const DEFER: &str = "--defer=cronjobs.batch";
+/// On a passive standby, CronJobs would wait without [`DEFER`].
+const ACTING: &str = "--passive-standby=false";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deferred_cron_job_runs_on_the_primary_only() -> Result<()> {
@@ -35,9 +37,9 @@ async fn fail_over_and_undo(fixture: &Fixture) -> Result<()> {
         job
     };
     api.create(&job("early")).await?;
-    let plan = pair.link.run("plan", &["--limit=5"]).await?;
+    let plan = pair.link.run("plan", &["--limit=5", ACTING]).await?;
     ensure!(plan.stdout.contains("1 of cronjobs.batch") && plan.stdout.contains("--defer"), "{plan:?}");
-    let daemon = pair.sync(&[DEFER]).await?;
+    let daemon = pair.sync(&[DEFER, ACTING]).await?;
     api.create(&job("late")).await?;
     pair.caught_up().await?;
     let report = pair.check(&[DEFER]).await?;

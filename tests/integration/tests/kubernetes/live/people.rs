@@ -37,7 +37,7 @@ async fn standby_changes_are_reverted_except_repeated_edits_and_finished_job_cle
         Ok((unready > 0).then(|| format!("{unready} Deployments wait")))
     })
     .await?;
-    let daemon = pair.sync(&[]).await?;
+    let daemon = pair.sync(&["--passive-standby=false"]).await?;
     pair.caught_up().await?;
     // Pause the primary's node, so that Jobs complete only on the standby.
     nodes[0].pause()?;

@@ -46,7 +46,7 @@ async fn start_synchronized_pair(primary: KubernetesVersion) -> Result<(KubePair
     let mut options = PairOptions::new();
     options.primary.version = primary;
     let (pair, nodes) = pair(options).await?;
-    let daemon = pair.sync(&[]).await?;
+    let daemon = pair.sync(&["--passive-standby=false"]).await?;
     Ok((pair, nodes, daemon))
 }
 

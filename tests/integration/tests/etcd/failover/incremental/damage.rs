@@ -9,7 +9,9 @@ use serde_json::json;
 
 use super::fixture::{INCREMENTAL, Switchover, freeze, skip_changes};
 
-const SCOPE: [&str; 3] = ["--prefix=/registry/", "--plain-prefix=/app/", "--rule=exclude mice.acme.io"];
+/// The standby is not passive, so that Jobs can finish there.
+const SCOPE: [&str; 4] =
+    ["--prefix=/registry/", "--plain-prefix=/app/", "--rule=exclude mice.acme.io", "--passive-standby=false"];
 const KEYS: [&str; 4] = ["/app/a", "/registry/configmaps/apps/b", "/registry/configmaps/apps/c", VOLUME];
 const VOLUME: &str = "/registry/persistentvolumes/d";
 
