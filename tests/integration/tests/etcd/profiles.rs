@@ -90,7 +90,7 @@ async fn snapshot_object_is_deferred_until_promotion() -> Result<()> {
 }
 
 /// A link with live copies of a Widget and of its dependent, and no synchronizer.
-async fn with_live_widget() -> Result<Link> {
+async fn with_live_widget(flags: &[&str]) -> Result<Link> {
     let link = link().await?;
     let names = json!({"kind": "Widget", "plural": "widgets"});
     let mut crd = object("apiextensions.k8s.io/v1beta1", "CustomResourceDefinition", "crd");
@@ -103,7 +103,7 @@ async fn with_live_widget() -> Result<Link> {
         .await?;
     link.primary.put(WIDGET, object("acme.io/v1", "Widget", "a").to_string()).await?;
     link.primary.put(DEPENDENT, dependent.to_string()).await?;
-    let daemon = link.daemon(&[])?;
+    let daemon = link.daemon(flags)?;
     link.await_equal(WAIT_TIMEOUT).await?;
     ensure!(daemon.terminate(WAIT_TIMEOUT).await?.success());
     Ok(link)
@@ -118,7 +118,7 @@ fn profiles_file(folder: &tempfile::TempDir, entry: &str) -> Result<String> {
 
 #[tokio::test]
 async fn kind_without_profile_is_reported_until_one_is_added() -> Result<()> {
-    let (link, folder) = (with_live_widget().await?, tempfile::tempdir()?);
+    let (link, folder) = (with_live_widget(&["--passive-standby=false"]).await?, tempfile::tempdir()?);
     ensure!(profiles_in_plan(&link, &[]).await?["without_profile"] == json!({"widgets.acme.io": 1}));
     let preflight = link.run("preflight", &[]).await?;
     ensure!(preflight.contains_text("widgets.acme.io have no profile"), "{preflight:?}");
@@ -126,7 +126,7 @@ async fn kind_without_profile_is_reported_until_one_is_added() -> Result<()> {
     let flag = profiles_file(&folder, "{resources: ['*.acme.io'], class: acts-outside}")?;
     ensure!(profiles_in_plan(&link, &[&flag]).await?["without_profile"] == json!({}));
     let preflight = link.run("preflight", &[&flag]).await?;
-    ensure!(preflight.contains_text("widgets.acme.io should wait for the promotion"), "{preflight:?}");
+    ensure!(preflight.contains_text("widgets.acme.io (1) act there too"), "{preflight:?}");
 
     let refused = link.run("plan", &[&profiles_file(&folder, "{resources: [Widget], class: local}")?]).await?;
     ensure!(
@@ -161,7 +161,7 @@ async fn check_copies_survive_reclassification(link: &Link, flag: &str, list: &s
 
 #[tokio::test]
 async fn kind_reclassified_as_local_stops_replicating_but_stays_on_standby() -> Result<()> {
-    let (link, folder) = (with_live_widget().await?, tempfile::tempdir()?);
+    let (link, folder) = (with_live_widget(&[]).await?, tempfile::tempdir()?);
     let flag = profiles_file(&folder, "{resources: [widgets.acme.io], class: local}")?;
     ensure!(!check_copies_survive_reclassification(&link, &flag, "now_local").await?, "it is still written");
     Ok(())
@@ -169,7 +169,7 @@ async fn kind_reclassified_as_local_stops_replicating_but_stays_on_standby() -> 
 
 #[tokio::test]
 async fn profile_change_does_not_defer_already_replicated_objects_without_defer_flag() -> Result<()> {
-    let (link, folder) = (with_live_widget().await?, tempfile::tempdir()?);
+    let (link, folder) = (with_live_widget(&[]).await?, tempfile::tempdir()?);
     let flag = profiles_file(&folder, "{resources: [widgets.acme.io], class: wait}")?;
     ensure!(check_copies_survive_reclassification(&link, &flag, "stays_live").await?, "the live copy is stale");
 
@@ -185,6 +185,22 @@ async fn profile_change_does_not_defer_already_replicated_objects_without_defer_
         Ok(entry.is_some() && link.standby.get(WIDGET).await?.is_none())
     };
     await_true("it waits", WAIT_TIMEOUT, waits).await
+}
+
+#[tokio::test]
+async fn defer_moves_the_live_copies_of_a_resource_that_a_new_profile_calls_acting() -> Result<()> {
+    let link = with_live_widget(&[]).await?;
+    let folder = tempfile::tempdir()?;
+    let flag = profiles_file(&folder, "{resources: ['*.acme.io'], class: acts-outside}")?;
+    let _daemon = link.daemon(&[&flag, "--defer=widgets.acme.io"])?;
+    for key in [WIDGET, DEPENDENT] {
+        let waits = || async {
+            let entry = link.standby.get(link.keys.waiting_entry(key.as_bytes())).await?;
+            Ok(entry.is_some() && link.standby.get(key).await?.is_none())
+        };
+        await_true(&format!("{key} waits"), WAIT_TIMEOUT, waits).await?;
+    }
+    Ok(())
 }
 
 fn annotated_object(kind: &str, uid: &str, annotations: &Value) -> String {
