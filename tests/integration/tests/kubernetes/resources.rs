@@ -6,6 +6,8 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::holds::HOLDER;
+use etcd_sync_core::object::lease::Lease;
 use etcd_sync_core::scope::directory::{is_cluster_scoped, keys_omit_group};
 use etcd_sync_harness::docs;
 use etcd_sync_harness::kube::objects::{APPS, namespace};
@@ -96,7 +98,10 @@ async fn sync_outcomes(version: KubernetesVersion) -> Result<BTreeMap<String, (b
         let explain: Vec<&str> = explain.iter().map(String::as_str).chain(["-o=json"]).collect();
         let output = pair.link.run("plan", &explain).await?;
         let explained: Vec<Value> = serde_json::from_str(&output.stdout).with_context(|| output.stderr.clone())?;
-        let standby_keys: BTreeSet<String> = pair.standby_keys().await?.keys().map(|key| printable(key)).collect();
+        let mut stored = pair.standby_keys().await?;
+        // A hold has the key of the primary's Lease, but is no copy.
+        stored.retain(|_, kv| Lease::decode(&kv.value).is_none_or(|lease| lease.holder != HOLDER));
+        let standby_keys: BTreeSet<String> = stored.keys().map(|key| printable(key)).collect();
         let mut outcomes = BTreeMap::new();
         for ((resource, key), explained) in created_objects.into_iter().zip(explained) {
             let (synchronized, reason) =
