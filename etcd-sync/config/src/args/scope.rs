@@ -85,7 +85,7 @@ pub struct ScopeArgs {
     /// Keep the standby from acting until it is promoted.
     ///
     /// Its controllers are held by their Leases, and resources that act outside the cluster wait. The link records the
-    /// choice. Default: the recorded choice, which is true for a new link and false for one from before 0.6.0.
+    /// choice. Default: the recorded choice, which is true for a new link and false for one from 0.5.0 or earlier.
     #[arg(long, global = true, switch = false, default_value = None)]
     pub passive_standby: Option<bool>,
 
