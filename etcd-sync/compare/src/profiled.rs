@@ -25,6 +25,13 @@ pub fn without_profile(scope: &Scope, key: &[u8]) -> Option<String> {
     (!is_known).then(|| name.resource_name())
 }
 
+/// The name of a key's resource, if only a passive standby makes that resource wait.
+pub fn acting_resource(scope: &Scope, key: &[u8]) -> Option<String> {
+    let (_, relative) = scope.split(key)?;
+    let waits = scope.profiles().waits_if_passive(resource_of(relative)?) && !scope.defers(relative);
+    ObjectKey::parse(relative).filter(|_| waits).map(|name| name.resource_name())
+}
+
 /// The live copies of one resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Copies {
@@ -48,6 +55,8 @@ pub struct ProfileFindings {
 #[derive(Debug, Default)]
 pub(crate) struct Collector {
     keys_max: usize,
+    /// The link is passive and stays so. No resync is then due that would move the copies of acting resources.
+    pub(crate) stays_passive: bool,
     found: ProfileFindings,
     /// Maps a copy's UID to its resource and whether that resource is local.
     copies: HashMap<String, (String, bool)>,
@@ -77,11 +86,11 @@ impl Collector {
         primary_uid: impl FnOnce() -> Option<String>,
     ) {
         for owner in &header.owners {
-            if kinds.keys_of(scope, owner, key).iter().any(|key| should_not_be_live(scope, key)) {
+            if kinds.keys_of(scope, owner, key).iter().any(|key| self.should_not_be_live(scope, key)) {
                 self.dependents.push((printable(key), owner.uid.clone()));
             }
         }
-        if !should_not_be_live(scope, key) || primary_uid().as_ref() != Some(&header.uid) {
+        if !self.should_not_be_live(scope, key) || primary_uid().as_ref() != Some(&header.uid) {
             return;
         }
         let Some(name) = scope.split(key).and_then(|(_, relative)| ObjectKey::parse(relative)) else { return };
@@ -99,6 +108,16 @@ impl Collector {
         }
         found
     }
+
+    /// Whether the key's profile forbids a live copy on the standby.
+    fn should_not_be_live(&self, scope: &Scope, key: &[u8]) -> bool {
+        let directory = scope.split(key).and_then(|(_, relative)| resource_of(relative));
+        let has_wait_profile = || directory.is_some_and(|name| scope.profiles().class(name) == Some(Class::Wait));
+        let should_wait = || {
+            has_wait_profile() && !scope.is_deferred(key) || self.stays_passive && acting_resource(scope, key).is_some()
+        };
+        scope.is_local_add_on(key) || should_wait() && scope.in_scope(key)
+    }
 }
 
 impl ProfileFindings {
@@ -106,11 +125,4 @@ impl ProfileFindings {
         let list = if *is_local { &mut self.now_local } else { &mut self.stays_live };
         list.entry(resource.clone()).or_default()
     }
-}
-
-/// Whether the key's profile forbids a live copy on the standby.
-fn should_not_be_live(scope: &Scope, key: &[u8]) -> bool {
-    let directory = scope.split(key).and_then(|(_, relative)| resource_of(relative));
-    let should_wait = || directory.is_some_and(|directory| scope.profiles().class(directory) == Some(Class::Wait));
-    scope.is_local_add_on(key) || should_wait() && scope.in_scope(key) && !scope.is_deferred(key)
 }

@@ -81,12 +81,13 @@ impl<'a> Planning<'a> {
         record: &Record,
         keys_max: usize,
     ) -> Result<Planning<'a>, Error> {
-        let bounds =
-            record.checkpoint().ok().flatten().map(|checkpoint| record.origin_bounds(Some(&checkpoint), &config.scope));
+        let checkpoint = record.checkpoint().ok().flatten();
+        let bounds = checkpoint.as_ref().map(|checkpoint| record.origin_bounds(Some(checkpoint), &config.scope));
         let mut plan = Plan::new(keys_max);
         plan.pause(record.paused_kinds.clone());
         let local = local_keys(&pair.standby, &pair.keys).await?;
-        let is_passive = wants_passive(&config.scope, record.checkpoint().ok().flatten().as_ref());
+        let is_passive = wants_passive(&config.scope, checkpoint.as_ref());
+        plan.set_stays_passive(is_passive && checkpoint.is_some_and(|checkpoint| checkpoint.mode.is_passive()));
         Ok(Planning {
             plan,
             scope: Arc::new(config.scope.with_passive(is_passive)),

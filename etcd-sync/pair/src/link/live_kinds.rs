@@ -23,8 +23,18 @@ const KEYS_AT_ONCE: usize = 128;
 
 /// The names of the resources that stay live although their profile defers them.
 pub async fn live_kinds(sides: Sides<&Etcd>, keys: &StateKeys, scope: &Scope) -> Result<Vec<String>, Error> {
+    with_live_copies(sides, keys, scope, scope.profiles().waiting()).await
+}
+
+/// The names in `resources` that have a live copy on the standby, apart from those that `--defer` names.
+pub async fn with_live_copies(
+    sides: Sides<&Etcd>,
+    keys: &StateKeys,
+    scope: &Scope,
+    resources: impl IntoIterator<Item = &str>,
+) -> Result<Vec<String>, Error> {
     let mut ranges = Vec::new();
-    for name in scope.profiles().waiting() {
+    for name in resources {
         let directory = directory_of(name).filter(|directory| !scope.defers(directory.as_bytes()));
         ranges.extend(directory.iter().flat_map(|directory| scope.ranges_below(directory)).map(|range| (name, range)));
     }

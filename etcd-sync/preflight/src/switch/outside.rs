@@ -7,13 +7,13 @@ use common_etcd::Error;
 use common_kms::Encryption;
 use common_text::first;
 use etcd_sync_compare::conflicts::{ExternalResources, may_act_outside, needs_value};
-use etcd_sync_compare::profiled::without_profile;
+use etcd_sync_compare::profiled::{acting_resource, without_profile};
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_pair::link::live_kinds::live_kinds;
+use etcd_sync_pair::link::live_kinds::with_live_copies;
 use etcd_sync_pair::link::pair::Pair;
 use etcd_sync_pair::link::record::applied_scope;
 use etcd_sync_planner::preflight::{Check, Finding, Level, WarningId};
@@ -149,11 +149,15 @@ async fn count_objects(
     }
     let unknown: BTreeSet<String> =
         samples.iter().filter_map(|sample| without_profile(scope, sample.key.as_bytes())).collect();
+    // A profile that is newer than the last resync has not moved the copies of its resources.
+    let deferred = samples.iter().filter(|sample| scope.is_deferred(sample.key.as_bytes()));
+    let acting: Vec<String> = deferred.filter_map(|sample| acting_resource(scope, sample.key.as_bytes())).collect();
+    let should_wait: BTreeSet<&str> = scope.profiles().waiting().chain(acting.iter().map(String::as_str)).collect();
     Ok(OutsideFact {
         acting: found.counts(),
         would_wait: would_wait.counts(),
         is_acting_by_choice: scope.passive_setting() == Some(false),
         without_profile: unknown.into_iter().collect(),
-        live: live_kinds(Sides { primary, standby }, keys, scope).await?,
+        live: with_live_copies(Sides { primary, standby }, keys, scope, should_wait).await?,
     })
 }

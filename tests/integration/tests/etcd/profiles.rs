@@ -192,7 +192,14 @@ async fn defer_moves_the_live_copies_of_a_resource_that_a_new_profile_calls_acti
     let link = with_live_widget(&[]).await?;
     let folder = tempfile::tempdir()?;
     let flag = profiles_file(&folder, "{resources: ['*.acme.io'], class: acts-outside}")?;
-    let _daemon = link.daemon(&[&flag, "--defer=widgets.acme.io"])?;
+    let listed = profiles_in_plan(&link, &[&flag]).await?;
+    ensure!(listed["stays_live"]["widgets.acme.io"]["objects"]["keys"] == json!([WIDGET]), "{listed}");
+    let warning = "widgets.acme.io should wait for the promotion, but have live copies";
+    let preflight = link.run("preflight", &[&flag]).await?;
+    ensure!(preflight.contains_text(warning), "{preflight:?}");
+
+    let flags = [flag.as_str(), "--defer=widgets.acme.io"];
+    let _daemon = link.daemon(&flags)?;
     for key in [WIDGET, DEPENDENT] {
         let waits = || async {
             let entry = link.standby.get(link.keys.waiting_entry(key.as_bytes())).await?;
@@ -200,6 +207,8 @@ async fn defer_moves_the_live_copies_of_a_resource_that_a_new_profile_calls_acti
         };
         await_true(&format!("{key} waits"), WAIT_TIMEOUT, waits).await?;
     }
+    let preflight = link.run("preflight", &flags).await?;
+    ensure!(preflight.contains_text("outside") && !preflight.contains_text(warning), "{preflight:?}");
     Ok(())
 }
 
